@@ -2,7 +2,7 @@ r"""Manage subscriptions from the command line: one JSON object per line, made w
 
     ORBIT_TOKEN=… python -m examples.orbit.manage_subscriptions --base-url http://127.0.0.1:8080 create \
         --name billing-results --queue billing --from-sequence 0
-    … list | show SUB | pause SUB | resume SUB | deliveries SUB | exhausted SUB | retry SUB DELIVERY --reason … --add 5
+    … list | show SUB | pause SUB | resume SUB | deliveries SUB
 
 Changes use optimistic locking. Without `--revision`, the current revision is fetched first, which suits interactive
 use; a program should pass the revision that it last read.
@@ -64,20 +64,8 @@ def answers(client: ManagementClient, options: argparse.Namespace) -> Iterable[S
                 reason=options.reason,
                 idempotency_key=options.key,
             )
-        case "deliveries":
-            yield from client.iter_deliveries(options.subscription, states=options.state or ())
-        case "exhausted":
-            yield from client.iter_deliveries(options.subscription, states=("EXPIRED",))
         case _:
-            seen = options.revision or client.get_delivery(options.subscription, options.delivery).revision
-            yield client.retry_delivery(
-                options.subscription,
-                options.delivery,
-                expected_revision=seen,
-                reason=options.reason,
-                additional_attempts=options.add,
-                idempotency_key=options.key,
-            )
+            yield from client.iter_deliveries(options.subscription, states=options.state or ())
 
 
 def parse() -> argparse.Namespace:
@@ -107,11 +95,6 @@ def parse() -> argparse.Namespace:
         commands.add_parser(name, parents=[named, change, revised]).add_argument("--reason")
     deliveries = commands.add_parser("deliveries", parents=[named])
     deliveries.add_argument("--state", action="append", choices=("PENDING", "LEASED", "ACKED", "EXPIRED"))
-    commands.add_parser("exhausted", parents=[named])
-    retry = commands.add_parser("retry", parents=[named, change, revised])
-    retry.add_argument("delivery")
-    retry.add_argument("--reason", required=True)
-    retry.add_argument("--add", type=int, required=True, metavar="N", help="additional attempts, 1 to 100")
     return parser.parse_args()
 
 

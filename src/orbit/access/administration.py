@@ -117,13 +117,26 @@ async def revoke_credential(database: Database, *, credential_id: str) -> Member
 
 
 async def create_queue(
-    database: Database, *, namespace: str, name: str, max_running: int | None = None, lease_seconds: int | None = None
+    database: Database,
+    *,
+    namespace: str,
+    name: str,
+    max_running: int | None = None,
+    lease_seconds: int | None = None,
+    backoff_seconds: int | None = None,
+    backoff_seconds_max: int | None = None,
 ) -> Members:
     """Create a queue in an existing namespace; None selects the default limit (100 running, 60 s)."""
     return _members(
         await database.run(
             lambda connection: store.create_queue(
-                connection, namespace=namespace, name=name, max_running=max_running, lease_seconds=lease_seconds
+                connection,
+                namespace=namespace,
+                name=name,
+                max_running=max_running,
+                lease_seconds=lease_seconds,
+                backoff_seconds=backoff_seconds,
+                backoff_seconds_max=backoff_seconds_max,
             )
         )
     )

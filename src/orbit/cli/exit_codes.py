@@ -25,7 +25,7 @@ class ExitCode(IntEnum):
 
 MEANINGS: Final[dict[ExitCode, str]] = {
     ExitCode.DONE: "Success, including when the output pipe is closed early.",
-    ExitCode.FAILED: "The command was rejected or failed, leaving no partial changes.",
+    ExitCode.FAILED: "The command was rejected or failed. Only `tasks rerun` leaves partial changes, and reports them.",
     ExitCode.USAGE: "An option or argument is unknown, missing or malformed.",
     ExitCode.ACTIVE_WRITERS: "`migrate up` found connections from `orbit serve`; stop the servers first.",
     ExitCode.DIRTY: "A migration was interrupted; inspect the database, then run `orbit migrate resolve`.",

@@ -50,10 +50,18 @@ def orbit_sections(dsn: str, *, role: str | None = None, base: str = "") -> list
             "Tasks",
             "list",
             {"/tasks": tasks.listing, "/task": tasks.details},
-            {"/task/resolve": tasks.resolve, "/task/cancel": tasks.cancel},
+            {
+                "/task/resolve": tasks.resolve,
+                "/task/cancel": tasks.cancel,
+                "/task/rerun": tasks.rerun,
+                "/tasks/rerun": tasks.rerun_many,
+            },
         ),
         section(
-            "Subscriptions", "route", {"/subscriptions": pages.subscriptions, "/subscriptions/{id}": pages.subscription}
+            "Subscriptions",
+            "route",
+            {"/subscriptions": pages.subscriptions, "/subscriptions/{id}": pages.subscription},
+            {"/subscription/retry": pages.retry},
         ),
     ]
 

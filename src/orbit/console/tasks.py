@@ -9,8 +9,8 @@ from typing import Final
 from starlette.responses import Response
 
 from orbit.model.exact_json import raw_members, single_value
-from orbit.model.states import TaskState
-from orbit.store import inspection, operator
+from orbit.model.states import RERUN_STATES, TaskState
+from orbit.store import diagnosis, inspection, operator
 from orbit.store.database import Database
 from seapost.console import Problem, Visit
 from seapost.errors import InvalidSetting
@@ -23,7 +23,7 @@ REASON_LENGTH_MAX: Final = 750
 
 async def listing(visit: Visit, database: Database) -> Response:
     """The tasks of all queues, by default those that need review."""
-    return visit.render("orbit/tasks.html", **await task_page(visit, database, "needs_review"))
+    return visit.render("orbit/tasks.html", diagnosis=diagnosis, **await task_page(visit, database, "needs_review"))
 
 
 async def task_page(visit: Visit, database: Database, default: str, queue_id: str | None = None) -> dict[str, object]:
@@ -43,7 +43,18 @@ async def task_page(visit: Visit, database: Database, default: str, queue_id: st
     shown = found[:PAGE_SIZE]
     following = f"{shown[-1].created_at.isoformat()}/{shown[-1].task_id}" if found[PAGE_SIZE:] else None
     order = "Newest first" if state in ("succeeded", "failed", "cancelled") else "Oldest first"
-    return {"tasks": shown, "order": order, "states": states, "next": following}
+    parked = state in RERUN_STATES
+    ids = [one.task_id for one in shown]
+    return {
+        "tasks": shown,
+        "order": order,
+        "states": states,
+        "next": following,
+        "parked": parked,
+        "can_rerun": parked and visit.user.actions and bool(shown),
+        "previews": await operator.result_previews(database, ids) if parked and visit.user.payloads else {},
+        "reason_max": REASON_LENGTH_MAX,
+    }
 
 
 async def details(visit: Visit, database: Database) -> Response:
@@ -53,7 +64,12 @@ async def details(visit: Visit, database: Database) -> Response:
         raise Problem(404, "Task not found", "Enter the complete ID. Retention may have deleted a finished task.")
     payloads = raw_members(await operator.task_text(database, task.task_id)) if visit.user.payloads else {}
     return visit.render(
-        "orbit/task.html", task=task, payloads=payloads, payload_max=PAYLOAD_LENGTH_MAX, reason_max=REASON_LENGTH_MAX
+        "orbit/task.html",
+        task=task,
+        found=diagnosis.of_task(task),
+        payloads=payloads,
+        payload_max=PAYLOAD_LENGTH_MAX,
+        reason_max=REASON_LENGTH_MAX,
     )
 
 
@@ -63,7 +79,7 @@ async def resolve(visit: Visit, database: Database) -> Response:
         database,
         visit.text("id"),
         outcome=visit.text("outcome"),
-        reason=_reason(visit),
+        reason=signed_reason(visit),
         result_json=_result(visit),
         revision=whole_number(visit, "revision"),
     )
@@ -74,8 +90,33 @@ async def cancel(visit: Visit, database: Database) -> Response:
     """Cancel a task, unless it changed after the user saw it."""
     revision = whole_number(visit, "revision")
     return _changed(
-        visit, await operator.cancel_task(database, visit.text("id"), reason=_reason(visit), revision=revision)
+        visit, await operator.cancel_task(database, visit.text("id"), reason=signed_reason(visit), revision=revision)
     )
+
+
+async def rerun(visit: Visit, database: Database) -> Response:
+    """Rerun a task, unless it changed after the user saw it."""
+    revision = whole_number(visit, "revision")
+    return _changed(
+        visit, await operator.rerun_task(database, visit.text("id"), reason=signed_reason(visit), revision=revision)
+    )
+
+
+async def rerun_many(visit: Visit, database: Database) -> Response:
+    """Rerun the ticked tasks, or all that the page showed, except those that have changed since."""
+    chosen = {
+        visit.text(f"id{row}"): whole_number(visit, f"revision{row}")
+        for row in range(PAGE_SIZE)
+        if visit.get(f"id{row}" if visit.get("scope") == "page" else f"ticked{row}")
+    }
+    if not chosen:
+        raise InvalidSetting("tasks: tick at least one.")
+    queued, refused = await operator.rerun_tasks(database, chosen, reason=signed_reason(visit))
+    summary = f"Queued {len(queued)} of {len(chosen)} tasks."
+    if refused:
+        raise Problem(409, summary, f"Refused: {'; '.join(dict.fromkeys(one.detail for one in refused.values()))}.")
+    queue = visit.get("queue")
+    return visit.redirect(visit.url(f"/queues/{queue}" if queue else "/tasks", state=visit.get("state")), summary)
 
 
 def whole_number(visit: Visit, name: str) -> int:
@@ -85,7 +126,7 @@ def whole_number(visit: Visit, name: str) -> int:
     return int(text)
 
 
-def _reason(visit: Visit) -> str:
+def signed_reason(visit: Visit) -> str:
     """The audit log identifies credentials only, so the reason names the user."""
     if not 1 <= len(reason := visit.text("reason").strip()) <= REASON_LENGTH_MAX:
         raise InvalidSetting(f"reason: must be 1 to {REASON_LENGTH_MAX} characters and not blank.")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from enum import StrEnum
+from typing import Final
 
 
 class ResultType(StrEnum):
@@ -23,6 +24,10 @@ class TaskState(StrEnum):
     FAILED = "failed"
     CANCELLED = "cancelled"
     NEEDS_REVIEW = "needs_review"
+
+
+RERUN_STATES: Final = (TaskState.NEEDS_REVIEW, TaskState.FAILED)
+"""The states from which a task can be rerun (TSK-22)."""
 
 
 class EffectPolicy(StrEnum):

@@ -1,9 +1,14 @@
 """Synchronous and asynchronous Orbit clients for managing subscriptions, consuming results and running tasks.
 
 Delivery is at least once: commit each event to your own inbox before acknowledging it. `EventConsumer` acknowledges
-automatically after your handler returns. The SDK depends on httpx, websockets and pydantic, and does not import the
+automatically after your handler returns. The SDK depends on httpx2, websockets and pydantic, and does not import the
 server.
 """
+
+from importlib.util import find_spec as _find_spec
+
+if _find_spec("websockets") is None:
+    raise ModuleNotFoundError("orbit.sdk needs the `sdk` extra: pip install 'seapost[sdk]'", name="websockets")
 
 from orbit.model.exact_json import RawJson, RawNumber
 from orbit.sdk.batches import NewTask, TaskResult

@@ -24,18 +24,18 @@ class Access:
     Attributes:
         http_url: base URL of HTTP requests, without a trailing slash.
         events_url: URL of the event connection.
-        loopback: the server is on this machine, so plain HTTP is allowed and no proxy is used.
+        direct: no proxy is used, because the server is on this machine or a proxy could read the token.
         tls: the context for a private certificate authority, or None.
     """
 
     http_url: str
     events_url: str
-    loopback: bool
+    direct: bool
     _token: str = field(repr=False)
     tls: ssl.SSLContext | None = None
 
     @classmethod
-    def of(cls, base_url: str, token: str, ca: CertificateAuthority = None) -> Access:
+    def of(cls, base_url: str, token: str, ca: CertificateAuthority = None, *, allow_http: object = False) -> Access:
         """Check the arguments; ValueError names what is wrong, without the token."""
         parts = urlsplit(base_url)
         if parts.scheme not in {"http", "https"} or not parts.hostname:
@@ -43,8 +43,13 @@ class Access:
         if parts.username is not None or parts.password is not None or parts.query or parts.fragment:
             raise ValueError("base_url must not contain credentials, a query or a fragment")
         loopback = _is_loopback(parts.hostname)
-        if parts.scheme == "http" and not loopback:
-            raise ValueError("base_url must use https unless the host is a loopback address")
+        if not isinstance(allow_http, bool):  # "false" from an environment variable would allow it
+            raise TypeError("allow_http must be True or False")
+        if parts.scheme == "http" and not (loopback or allow_http):
+            raise ValueError(
+                "base_url must use https unless the host is a loopback address; "
+                "on a trusted network, allow_http=True sends the token and data unencrypted"
+            )
         if not _VISIBLE.fullmatch(token):
             raise ValueError("the token must be visible ASCII characters without spaces")
         if ca is not None and parts.scheme != "https":
@@ -52,7 +57,7 @@ class Access:
         return cls(
             _joined(parts, parts.scheme),
             _joined(parts, _WEBSOCKET[parts.scheme]) + EVENTS_PATH,
-            loopback,
+            loopback or parts.scheme == "http",
             token,
             _tls_context(ca),
         )

@@ -1,9 +1,10 @@
-"""Batch submission and confirmation: the items, checked when they are made, and the requests that carry them."""
+"""Batch requests and their items, which are checked when they are made."""
 
 from __future__ import annotations
 
 import secrets
 from collections.abc import Callable, Iterable, Iterator
+from datetime import datetime
 from typing import Any, Final, Literal
 
 from orbit.model.exact_json import RawJson, is_deeper, text_of
@@ -12,7 +13,9 @@ from orbit.sdk.answers import ModelT
 from orbit.sdk.errors import OrbitApiError, api_error
 from orbit.sdk.requests import KEY_BYTES, Call
 from orbit.sdk.values import Receipt, Task, TaskClaim
-from orbit.wire.batches import ConfirmItem, SubmitItem
+from orbit.wire.administration import TaskSummary
+from orbit.wire.batches import ConfirmItem, RerunItem, SubmitItem
+from orbit.wire.times import time_text
 
 BATCH_BYTES_MAX: Final = 1_000_000
 """Below the 1 MiB that nginx accepts by default. A larger item is sent alone."""
@@ -31,6 +34,7 @@ class NewTask:
         *,
         effect_policy: Literal["safe", "unsafe"] = "unsafe",
         max_attempts: int = TASK_ATTEMPTS_DEFAULT,
+        start_at: datetime | None = None,
         idempotency_key: str | None = None,
     ) -> None:
         self.item: Final = SubmitItem(
@@ -38,6 +42,7 @@ class NewTask:
             input=_checked_text("input", input),
             effect_policy=effect_policy,
             max_attempts=max_attempts,
+            start_at=start_text(start_at),
             idempotency_key=secrets.token_hex(KEY_BYTES) if idempotency_key is None else idempotency_key,
         )
 
@@ -82,6 +87,30 @@ def confirmations(results: Iterable[TaskResult]) -> Iterator[Call[list[Receipt |
         yield Call("POST", "/v1/worker/results", _reading_outcomes("receipt", Receipt), body=body)
 
 
+def reruns(tasks: Iterable[Task | TaskSummary], reason: str) -> Iterator[Call[list[Task | OrbitApiError]]]:
+    """The requests that rerun these tasks. A revision can be rerun only once, so it serves as the key."""
+    items = [
+        RerunItem(
+            task_id=one.task_id,
+            expected_revision=one.revision,
+            reason=reason,
+            idempotency_key=f"revision-{one.revision}",
+        )
+        for one in tasks
+    ]
+    for body in _bodies([item.model_dump_json() for item in items]):
+        yield Call("POST", "/v1/task-reruns", _reading_outcomes("task", Task), body=body)
+
+
+def start_text(start_at: object) -> str | None:
+    """A start time as it is sent. Raises ValueError for a naive one, which would depend on this machine's zone."""
+    if start_at is None:
+        return None
+    if not isinstance(start_at, datetime) or start_at.utcoffset() is None:
+        raise ValueError("start_at must be a datetime with a time zone, such as datetime.now(UTC) + delay")
+    return time_text(start_at)
+
+
 def _checked_text(name: str, value: object) -> str:
     text = text_of(value)
     if len(text.encode()) > RESULT_BYTES_MAX:
@@ -92,7 +121,8 @@ def _checked_text(name: str, value: object) -> str:
 
 
 def _item_text(item: SubmitItem | ConfirmItem, exact: str) -> str:
-    head, text = item.model_dump_json(exclude={exact}), getattr(item, exact)
+    """Null members are left out, because an older server refuses one that it does not know."""
+    head, text = item.model_dump_json(exclude={exact}, exclude_none=True), getattr(item, exact)
     return head if text is None else f'{head[:-1]},"{exact}":{text}}}'
 
 

@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from types import TracebackType
 from typing import Any, Concatenate, Final, ParamSpec, Self, TypeVar, cast
 
-import httpx
+import httpx2
 
 from orbit.sdk.addresses import Access, CertificateAuthority
 from orbit.sdk.requests import RETRIES_MAX, Call, client_options, exchange, request_options
@@ -26,7 +26,7 @@ ValueT = TypeVar("ValueT")
 
 
 class AsyncHttpClient:
-    """Sends calls with `httpx.AsyncClient`."""
+    """Sends calls with `httpx2.AsyncClient`."""
 
     def __init__(
         self,
@@ -36,8 +36,11 @@ class AsyncHttpClient:
         timeout: float = 10.0,
         max_retries: int = RETRIES_MAX,
         ca: CertificateAuthority = None,
+        allow_http: bool = False,
     ) -> None:
-        self._http = httpx.AsyncClient(**client_options(Access.of(base_url, token, ca), timeout))
+        self._http = httpx2.AsyncClient(
+            **client_options(Access.of(base_url, token, ca, allow_http=allow_http), timeout)
+        )
         self._retries_max = max_retries
         self._pause: Callable[[float], Coroutine[Any, Any, None]] = asyncio.sleep
 
@@ -56,7 +59,7 @@ class AsyncHttpClient:
     async def send(self, call: Call[ValueT]) -> ValueT:
         """Send a request with retries. Raises OrbitApiError or Unreachable."""
         steps = exchange(call, self._retries_max, Backoff())
-        outcome: httpx.Response | Exception | None = None
+        outcome: httpx2.Response | Exception | None = None
         try:
             while True:
                 step = steps.send(outcome)
@@ -66,7 +69,7 @@ class AsyncHttpClient:
                     continue
                 try:
                     outcome = await self._http.request(**request_options(step))
-                except httpx.TransportError as error:
+                except httpx2.TransportError as error:
                     outcome = error
         except StopIteration as end:
             return end.value
@@ -88,7 +91,7 @@ class AsyncHttpClient:
 
 
 class HttpClient:
-    """Sends calls with `httpx.Client`."""
+    """Sends calls with `httpx2.Client`."""
 
     def __init__(
         self,
@@ -98,8 +101,9 @@ class HttpClient:
         timeout: float = 10.0,
         max_retries: int = RETRIES_MAX,
         ca: CertificateAuthority = None,
+        allow_http: bool = False,
     ) -> None:
-        self._http = httpx.Client(**client_options(Access.of(base_url, token, ca), timeout))
+        self._http = httpx2.Client(**client_options(Access.of(base_url, token, ca, allow_http=allow_http), timeout))
         self._retries_max = max_retries
         self._pause: Callable[[float], None] = time.sleep
 
@@ -118,7 +122,7 @@ class HttpClient:
     def send(self, call: Call[ValueT]) -> ValueT:
         """As `AsyncHttpClient.send`."""
         steps = exchange(call, self._retries_max, Backoff())
-        outcome: httpx.Response | Exception | None = None
+        outcome: httpx2.Response | Exception | None = None
         try:
             while True:
                 step = steps.send(outcome)
@@ -128,7 +132,7 @@ class HttpClient:
                     continue
                 try:
                     outcome = self._http.request(**request_options(step))
-                except httpx.TransportError as error:
+                except httpx2.TransportError as error:
                     outcome = error
         except StopIteration as end:
             return end.value

@@ -82,13 +82,14 @@ class AsyncEventConnection:
         capacity: int,
         timeout: float = 10.0,  # noqa: ASYNC109 - part of the interface
         ca: CertificateAuthority = None,
+        allow_http: bool = False,
     ) -> AsyncEventConnection:
         """Open a connection. `timeout` is in seconds and applies to the handshake and each response.
 
         Raises OrbitApiError if the handshake is rejected, ConnectionClosed if the subscription is rejected, and
         Unreachable if the server does not respond.
         """
-        access = Access.of(base_url, token, ca)
+        access = Access.of(base_url, token, ca, allow_http=allow_http)
         checked_capacity(capacity)
         connection = cls(await dial_async(access, timeout), timeout=timeout)
         try:
@@ -192,9 +193,10 @@ class EventConnection:
         capacity: int,
         timeout: float = 10.0,
         ca: CertificateAuthority = None,
+        allow_http: bool = False,
     ) -> EventConnection:
         """As `AsyncEventConnection.connect`."""
-        access = Access.of(base_url, token, ca)
+        access = Access.of(base_url, token, ca, allow_http=allow_http)
         checked_capacity(capacity)
         connection = cls(dial(access, timeout), timeout=timeout)
         try:

@@ -44,6 +44,7 @@ class AsyncEventConsumer(BaseConsumer):
         on_error: called with the error and the event when a handler fails, or with the error and None when the
             connection is lost. May be a coroutine function. By default, errors are logged to `orbit.sdk.consumer`.
         ca: PEM file of a private certificate authority, or an `ssl.SSLContext`.
+        allow_http: permit an unencrypted `http://` URL of another host, on a trusted network.
     """
 
     def __init__(
@@ -57,9 +58,18 @@ class AsyncEventConsumer(BaseConsumer):
         wait: float = 20.0,
         on_error: ErrorReport | None = None,
         ca: CertificateAuthority = None,
+        allow_http: bool = False,
     ) -> None:
         super().__init__(
-            base_url, token, subscription_id, handler, capacity=capacity, wait=wait, on_error=on_error, ca=ca
+            base_url,
+            token,
+            subscription_id,
+            handler,
+            capacity=capacity,
+            wait=wait,
+            on_error=on_error,
+            ca=ca,
+            allow_http=allow_http,
         )
         self._events: asyncio.Queue[ReceivedEvent] = asyncio.Queue()
         self._free_slots = asyncio.Event()

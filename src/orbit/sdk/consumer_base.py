@@ -43,10 +43,11 @@ class BaseConsumer(ABC):
         wait: float,
         on_error: ErrorReport | None,
         ca: CertificateAuthority = None,
+        allow_http: bool = False,
     ) -> None:
         if not 0 < wait <= WAIT_SECONDS_MAX:
             raise ValueError(f"wait must be more than 0 and at most {WAIT_SECONDS_MAX:g} seconds")
-        self._access = Access.of(base_url, token, ca)
+        self._access = Access.of(base_url, token, ca, allow_http=allow_http)
         self._capacity = checked_capacity(capacity)
         self._handler = handler
         self._on_error: ErrorReport = log_failure if on_error is None else on_error

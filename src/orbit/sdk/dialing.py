@@ -86,7 +86,7 @@ def _options(access: Access, timeout: float) -> dict[str, Any]:
         "close_timeout": CLOSE_SECONDS,
         "ping_interval": PING_INTERVAL_SECONDS,
         "ping_timeout": PONG_SECONDS,
-        "proxy": None if access.loopback else True,
+        "proxy": None if access.direct else True,
         "logger": _QuietLogger(logging.getLogger("orbit.sdk.socket")),
     }
 

@@ -5,12 +5,14 @@ The requests are defined in `subscriptions.py` and `task_management.py`; this mo
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterable, Iterator
 from typing import Any
 
 from orbit.sdk import subscriptions, task_management
+from orbit.sdk.batches import reruns
 from orbit.sdk.clients import AsyncHttpClient, HttpClient, async_operation, operation
-from orbit.sdk.values import Delivery, Subscription
+from orbit.sdk.errors import OrbitApiError
+from orbit.sdk.values import Delivery, Subscription, Task
 from orbit.wire.administration import TaskSummary
 
 
@@ -21,7 +23,7 @@ class AsyncManagementClient(AsyncHttpClient):
     idempotency key and body. Pass your own key to retry safely across process restarts.
 
     Args:
-        base_url: server URL. Must use `https` unless the host is a loopback address.
+        base_url: server URL. Must use `https` unless the host is a loopback address or `allow_http` is true.
         timeout: timeout in seconds for each network operation of a request.
         ca: a private certificate authority to trust.
     """
@@ -41,6 +43,14 @@ class AsyncManagementClient(AsyncHttpClient):
     get_task = async_operation(task_management.get_task)
     cancel_task = async_operation(task_management.cancel_task)
     resolve_task = async_operation(task_management.resolve_task)
+    rerun_task = async_operation(task_management.rerun_task)
+
+    async def rerun_tasks(self, tasks: Iterable[Task | TaskSummary], *, reason: str) -> list[Task | OrbitApiError]:
+        """Rerun tasks unless they changed after they were read. Returns the task or the error for each, in order.
+
+        If the call raises, some may have been queued; repeating it with the same arguments is safe.
+        """
+        return [outcome for call in reruns(tasks, reason) for outcome in await self.send(call)]
 
     def iter_tasks(self, **filters: Any) -> AsyncIterator[TaskSummary]:
         """Every task, page by page; `filters` are those of `list_tasks`."""
@@ -73,6 +83,11 @@ class ManagementClient(HttpClient):
     get_task = operation(task_management.get_task)
     cancel_task = operation(task_management.cancel_task)
     resolve_task = operation(task_management.resolve_task)
+    rerun_task = operation(task_management.rerun_task)
+
+    def rerun_tasks(self, tasks: Iterable[Task | TaskSummary], *, reason: str) -> list[Task | OrbitApiError]:
+        """As `AsyncManagementClient.rerun_tasks`."""
+        return [outcome for call in reruns(tasks, reason) for outcome in self.send(call)]
 
     def iter_tasks(self, **filters: Any) -> Iterator[TaskSummary]:
         """Every task, page by page; `filters` are those of `list_tasks`."""

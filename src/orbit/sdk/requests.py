@@ -6,13 +6,16 @@ A call is retried after connection errors, timeouts, 502, 503 and 504, with the 
 
 from __future__ import annotations
 
+import os
 import secrets
+import ssl
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass, field, replace
 from http import HTTPStatus
 from typing import Any, Final, Generic, TypeVar
 
-import httpx
+import certifi
+import httpx2
 
 from orbit.model.exact_json import raw_members, text_of
 from orbit.sdk.addresses import CLIENT_NAME, Access
@@ -26,6 +29,8 @@ RETRIES_MAX: Final = 5
 RETRY_AFTER_SECONDS_MAX: Final = 300.0
 """If the server asks for a longer delay, the error is raised instead of retrying."""
 KEY_BYTES: Final = 16
+_NO_AUTHORITIES: Final = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+"""For plain HTTP, which need not wait for certificates to load."""
 _GATEWAY_ERRORS: Final = frozenset({HTTPStatus.BAD_GATEWAY, HTTPStatus.GATEWAY_TIMEOUT})
 """The proxy got no response, so the server may have carried the request out."""
 
@@ -82,41 +87,48 @@ def with_member(call: Call[ValueT], name: str, text: str) -> Call[ValueT]:
 
 def exchange(
     call: Call[ValueT], retries_max: int, backoff: Backoff
-) -> Generator[Call[ValueT] | float, httpx.Response | Exception | None, ValueT]:
-    """Run a call with retries. Yields the call to send or seconds to wait; receives the response or httpx error."""
+) -> Generator[Call[ValueT] | float, httpx2.Response | Exception | None, ValueT]:
+    """Run a call with retries. Yields the call to send or seconds to wait; receives the response or httpx2 error."""
     for tries_left in range(retries_max, -1, -1):
         outcome = yield call
-        if isinstance(outcome, httpx.Response):
+        if isinstance(outcome, httpx2.Response):
             asked = retry_after(outcome.headers)
             status = outcome.status_code
             may_retry = status == HTTPStatus.SERVICE_UNAVAILABLE or (call.repeatable and status in _GATEWAY_ERRORS)
             if not may_retry or not tries_left or asked > RETRY_AFTER_SECONDS_MAX:
                 return value_in(status, outcome.headers, outcome.content, call.read, raw=call.raw)
             yield asked + backoff.after_failure()
-        elif isinstance(outcome, httpx.TransportError):
-            was_sent = not isinstance(outcome, httpx.ConnectError | httpx.ConnectTimeout | httpx.PoolTimeout)
+        elif isinstance(outcome, httpx2.TransportError):
+            was_sent = not isinstance(outcome, httpx2.ConnectError | httpx2.ConnectTimeout | httpx2.PoolTimeout)
             if not tries_left or (was_sent and not call.repeatable):
                 raise Unreachable(f"no response from {call.method} {call.path}: {cause_of(outcome)}") from outcome
             yield backoff.after_failure()
         else:
-            raise TypeError("a response or an error of httpx is expected")
+            raise TypeError("a response or an error of httpx2 is expected")
     raise AssertionError("the last try returns or raises")
 
 
 def client_options(access: Access, timeout: float) -> dict[str, Any]:
-    """Return the constructor arguments of both httpx clients."""
+    """Return the constructor arguments of both httpx2 clients."""
     return {
         "base_url": access.http_url,
         "headers": access.headers() | {"User-Agent": CLIENT_NAME, "Accept": "application/json"},
         "timeout": timeout,
-        "trust_env": not access.loopback,
+        "trust_env": not access.direct,
         # Only proxies are ignored on loopback; SSL_CERT_FILE still counts.
-        "verify": access.tls or not access.http_url.startswith("https") or httpx.create_ssl_context(),
+        "verify": access.tls or (_default_tls() if access.http_url.startswith("https") else _NO_AUTHORITIES),
     }
 
 
+def _default_tls() -> ssl.SSLContext:
+    """The authorities that the environment names, or else certifi's, since the system may have none."""
+    if os.environ.get("SSL_CERT_FILE") or os.environ.get("SSL_CERT_DIR"):
+        return httpx2.create_ssl_context()
+    return ssl.create_default_context(cafile=certifi.where())
+
+
 def request_options(call: Call[Any]) -> dict[str, Any]:
-    """Return the httpx request arguments for a call."""
+    """Return the httpx2 request arguments for a call."""
     headers = {} if call.body is None else {"Content-Type": "application/json"}
     if call.key is not None:
         headers["Idempotency-Key"] = call.key

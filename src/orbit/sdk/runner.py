@@ -75,6 +75,7 @@ class TaskRunner:
         tasks_max: stop after this many attempts.
         on_receipt: called on the event loop with each receipt; may be a coroutine function.
         ca: PEM file of a private certificate authority, or an `ssl.SSLContext`.
+        allow_http: permit an unencrypted `http://` URL of another host, on a trusted network.
     """
 
     def __init__(
@@ -89,6 +90,7 @@ class TaskRunner:
         tasks_max: int | None = None,
         on_receipt: Callable[[Receipt], object] | None = None,
         ca: CertificateAuthority = None,
+        allow_http: bool = False,
     ) -> None:
         if not isinstance(concurrency, int) or not 1 <= concurrency <= CONCURRENCY_MAX:
             raise ValueError(f"concurrency must be an integer from 1 to {CONCURRENCY_MAX}")
@@ -99,7 +101,13 @@ class TaskRunner:
                 raise ValueError(f"{name} must be 0 or more")
         if on_receipt is not None:
             check_callback("on_receipt", on_receipt)
-        self._connect = partial(AsyncWorker, base_url, token, ca=Access.of(base_url, token, ca).tls)
+        self._connect = partial(
+            AsyncWorker,
+            base_url,
+            token,
+            ca=Access.of(base_url, token, ca, allow_http=allow_http).tls,
+            allow_http=allow_http,
+        )
         self._worker_id = f"{socket.gethostname()[:100]}-{os.getpid()}" if worker_id is None else worker_id
         self._concurrency = concurrency
         self._poll_seconds = poll_seconds

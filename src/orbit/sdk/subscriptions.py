@@ -21,9 +21,13 @@ def create_subscription(
     from_sequence: int | None = None,
     max_pending: int | None = None,
     max_attempts: int | None = None,
+    exist_ok: bool = False,
     idempotency_key: str | None = None,
 ) -> Call[Subscription]:
-    """Subscribe to a queue's future results, or those after `from_sequence` (0 for the whole journal)."""
+    """Subscribe to a queue's future results, or those after `from_sequence` (0 for the whole journal).
+
+    With `exist_ok`, returns this credential's subscription of that name, or raises Conflict if its settings differ.
+    """
     members = {
         "name": name,
         "queue": queue,
@@ -31,6 +35,7 @@ def create_subscription(
         "from_sequence": from_sequence,
         "max_pending": max_pending,
         "max_attempts": max_attempts,
+        "exist_ok": exist_ok or None,  # an older server refuses the member
     }
     return keyed(ROOT, reading(Subscription), members, idempotency_key)
 

@@ -1,4 +1,4 @@
-"""The requests that list, inspect, cancel and resolve tasks."""
+"""The requests that list, inspect, cancel, resolve and rerun tasks."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def list_tasks(
 
 
 def get_task(task_id: str) -> Call[TaskDetails]:
-    """Get a task with its input, its result, and the reason it was cancelled or resolved. Needs `tasks:inspect`."""
+    """Get a task with its input, its result, and the reason for its last manual change. Needs `tasks:inspect`."""
     return get(f"{ROOT}/{segment(task_id)}/details", reading(TaskDetails))
 
 
@@ -49,3 +49,9 @@ def resolve_task(
     members = {"expected_revision": expected_revision, "outcome": outcome, "reason": reason}
     call = keyed(f"{ROOT}/{segment(task_id)}/resolve", reading(Task), members, idempotency_key)
     return call if result is ... else with_member(call, "result", text_of(result))
+
+
+def rerun_task(task_id: str, *, expected_revision: int, reason: str, idempotency_key: str | None = None) -> Call[Task]:
+    """Queue a task in `needs_review` or `failed` again, even an `unsafe` one. Needs `tasks:resolve`."""
+    members = {"expected_revision": expected_revision, "reason": reason}
+    return keyed(f"{ROOT}/{segment(task_id)}/rerun", reading(Task), members, idempotency_key)

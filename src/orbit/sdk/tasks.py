@@ -10,6 +10,7 @@ from orbit.model.exact_json import DEPTH_AROUND_INPUT, raw_elements, raw_members
 from orbit.model.limits import WORKER_CLAIM_MAX
 from orbit.sdk.addresses import segment
 from orbit.sdk.answers import RawAnswer, reading
+from orbit.sdk.batches import start_text
 from orbit.sdk.requests import Call, body_of, get, keyed, with_member
 from orbit.sdk.values import Receipt, Task, TaskClaim
 from orbit.wire.answers import AttemptLease
@@ -23,10 +24,16 @@ def submit(
     *,
     effect_policy: str = "unsafe",
     max_attempts: int = 3,
+    start_at: datetime | None = None,
     idempotency_key: str | None = None,
 ) -> Call[Task]:
-    """Submit a task. Pass `effect_policy="safe"` if it is safe to run more than once."""
-    members = {"queue": queue, "effect_policy": effect_policy, "max_attempts": max_attempts}
+    """Submit a task. Pass `effect_policy="safe"` if it is safe to run more than once, and `start_at` to defer it."""
+    members = {
+        "queue": queue,
+        "effect_policy": effect_policy,
+        "max_attempts": max_attempts,
+        "start_at": start_text(start_at),
+    }
     call = keyed("/v1/tasks", reading(Task), members, idempotency_key)
     return with_member(call, "input", text_of(input))
 

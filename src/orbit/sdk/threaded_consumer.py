@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import queue
+import signal
 import threading
 import time
 from collections.abc import Callable
@@ -43,9 +44,18 @@ class EventConsumer(BaseConsumer):
         wait: float = 20.0,
         on_error: ErrorReport | None = None,
         ca: CertificateAuthority = None,
+        allow_http: bool = False,
     ) -> None:
         super().__init__(
-            base_url, token, subscription_id, handler, capacity=capacity, wait=wait, on_error=on_error, ca=ca
+            base_url,
+            token,
+            subscription_id,
+            handler,
+            capacity=capacity,
+            wait=wait,
+            on_error=on_error,
+            ca=ca,
+            allow_http=allow_http,
         )
         self._events: queue.SimpleQueue[ReceivedEvent | None] = queue.SimpleQueue()
         self._lock = threading.Lock()
@@ -56,8 +66,21 @@ class EventConsumer(BaseConsumer):
         self._loop = CallbackLoop(self._exit_with)
 
     def run(self) -> int:
-        """As `AsyncEventConsumer.run`; blocks."""
+        """As `AsyncEventConsumer.run`; blocks.
+
+        In the main thread SIGTERM stops gracefully, and a second one at once, unless the program handles that signal.
+        """
         self._begin()
+        with contextlib.ExitStack() as stack:
+            is_main = threading.current_thread() is threading.main_thread()
+            if is_main and signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:
+                stack.callback(signal.signal, signal.SIGTERM, signal.signal(signal.SIGTERM, self._terminated))
+            return self._run()
+
+    def _terminated(self, _number: int, _frame: object) -> None:
+        self._core.stop(GRACE_SECONDS if self._core.deadline is None else 0)
+
+    def _run(self) -> int:
         self._inside.add(threading.get_ident())
         for number in range(self._capacity):
             threading.Thread(target=self._work, name=f"orbit-handler-{number}", daemon=True).start()

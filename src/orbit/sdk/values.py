@@ -169,7 +169,10 @@ class ReceivedEvent(_InMemoryOnly):
 
     @property
     def is_final(self) -> bool:
-        """False for `task.needs_review`, after which an authoritative result may follow as another event."""
+        """False for `task.needs_review`, after which an authoritative result may follow as another event.
+
+        A `task.failed` is final unless an operator reruns the task; the next result then has a higher revision.
+        """
         return self.category is not Category.REVIEW
 
     @property

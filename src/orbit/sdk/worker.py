@@ -20,6 +20,7 @@ class AsyncWorker(AsyncHttpClient):
         worker_id: worker name recorded on each attempt.
         timeout: timeout in seconds for each network operation of a request.
         ca: PEM file of a private certificate authority, or an `ssl.SSLContext`.
+        allow_http: permit an unencrypted `http://` URL of another host, on a trusted network.
     """
 
     def __init__(
@@ -31,8 +32,9 @@ class AsyncWorker(AsyncHttpClient):
         timeout: float = 10.0,
         max_retries: int = RETRIES_MAX,
         ca: CertificateAuthority = None,
+        allow_http: bool = False,
     ) -> None:
-        super().__init__(base_url, token, timeout=timeout, max_retries=max_retries, ca=ca)
+        super().__init__(base_url, token, timeout=timeout, max_retries=max_retries, ca=ca, allow_http=allow_http)
         self._worker_id = worker_id
 
     submit = async_operation(tasks.submit)
@@ -67,8 +69,9 @@ class Worker(HttpClient):
         timeout: float = 10.0,
         max_retries: int = RETRIES_MAX,
         ca: CertificateAuthority = None,
+        allow_http: bool = False,
     ) -> None:
-        super().__init__(base_url, token, timeout=timeout, max_retries=max_retries, ca=ca)
+        super().__init__(base_url, token, timeout=timeout, max_retries=max_retries, ca=ca, allow_http=allow_http)
         self._worker_id = worker_id
 
     submit = operation(tasks.submit)

@@ -95,13 +95,20 @@ async def revoke_credential(connection: Connection, *, credential_id: str) -> st
 
 
 async def create_queue(
-    connection: Connection, *, namespace: str, name: str, max_running: int | None, lease_seconds: int | None
+    connection: Connection,
+    *,
+    namespace: str,
+    name: str,
+    max_running: int | None,
+    lease_seconds: int | None,
+    backoff_seconds: int | None = None,
+    backoff_seconds_max: int | None = None,
 ) -> str:
     """Create a queue and return its JSON body (OPS-04). None selects the default limit."""
     return await _body(
         connection,
-        "select orbit.queue_create_v1(%s, %s, %s::integer, %s::integer)",
-        (namespace, name, max_running, lease_seconds),
+        "select orbit.queue_create_v2(%s, %s, %s::integer, %s::integer, %s::integer, %s::integer)",
+        (namespace, name, max_running, lease_seconds, backoff_seconds, backoff_seconds_max),
     )
 
 

@@ -10,7 +10,6 @@ import json
 from typing import TYPE_CHECKING, Any, LiteralString, cast
 
 import psycopg
-from psycopg import AsyncCursor
 from psycopg.rows import tuple_row
 
 from orbit.model.codes import CODE_OF_SQLSTATE
@@ -31,7 +30,7 @@ async def call(
         OrbitError: the function raised an Orbit error; carries its detail and extension members.
         psycopg.Error: any other database error; `store.database` decides which to retry.
     """
-    cursor = AsyncCursor(connection, row_factory=tuple_row)
+    cursor = connection.cursor(row_factory=tuple_row)
     try:
         _ = await cursor.execute(query, arguments, binary=True)
         return await cursor.fetchall()

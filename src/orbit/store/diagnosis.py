@@ -1,10 +1,11 @@
-"""Explains why a subscription or queue is not moving, for `orbit events status` and the console (OPS-06)."""
+"""Explains why a subscription, queue or task is not moving, for `orbit events status` and the console (OPS-06)."""
 
 from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from orbit.store.inspection import Queue
+from orbit.model.states import RERUN_STATES
+from orbit.store.inspection import Queue, Task
 from orbit.store.status import SubscriptionRecord
 
 UNCLAIMED_SECONDS: Final = 60
@@ -75,7 +76,7 @@ def of_subscription(one: SubscriptionRecord) -> Diagnosis:
             return _SUBSCRIPTIONS[one.denied]
         case "EXHAUSTED" | "WINDOW_FULL" if one.expired:
             cause = f"{_deliveries_have(one.expired)} no attempts left."
-            remedy = "Fix the consumer, then call `retry_delivery` with the owning credential."
+            remedy = "Fix the consumer, then retry in the console or with `orbit subscriptions retry`."
             if one.reason == "WINDOW_FULL":
                 return Diagnosis("window full", "bad", f"The window is full, and {cause}", remedy)
             return Diagnosis("attempts exhausted", "bad", cause, remedy)
@@ -94,6 +95,33 @@ def _deliveries_have(count: int) -> str:
     return f"{count:,} {'delivery has' if count == 1 else 'deliveries have'}"
 
 
+_ATTEMPTS: Final[dict[str | None, Diagnosis]] = {
+    "FAILED": Diagnosis(
+        "handler failed",
+        "bad",
+        "The handler failed in the last attempt.",
+        "The result below holds the error, and the worker's log any traceback.",
+    ),
+    "EXPIRED": Diagnosis(
+        "lease lost",
+        "warn",
+        "The worker stopped renewing its lease.",
+        "It crashed, was killed or lost its connection, and may still be running the task.",
+    ),
+    "ABANDONED": Diagnosis(
+        "cancelled while running",
+        "warn",
+        "The task was cancelled while it ran.",
+        "Its worker may still be running it.",
+    ),
+}
+
+
+def of_task(one: Task) -> Diagnosis | None:
+    """Why a task is in `needs_review` or `failed`; None in other states."""
+    return _ATTEMPTS.get(one.attempt_state) if one.state in RERUN_STATES else None
+
+
 def of_queue(one: Queue) -> Diagnosis:
     """Whether workers are claiming the queue's tasks."""
     if not one.namespace_enabled:
@@ -109,5 +137,10 @@ def of_queue(one: Queue) -> Diagnosis:
     if one.queued or one.running:
         return Diagnosis("active", "good", "Tasks are queued or running.")
     if one.needs_review:
-        return Diagnosis("awaiting review", "info", "Tasks wait for an operator.", "Run `orbit tasks resolve`.")
+        return Diagnosis(
+            "awaiting review",
+            "info",
+            "Tasks wait for an operator.",
+            "Use the console, `orbit tasks rerun` or `orbit tasks resolve`.",
+        )
     return Diagnosis("idle", "good", "No task is queued or running.")

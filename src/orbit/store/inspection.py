@@ -36,11 +36,13 @@ class Queue:
     running: int
     needs_review: int
     waiting_seconds: float | None
+    backoff_seconds: int = 1
+    backoff_seconds_max: int = 30
 
 
 @dataclass(frozen=True, slots=True)
 class Task:
-    """A task in a list."""
+    """A task in a list; `attempt_state` is that of its current attempt."""
 
     task_id: str
     namespace: str
@@ -52,6 +54,8 @@ class Task:
     max_attempts: int
     created_at: datetime
     updated_at: datetime
+    revision: int
+    attempt_state: str | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,11 +70,22 @@ class Attempt:
 
 
 @dataclass(frozen=True, slots=True)
-class TaskDetails(Task):
-    """A task with its attempts, oldest first."""
+class Rerun:
+    """A rerun, from the audit log."""
 
-    revision: int
+    after_attempt: int
+    reason: str
+    created_at: datetime
+
+
+@dataclass(frozen=True, slots=True)
+class TaskDetails(Task):
+    """A task with its attempts and reruns, oldest first."""
+
     effect_policy: str
+    effect_uncertain: bool
+    available_at: datetime
+    reruns: list[Rerun]
     reason: str | None
     attempts: list[Attempt]
 

@@ -20,6 +20,7 @@ from seapost.database import (
     MigrationReport,
     Resolution,
     SchemaBundle,
+    SessionOptions,
     SqlTree,
     changes,
     check_schema_async,
@@ -118,7 +119,7 @@ def up(
 
     Args:
         dsn: a direct connection as a member of the owner role, or as a superuser.
-        allow_active_writers: continue even if `orbit serve` is connected.
+        allow_active_writers: continue even if `orbit serve` is connected, and keep the obsolete objects.
         tree: SQL files to use instead of the packaged ones, for tests.
         roles: install with, or convert to, `separate` roles or a `single` one.
 
@@ -131,7 +132,7 @@ def up(
     if not allow_active_writers:
         _refuse_writers(dsn)
     try:
-        return migrate(dsn, tree=tree, roles=roles)
+        return migrate(dsn, tree=tree, roles=roles, post=not allow_active_writers)
     except MigrationDirty as error:
         (dirty, *_) = [one for one in status(dsn, tree=tree) if one.state is MigrationState.DIRTY]
         raise HistoryDirty(_how_to_resolve(dirty)) from error
@@ -233,8 +234,8 @@ def _refuse_writers(dsn: str) -> None:
 
 
 def _read(dsn: str, bundle: SchemaBundle) -> SchemaState:
-    with connect(part_dsn(dsn, "migrate", program="orbit"), autocommit=True) as connection:
-        connection.execute("set default_transaction_read_only = on")
+    options = SessionOptions(read_only=True)
+    with connect(part_dsn(dsn, "migrate", program="orbit"), options, autocommit=True) as connection:
         return read_as_owner(connection, bundle.tree, ())
 
 

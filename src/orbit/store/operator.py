@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final, Literal, LiteralString
 
+from orbit.model.errors import OrbitError
 from orbit.store.database import Database
+from orbit.store.tasks import RERUN_REFUSALS
 
 Members = dict[str, Any]
 Listed = Literal["applications", "credentials", "queues", "subscriptions"]
@@ -65,6 +67,46 @@ async def resolve_task(
     return await _one(database, query, task_id, revision, reason, str(outcome), result_json)
 
 
+async def rerun_task(database: Database, task_id: str, *, reason: str, revision: int | None = None) -> Members:
+    """Queue a task in `needs_review` or `failed` again (TSK-22)."""
+    return await _one(database, "select orbit.admin_rerun_task_v1(%s, %s, %s)", task_id, revision, reason)
+
+
+async def rerun_tasks(
+    database: Database, revisions: Mapping[str, int | None], *, reason: str
+) -> tuple[list[Members], dict[str, OrbitError]]:
+    """Rerun tasks in order, each in its own transaction. Returns the queued tasks, and the refusals by task ID."""
+    queued: list[Members] = []
+    refused: dict[str, OrbitError] = {}
+    for task_id, revision in revisions.items():
+        try:
+            queued.append(await rerun_task(database, task_id, reason=reason, revision=revision))
+        except OrbitError as error:
+            if error.code in RERUN_REFUSALS:
+                refused[task_id] = error
+            elif queued:
+                detail = f"{error.detail}; {len(queued)} of {len(revisions)} tasks were queued before {task_id}"
+                raise OrbitError(error.code, detail) from error
+            else:
+                raise
+    return queued, refused
+
+
+async def result_previews(database: Database, task_ids: Sequence[str]) -> dict[str, str]:
+    """The beginning of each task's result, if it has one."""
+    rows = await database.call("select * from orbit.admin_preview_results_v1(%s::text[])", list(task_ids))
+    return {row[0]: row[1] for row in rows}
+
+
+async def retry_deliveries(
+    database: Database, subscription_id: str, delivery_id: str | None = None, *, reason: str, additional_attempts: int
+) -> list[Members]:
+    """Retry one exhausted delivery of a subscription, or all of them."""
+    query = "select orbit.admin_retry_deliveries_v1(%s, %s, %s, %s)"
+    rows = await database.call(query, subscription_id, delivery_id, reason, additional_attempts)
+    return [json.loads(body) for (body,) in rows]
+
+
 async def update_queue(
     database: Database,
     namespace: str,
@@ -73,10 +115,14 @@ async def update_queue(
     enabled: bool | None = None,
     max_running: int | None = None,
     lease_seconds: int | None = None,
+    backoff_seconds: int | None = None,
+    backoff_seconds_max: int | None = None,
 ) -> Members:
     """Change a queue; None keeps a value."""
-    query = "select orbit.admin_update_queue_v1(%s, %s, %s, %s, %s)"
-    return await _one(database, query, namespace, name, enabled, max_running, lease_seconds)
+    query = "select orbit.admin_update_queue_v2(%s, %s, %s, %s, %s, %s, %s)"
+    return await _one(
+        database, query, namespace, name, enabled, max_running, lease_seconds, backoff_seconds, backoff_seconds_max
+    )
 
 
 async def set_enabled(database: Database, namespace: str, application: str | None = None, *, enabled: bool) -> Members:

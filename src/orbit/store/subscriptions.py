@@ -29,7 +29,7 @@ class Managed:
 
 @dataclass(frozen=True, slots=True)
 class Creation:
-    """The arguments of `subscription_create_v1` other than the token; None means omitted."""
+    """The arguments of `subscription_create_v2` other than the token; None means omitted."""
 
     name: str
     queue: str
@@ -39,6 +39,7 @@ class Creation:
     max_attempts: int | None
     idempotency_key: str
     request_sha256: str
+    exist_ok: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +98,7 @@ async def create(connection: AsyncConnection[Any], token_sha256: bytes, order: C
     return await _managed(
         connection,
         "select response_status, response_json, replayed, wake_subscription_id"
-        " from orbit.subscription_create_v1(%s, %s, %s, %s::text[], %s, %s, %s, %s, %s)",
+        " from orbit.subscription_create_v2(%s, %s, %s, %s::text[], %s, %s, %s, %s, %s, %s)",
         (
             token_sha256,
             order.name,
@@ -108,6 +109,7 @@ async def create(connection: AsyncConnection[Any], token_sha256: bytes, order: C
             order.max_attempts,
             order.idempotency_key,
             order.request_sha256,
+            order.exist_ok,
         ),
     )
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, fields
+from dataclasses import astuple, dataclass, fields
 from typing import TYPE_CHECKING, Any
 
-from orbit.model.codes import CODE_OF_SQLSTATE
+from orbit.model.codes import CODE_OF_SQLSTATE, ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.store.answer import Answer, Settled
 from orbit.store.calls import call
@@ -18,11 +18,21 @@ if TYPE_CHECKING:
 
 CONFIRMED_STATUS = 200
 SUBMITTED_STATUS = 201
+RERUN_REFUSALS = frozenset(
+    {
+        ErrorCode.TASK_NOT_FOUND,
+        ErrorCode.TASK_STATE_CONFLICT,
+        ErrorCode.REVISION_CONFLICT,
+        ErrorCode.IDEMPOTENCY_CONFLICT,
+        ErrorCode.APPLICATION_QUOTA_EXCEEDED,
+    }
+)
+"""Errors that concern one task, so that a bulk rerun continues with the next."""
 
 
 @dataclass(frozen=True, slots=True)
 class Submission:
-    """The arguments of `task_submit_v1` other than the token; None selects the default."""
+    """The arguments of `task_submit_v2` other than the token; None selects the default."""
 
     queue: str
     input_json: str
@@ -30,6 +40,7 @@ class Submission:
     max_attempts: int | None
     idempotency_key: str
     request_sha256: str
+    start_at: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +50,17 @@ class Cancellation:
     task_id: str
     expected_revision: int
     reason: str | None
+    idempotency_key: str
+    request_sha256: str
+
+
+@dataclass(frozen=True, slots=True)
+class Rerun:
+    """The arguments of `task_rerun_v1` other than the token."""
+
+    task_id: str
+    expected_revision: int
+    reason: str
     idempotency_key: str
     request_sha256: str
 
@@ -119,7 +141,7 @@ async def submit(connection: AsyncConnection[Any], token_sha256: bytes, order: S
     rows = await call(
         connection,
         "select response_status, response_json, replayed, wake_queue_id"
-        " from orbit.task_submit_v1(%s, %s, %s, %s, %s, %s, %s)",
+        " from orbit.task_submit_v2(%s, %s, %s, %s, %s, %s, %s, %s)",
         (
             token_sha256,
             order.queue,
@@ -128,6 +150,7 @@ async def submit(connection: AsyncConnection[Any], token_sha256: bytes, order: S
             order.max_attempts,
             order.idempotency_key,
             order.request_sha256,
+            order.start_at,
         ),
     )
     return _settled(rows).answer
@@ -178,6 +201,17 @@ async def resolve(connection: AsyncConnection[Any], token_sha256: bytes, order: 
     return _settled(rows)
 
 
+async def rerun(connection: AsyncConnection[Any], token_sha256: bytes, order: Rerun) -> Settled:
+    """Queue a task in `needs_review` or `failed` again (TSK-22)."""
+    rows = await call(
+        connection,
+        "select response_status, response_json, replayed, wake_queue_id"
+        " from orbit.task_rerun_v1(%s, %s, %s, %s, %s, %s)",
+        (token_sha256, *astuple(order)),
+    )
+    return _settled(rows)
+
+
 async def confirm(connection: AsyncConnection[Any], token_sha256: bytes, order: Confirmation) -> Settled:
     """Confirm the result of an attempt (TX-03)."""
     ((body, replayed, wake),) = await call(
@@ -202,8 +236,8 @@ async def submit_batch(
     """Submit several tasks (TSK-11); one outcome each, in their order."""
     rows = await call(
         connection,
-        "select response_json, replayed, error_state, error_message from orbit.task_submit_batch_v1("
-        "%s, %b::text[], %b::text[], %s::text[], %s::integer[], %b::text[], %b::text[])",
+        "select response_json, replayed, error_state, error_message from orbit.task_submit_batch_v2("
+        "%s, %b::text[], %b::text[], %s::text[], %s::integer[], %b::text[], %b::text[], %s::timestamptz[])",
         (token_sha256, *_columns(Submission, orders)),
     )
     return [

@@ -63,12 +63,13 @@ class Subscriptions:
         from_sequence: int | None = None,
         max_pending: int | None = None,
         max_attempts: int | None = None,
+        exist_ok: bool = False,
         idempotency_key: str,
         request_sha256: str,
     ) -> Answer:
         """Create a subscription; 201 with its body. None stands for an omitted member (SUB-12)."""
         order = store.Creation(
-            name, queue, types, from_sequence, max_pending, max_attempts, idempotency_key, request_sha256
+            name, queue, types, from_sequence, max_pending, max_attempts, idempotency_key, request_sha256, exist_ok
         )
         return await self._managed(lambda connection: store.create(connection, token.sha256, order))
 

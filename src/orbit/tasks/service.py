@@ -61,12 +61,13 @@ class Tasks:
         input_json: str,
         effect_policy: str | None = None,
         max_attempts: int | None = None,
+        start_at: datetime | None = None,
         idempotency_key: str,
         request_sha256: str,
     ) -> Answer:
         """Submit a task; 201 with its body."""
         exact = checked_text(input_json, ErrorCode.REQUEST_TOO_LARGE)
-        order = store.Submission(queue, exact, effect_policy, max_attempts, idempotency_key, request_sha256)
+        order = store.Submission(queue, exact, effect_policy, max_attempts, idempotency_key, request_sha256, start_at)
         return await self._database.run(lambda connection: store.submit(connection, token.sha256, order))
 
     async def get(self, token: TokenDigest, *, task_id: str) -> str:
@@ -172,6 +173,22 @@ class Tasks:
             task_id, expected_revision, outcome, exact, result_given, reason, idempotency_key, request_sha256
         )
         return await self._settle(lambda connection: store.resolve(connection, token.sha256, order))
+
+    async def rerun(self, token: TokenDigest, order: store.Rerun) -> Answer:
+        """Queue a task in `needs_review` or `failed` again; 200 with its body."""
+        return await self._settle(lambda connection: store.rerun(connection, token.sha256, order))
+
+    async def rerun_batch(self, token: TokenDigest, orders: Sequence[store.Rerun]) -> list[Answer | OrbitError]:
+        """Rerun tasks in order, each in its own transaction, so that no queue stays locked for the whole batch."""
+        outcomes: list[Answer | OrbitError] = []
+        for order in orders:
+            try:
+                outcomes.append(await self.rerun(token, order))
+            except OrbitError as error:
+                if error.code not in store.RERUN_REFUSALS:
+                    raise
+                outcomes.append(error)
+        return outcomes
 
     async def recover(self) -> int:
         """Recover the lost attempts of the whole database (TSK-12); returns how many there were.

@@ -8,6 +8,7 @@ from pydantic import Field
 
 from orbit.wire.answers import AnswerBody, TaskHeader
 from orbit.wire.bodies import Name, Reason, RequestBody, Revision
+from orbit.wire.frames import Time
 
 
 class SubscriptionClose(RequestBody):
@@ -29,12 +30,15 @@ class SubscriptionRebind(RequestBody):
 class TaskSummary(TaskHeader):
     """A task without its input and result."""
 
-    reason: str | None = Field(description="reason for the latest cancellation or resolution")
+    reason: str | None = Field(description="reason for the latest cancellation, resolution or rerun")
 
 
 class TaskDetails(TaskSummary):
     """A task with its input and result."""
 
+    available_at: Time | None = Field(
+        default=None, description="when the task can be claimed, or last could; null from a server before 0.4"
+    )
     input: Any = Field(description="any JSON value", repr=False)
     result: Any = Field(description="any JSON value; null when there is none", repr=False)
 

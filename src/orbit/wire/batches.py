@@ -1,4 +1,4 @@
-"""Request and response bodies of batch submission and confirmation over HTTP (TSK-11)."""
+"""Request and response bodies of batch submission, confirmation and rerun over HTTP (TSK-11)."""
 
 from __future__ import annotations
 
@@ -11,24 +11,40 @@ from orbit.model.errors import OrbitError
 from orbit.model.exact_json import DEPTH_AROUND_INPUT, raw_elements
 from orbit.model.limits import BATCH_ITEMS_MAX, IDEMPOTENCY_KEY_LENGTH_MAX, TASK_BODY_BYTES_MAX
 from orbit.wire.answers import AnswerBody, Receipt, Task
-from orbit.wire.bodies import AttemptConfirm, RequestBody, TaskSubmit
+from orbit.wire.bodies import AttemptConfirm, RequestBody, TaskRerun, TaskSubmit
 from orbit.wire.frames import Id
 from orbit.wire.problems import Problem
 from orbit.wire.strict_body import Given, invalid, invalid_member, read_members, read_request
 
 ItemT = TypeVar("ItemT", bound=RequestBody)
+Key = Annotated[str, StringConstraints(pattern=rf"^[\x21-\x7e]{{1,{IDEMPOTENCY_KEY_LENGTH_MAX}}}$")]
 
 
 class SubmitItem(TaskSubmit):
     """One task of a batch. Its key is interchangeable with the `Idempotency-Key` of a single submission."""
 
-    idempotency_key: Annotated[str, StringConstraints(pattern=rf"^[\x21-\x7e]{{1,{IDEMPOTENCY_KEY_LENGTH_MAX}}}$")]
+    idempotency_key: Key
 
 
 class ConfirmItem(AttemptConfirm):
     """One result of a batch."""
 
     attempt_id: Id
+
+
+class RerunItem(TaskRerun):
+    """One rerun of a batch. Its key is interchangeable with the `Idempotency-Key` of a single rerun."""
+
+    task_id: Id
+    idempotency_key: Key
+
+
+class RerunBatch(RequestBody):
+    """Rerun several tasks, each in its own transaction."""
+
+    bytes_max: ClassVar[int] = TASK_BODY_BYTES_MAX
+
+    items: list[RerunItem] = Field(min_length=1, max_length=BATCH_ITEMS_MAX)
 
 
 class SubmitBatch(RequestBody):

@@ -7,6 +7,9 @@ TSK-18). These two hold the exact text of their JSON value and are never decoded
 
 from __future__ import annotations
 
+import re
+from contextlib import suppress
+from datetime import MAXYEAR, UTC, datetime
 from typing import Annotated, Any, ClassVar, Final, Literal
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, StringConstraints, WithJsonSchema
@@ -35,6 +38,7 @@ NAME_LENGTH_MAX: Final = 64
 WORKER_ID_LENGTH_MAX: Final = 128
 _ONE_LINE: Final = r"^[^\u0000-\u001f\u007f]*$"
 _NO_NUL: Final = r"^[^\u0000]*$"
+_RFC_3339: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:[0-5]\d)", re.ASCII)
 
 RAW_MEMBERS: Final = frozenset({"input", "result"})
 """Members that are kept as text; the only ones whose `null` is a value."""
@@ -52,6 +56,15 @@ def _storable(text: str) -> str:
     return text
 
 
+def _moment(text: str) -> str:
+    """The bounds keep the time representable in every time zone."""
+    with suppress(ValueError, OverflowError):
+        if _RFC_3339.fullmatch(text) and 1 < datetime.fromisoformat(text).astimezone(UTC).year < MAXYEAR:
+            return text
+    raise ValueError("must be an RFC 3339 time with an offset, such as 2026-01-31T09:30:00Z, before the year 9999")
+
+
+Moment = Annotated[str, AfterValidator(_moment), WithJsonSchema({"type": "string", "format": "date-time"})]
 Name = Annotated[str, StringConstraints(min_length=1, max_length=NAME_LENGTH_MAX, pattern=_ONE_LINE)]
 WorkerId = Annotated[str, StringConstraints(min_length=1, max_length=WORKER_ID_LENGTH_MAX, pattern=_ONE_LINE)]
 Revision = Annotated[int, Field(ge=1, le=SEQUENCE_MAX)]
@@ -118,6 +131,9 @@ class SubscriptionCreate(RequestBody):
     max_attempts: Annotated[int, Field(ge=0, le=MAX_ATTEMPTS_MAX)] | None = Field(
         default=None, description=f"maximum attempts per delivery; omitted or 0: {MAX_ATTEMPTS_DEFAULT}"
     )
+    exist_ok: bool | None = Field(
+        default=None, description="return the credential's subscription of this name if its settings are the same"
+    )
 
 
 class SubscriptionChange(RequestBody):
@@ -148,6 +164,12 @@ class TaskSubmit(RequestBody):
     max_attempts: Annotated[int, Field(ge=1, le=TASK_ATTEMPTS_MAX)] | None = Field(
         default=None, description=f"omitted: {TASK_ATTEMPTS_DEFAULT}"
     )
+    start_at: Moment | None = Field(default=None, description="no worker gets the task earlier; omitted or past: now")
+
+    @property
+    def start_time(self) -> datetime | None:
+        """`start_at`, parsed."""
+        return None if self.start_at is None else datetime.fromisoformat(self.start_at).astimezone(UTC)
 
 
 class TaskCancel(RequestBody):
@@ -168,6 +190,13 @@ class TaskResolve(RequestBody):
     outcome: Literal["succeeded", "failed", "cancelled"]
     reason: Reason
     result: ExactJson | None = Field(default=None, description="omitted: keep the previous result; null: no result")
+
+
+class TaskRerun(RequestBody):
+    """Queue a task in `needs_review` or `failed` again."""
+
+    expected_revision: Revision
+    reason: Reason
 
 
 class WorkerClaim(RequestBody):

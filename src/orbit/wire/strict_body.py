@@ -66,7 +66,8 @@ def read_request(model: type[BodyT_co], data: bytes) -> Given[BodyT_co]:
         raise invalid(errors + _errors(error)) from None
     if errors:
         raise invalid(errors)
-    marks.pop("idempotency_key", None)  # a batch item has the fingerprint of the single request
+    for name in ("idempotency_key", "task_id"):  # a batch item has the fingerprint of the single request
+        marks.pop(name, None)
     return Given(body, _sha256(_CANONICAL.encode(marks).encode()))
 
 

@@ -17,7 +17,8 @@ from starlette.routing import Route
 from orbit.model.codes import CODES
 from orbit.server.http.app import OPENAPI_PATH, create_app
 from orbit.server.http.openapi import document
-from orbit.server.http.operations import OPERATIONS, Operation
+from orbit.server.http.operation import Operation
+from orbit.server.http.operations import OPERATIONS
 from orbit.server.http.publish import DOCUMENTS
 from orbit.server.services import open_services
 from orbit.wire import answers

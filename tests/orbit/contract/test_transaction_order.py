@@ -40,6 +40,8 @@ ORDERS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     "subscription_rebind_v1": ("orbit:TX-13", (IDENTITY, SUBSCRIPTION)),
     "admin_cancel_task_v1": ("orbit:TX-04", (QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
     "admin_resolve_task_v1": ("orbit:TX-05", (QUEUE, TASK, ATTEMPT, STREAM)),
+    "task_rerun_v1": ("orbit:TSK-22", (IDENTITY, QUEUE, TASK, ATTEMPT, "application_quotas")),
+    "admin_retry_deliveries_v1": ("orbit:TX-14", (SUBSCRIPTION, DELIVERY)),
     "task_submit_batch_v1": ("orbit:TX-01", (IDENTITY, "application_quotas")),
     "attempt_confirm_batch_v1": ("orbit:TX-03", (QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
     "delivery_release_v1": ("orbit:TX-12", (SUBSCRIPTION, DELIVERY)),
@@ -118,7 +120,7 @@ def test_a_transaction_takes_its_rows_in_the_order_of_the_specification(function
 def test_a_safe_retry_and_a_claim_take_no_stream_row() -> None:
     """The stream row is taken in one place only, which those call who write a result."""
     callers = {name for name, body in _bodies().items() if re.search(rf"from orbit\.{STREAM}\b[^;]*\bfor\b", body)}
-    assert callers == {"journal_append", "subscription_create_v1", "admin_advance_watermark_v1"}
+    assert callers == {"journal_append", "subscription_create_v2", "admin_advance_watermark_v1"}
     users = {name for name, body in _bodies().items() if "orbit.journal_append(" in body and name != "journal_append"}
     assert users
     assert "task_claim_v1" not in users

@@ -20,7 +20,10 @@ COLUMNS: dict[str, tuple[str, ...]] = {
         *("credential_id", "namespace_id", "application_id", "name", "token_sha256", "actions", "all_queues"),
         *("queue_ids", "expires_at", "revoked_at", "rotated_from", "created_at"),
     ),
-    "queues": ("queue_id", "namespace_id", "name", "enabled", "max_running", "lease_seconds", "created_at"),
+    "queues": (
+        *("queue_id", "namespace_id", "name", "enabled", "max_running", "lease_seconds", "created_at"),
+        *("backoff_seconds", "backoff_seconds_max"),
+    ),
     "tasks": (
         *("task_id", "namespace_id", "application_id", "queue_id", "state", "revision", "effect_policy"),
         *("effect_uncertain", "input_json", "result_json", "max_attempts", "attempt_count", "current_attempt_id"),
@@ -98,7 +101,7 @@ def test_the_inventory_of_tables_and_columns_is_this_list(orbit_scene: Scene) ->
     """A new table or column fails here until somebody has written it down."""
     assert _columns(orbit_scene, "r") == COLUMNS | INSTALLER
     assert len(COLUMNS) == 17
-    assert sum(map(len, COLUMNS.values())) == 148
+    assert sum(map(len, COLUMNS.values())) == 150
 
 
 @pytest.mark.req("orbit:T-M05", "orbit:MIG-01", "orbit:MIG-04", "orbit:MIG-19", "orbit:JRN-20")

@@ -28,6 +28,7 @@ ADMINISTRATION: Final = {
     "credential_rotate_v1",
     "credential_revoke_v1",
     "queue_create_v1",
+    "queue_create_v2",
     "quota_set_v1",
     "admin_advance_watermark_v1",
     "admin_cancel_task_v1",
@@ -40,11 +41,15 @@ ADMINISTRATION: Final = {
     "admin_list_tasks_v1",
     "admin_purge_journal_v1",
     "admin_rebind_subscription_v1",
+    "admin_preview_results_v1",
+    "admin_rerun_task_v1",
     "admin_resolve_task_v1",
+    "admin_retry_deliveries_v1",
     "admin_rotate_and_rebind_v1",
     "admin_set_enabled_v1",
     "admin_set_retention_v1",
     "admin_update_queue_v1",
+    "admin_update_queue_v2",
 }
 RETENTION: Final = {
     "retention_advance_v1",

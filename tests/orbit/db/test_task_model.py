@@ -11,11 +11,19 @@ import psycopg
 import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
-from hypothesis.stateful import Bundle, RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
+from hypothesis.stateful import (
+    Bundle,
+    RuleBasedStateMachine,
+    initialize,
+    invariant,
+    precondition,
+    rule,
+    run_state_machine_as_test,
+)
 from psycopg import Connection
 
 from tests.kit.database import TestDatabase
-from tests.orbit.kit.platform import Held, Platform, assert_tasks_whole, found
+from tests.orbit.kit.platform import ANY_REQUEST, Held, Platform, assert_tasks_whole, found
 
 FINAL: Final = {"succeeded", "failed", "cancelled"}
 AUDITED: Final = {
@@ -24,6 +32,7 @@ AUDITED: Final = {
     "confirm": "task.result.confirmed",
     "cancel": "task.cancelled",
     "resolve": "task.resolved",
+    "rerun": "task.rerun",
     "recover": "task.attempt.recovered",
 }
 
@@ -43,6 +52,7 @@ class Modelled:
     result: str | None = None
     held: Held | None = None
     lost: bool = False
+    deferred: bool = False
     events: list[str] = field(default_factory=lambda: ["task.created"])
     old: list[Held] = field(default_factory=list[Held])
     receipts: dict[str, tuple[tuple[str, str, bool, str | None], str]] = field(
@@ -72,11 +82,23 @@ class TaskMachine(RuleBasedStateMachine):
         self._audit("submit")
         return task
 
+    @rule(target=tasks)
+    def schedule(self) -> Modelled:
+        """Submit a task that starts next week, which no claim may take."""
+        query = (
+            "select response_json::json ->> 'task_id'"
+            " from orbit.task_submit_v2(%s, %s, '1', 'safe', 1, gen_random_uuid()::text, %s, now() + interval '7 days')"
+        )
+        task_id = self.platform.value(query, self.platform.place.token_sha256, self.platform.queue, ANY_REQUEST)
+        self.known.append(Modelled(task_id, "safe", 1, deferred=True))
+        self._audit("submit")
+        return self.known[-1]
+
     @rule(maximum=st.integers(1, 3))
     def claim(self, maximum: int) -> None:
         """Claim: the oldest ready tasks, and no others."""
         self.platform.make_ready()
-        ready = [task for task in self.known if task.state == "queued"]
+        ready = [task for task in self.known if task.state == "queued" and not task.deferred]
         claimed = self.platform.claim(maximum)
         assert len(claimed) == min(maximum, len(ready))
         for held in claimed:
@@ -174,6 +196,7 @@ class TaskMachine(RuleBasedStateMachine):
         else:
             assert codes == []
             review = task.state == "running" and task.policy == "unsafe"
+            review = review or task.uncertain  # a rerun that has not started
             self._end(task, "needs_review" if review else "cancelled", uncertain=review)
             self._audit("cancel")
 
@@ -194,20 +217,66 @@ class TaskMachine(RuleBasedStateMachine):
             assert codes == ["OB014"]
         else:
             assert codes == []
-            self._end(task, outcome, result=result if given else task.result)
+            self._end(task, outcome, result=result if given else None if outcome == "succeeded" else task.result)
             self._audit("resolve")
+
+    @rule(task=tasks, stale=st.booleans(), by_operator=st.booleans())
+    def rerun(self, task: Modelled, stale: bool, by_operator: bool) -> None:
+        """Rerun with the right revision or another; the journal gains and loses nothing."""
+        before, revision = self.platform.journal(), task.revision + stale
+        with _refused() as codes:
+            if by_operator:
+                self.platform.rows("select orbit.admin_rerun_task_v1(%s, %s, 'fixed')", task.task_id, revision)
+            else:
+                self.platform.rerun(task.task_id, revision)
+        assert self.platform.journal() == before
+        if task.state not in {"needs_review", "failed"}:
+            assert codes == ["OB012"]
+        elif stale:
+            assert codes == ["OB014"]
+        else:
+            assert codes == []
+            task.max_attempts += task.attempts == task.max_attempts
+            self._end(task, "queued", uncertain=task.state == "needs_review")
+            self._audit("rerun")
+
+    @precondition(lambda self: any(task.held for task in self.known))
+    @rule(effect=st.sampled_from(["none", "unknown"]), lost=st.booleans(), cancels=st.booleans())
+    def fail_and_rerun(self, effect: str, lost: bool, cancels: bool) -> None:
+        """Reach a rerun in one step, and start the new attempt or cancel first."""
+        task = next(task for task in self.known if task.held)
+        if lost:
+            self.lose(task)
+            self.recover(task)
+        else:
+            self.confirm(task, "failed", effect, retryable=False, result="1.00")
+        self.rerun(task, stale=False, by_operator=lost)
+        if cancels:
+            self.cancel(task, stale=False)
+        self.claim(3)
+        self.return_late(task)
+
+    @rule(task=tasks)
+    def return_late(self, task: Modelled) -> None:
+        """The worker of an ended attempt changes nothing, even while a newer attempt runs."""
+        for held in task.old:
+            self._confirm_ended(task, held, ("succeeded", "none", False, "1.00"))
+            with _refused() as codes:
+                self.platform.heartbeat(held)
+            assert codes == ["OB010"]
 
     @invariant()
     def the_database_agrees(self) -> None:
         """Tasks, events, journal and audit counts are those of the model, and everything is whole."""
         rows = self.platform.rows(
             "select t.task_id, t.state, t.revision, t.attempt_count, t.effect_uncertain, t.current_attempt_id,"
-            " t.result_json, array(select e.type::text from orbit.events as e where e.task_id = t.task_id"
+            " t.max_attempts, t.result_json,"
+            " array(select e.type::text from orbit.events as e where e.task_id = t.task_id"
             " order by e.task_revision) from orbit.tasks as t where t.namespace_id = %s order by t.task_id",
             self.platform.place.namespace_id,
         )
         assert rows == [
-            (t.task_id, t.state, t.revision, t.attempts, t.uncertain, t.current, t.result, t.events)
+            (t.task_id, t.state, t.revision, t.attempts, t.uncertain, t.current, t.max_attempts, t.result, t.events)
             for t in sorted(self.known, key=lambda task: task.task_id)
         ]
         assert [(row[0], row[2], row[3]) for row in self.platform.journal()] == self.journal
@@ -251,7 +320,7 @@ def _refused() -> Generator[list[str | None]]:
         codes.append(error.sqlstate)
 
 
-@pytest.mark.req("orbit:TSK-02", "orbit:TSK-03", "orbit:T-P01", "orbit:T-P04", "orbit:AUD-05")
+@pytest.mark.req("orbit:TSK-02", "orbit:TSK-03", "orbit:TSK-22", "orbit:T-P01", "orbit:T-P04", "orbit:AUD-05")
 def test_the_database_is_the_automaton(orbit_database: TestDatabase) -> None:
     """Random walks over tasks of one queue: states, revisions, events, journal, receipts and audit counts agree."""
     owner = orbit_database.connect(autocommit=True)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import psycopg
@@ -9,8 +11,9 @@ import pytest
 
 from orbit.store import migrations
 from seapost.testing.databases import TestDatabase
+from tests.kit import commands
 from tests.orbit.kit.scene import Scene, opened_scene
-from tests.orbit.kit.schema_histories import HistoryUpTo
+from tests.orbit.kit.schema_histories import NEWEST, HistoryUpTo
 
 Row = tuple[Any, ...]
 
@@ -45,12 +48,16 @@ def _tables(connection: psycopg.Connection[Row]) -> set[str]:
 
 
 @pytest.fixture
-def old_connection(orbit_empty_database: TestDatabase, history_up_to: HistoryUpTo) -> psycopg.Connection[Row]:
-    """Give a session on a database at version 12 with history in it."""
+def old_connection(
+    orbit_empty_database: TestDatabase, history_up_to: HistoryUpTo, tmp_path: Path
+) -> Iterator[psycopg.Connection[Row]]:
+    """Give a session on a database at version 12 with history in it. After the upgrade, `doctor` must pass."""
     migrations.up(orbit_empty_database.dsn, tree=history_up_to(12).tree)
     connection = orbit_empty_database.connect(autocommit=True)
     _fill(connection)
-    return connection
+    yield connection
+    done = commands.orbit("doctor", "--dsn", orbit_empty_database.dsn, folder=tmp_path)
+    assert done.code == 0, done.stdout
 
 
 @pytest.mark.req("orbit:T-M01", "orbit:MIG-01", "orbit:MIG-12", "orbit:MIG-13", "orbit:MIG-22", "orbit:MIG-23")
@@ -157,3 +164,15 @@ def test_the_upgrade_changes_no_credential(
     before = old_connection.execute("select * from orbit.credentials").fetchall()
     migrations.up(orbit_empty_database.dsn)
     assert old_connection.execute("select * from orbit.credentials").fetchall() == before
+
+
+def test_a_deleted_view_is_dropped_unless_writers_may_be_active(
+    orbit_empty_database: TestDatabase, history_up_to: HistoryUpTo
+) -> None:
+    """An old server may still read it."""
+    history, dsn = history_up_to(NEWEST), orbit_empty_database.dsn
+    (history.root / "views" / "old.sql").write_text("create view orbit.old as select 1;", encoding="utf-8")
+    migrations.up(dsn, tree=history.tree)
+    assert migrations.up(dsn, allow_active_writers=True).plan.post_pending == ("view old",)
+    migrations.up(dsn)
+    assert orbit_empty_database.connect().execute("select to_regclass('orbit.old')").fetchone() == (None,)

@@ -104,12 +104,9 @@ def test_the_management_example_does_every_operation(run: Run, served: Serving) 
     assert manage("show", subscription) == [resumed]
 
     delivery = _exhausted(run, served, subscription)
-    (expired,) = manage("exhausted", subscription)
+    (expired,) = manage("deliveries", subscription, "--state", "EXPIRED")
     assert (expired["delivery_id"], expired["state"]) == (delivery, "EXPIRED")
-    (retried,) = manage("retry", subscription, delivery, "--reason", "looked at it", "--add", "3")
-    assert (retried["state"], retried["attempt_budget"]) == ("PENDING", 4)
-    assert manage("exhausted", subscription) == []
-    assert manage("deliveries", subscription, "--state", "PENDING") == manage("deliveries", subscription)
+    assert manage("deliveries", subscription, "--state", "PENDING") == []
 
     with psycopg.connect(served.dsn) as connection:
         rows = connection.execute(
@@ -120,7 +117,6 @@ def test_the_management_example_does_every_operation(run: Run, served: Serving) 
         "event.subscription.paused": 1,
         "event.subscription.resumed": 1,
         "event.delivery.authorized": 1,
-        "event.delivery.retried": 1,
     }
 
 

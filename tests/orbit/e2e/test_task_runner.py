@@ -130,9 +130,10 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 url, token, name = sys.argv[1:]
 def handler(item):
     os.write(1, b"started\\n")
-    os.read(0, 1) if getattr(item, "input", None) else threading.Event().wait()
+    ends = getattr(item, "input", None) or getattr(item, "result_text", "") == "[]"
+    os.read(0, 1) if ends else threading.Event().wait()
 if name.startswith("sub_"):
-    EventConsumer(url, token, name, handler).run()
+    sys.exit(EventConsumer(url, token, name, handler).run())
 runner = TaskRunner(url, token, concurrency=2, grace_seconds=600)
 runner.task(name)(handler)
 sys.exit(runner.run())
@@ -175,6 +176,18 @@ def test_ctrl_c_ends_a_consumer_without_acknowledging(start, orbit_scene):
     process.send_signal(signal.SIGINT)
     assert process.wait(30) == -signal.SIGINT
     assert orbit_scene.value("select state from orbit.event_deliveries") == "LEASED"
+
+
+@pytest.mark.req("orbit:SDK-15")
+def test_sigterm_lets_a_consumer_finish_and_acknowledge(start, orbit_scene):
+    """The handler returns only after the signal."""
+    subscription = orbit_scene.subscribe()
+    orbit_scene.result("[]")
+    process = start(subscription)
+    process.terminate()
+    process.stdin.close()
+    assert process.wait(30) == 0
+    assert orbit_scene.value("select state from orbit.event_deliveries") == "ACKED"
 
 
 async def test_one_claim_refills_all_slots_of_a_confirmed_batch(runner_for, orbit_scene):

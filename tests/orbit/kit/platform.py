@@ -247,6 +247,12 @@ class Platform:
         )
         return row
 
+    def rerun(self, task_id: str, revision: int) -> Row:
+        """Rerun; returns status, body text, replayed, wake."""
+        query = "select * from orbit.task_rerun_v1(%s, %s, %s, 'fixed', %s, %s)"
+        (row,) = self.rows(query, self.place.token_sha256, task_id, revision, f"key-{next(NUMBERS)}", ANY_REQUEST)
+        return row
+
     def lose(self, held: Held) -> None:
         """Let the lease of an attempt run out; needs a superuser."""
         self.connection.execute(
@@ -263,7 +269,8 @@ class Platform:
     def make_ready(self) -> None:
         """Let the waiting time of requeued tasks pass; needs a superuser."""
         self.connection.execute(
-            "update orbit.tasks set available_at = clock_timestamp() where queue_id = %s and state = 'queued'",
+            "update orbit.tasks set available_at = clock_timestamp() where queue_id = %s and state = 'queued'"
+            " and available_at < now() + interval '2 days'",
             (self.queue_id,),
         )
 

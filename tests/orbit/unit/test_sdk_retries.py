@@ -3,7 +3,7 @@
 import json
 from types import SimpleNamespace
 
-import httpx
+import httpx2
 import pytest
 
 from orbit import sdk
@@ -22,7 +22,7 @@ def tries(call, status):
         assert next(steps) is call
         sent += 1
         try:
-            assert steps.send(httpx.Response(status, headers={"Retry-After": "40"})) >= 40
+            assert steps.send(httpx2.Response(status, headers={"Retry-After": "40"})) >= 40
         except sdk.OrbitApiError:
             return sent
 

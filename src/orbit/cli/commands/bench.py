@@ -9,11 +9,10 @@ from typing import TYPE_CHECKING, Annotated, Final
 import typer
 
 from orbit.cli.exit_codes import ExitCode
-from orbit.cli.extras import require
 from orbit.cli.options import JsonOption
 from orbit.model.limits import RESULT_BYTES_MAX
 from orbit.tasks.fence import CommitMode
-from seapost.runtime.cli import Block, Fields, Output, Table
+from seapost.runtime.cli import Block, Fields, Output, Table, require_extras
 
 if TYPE_CHECKING:
     from orbit.bench.tables import OrbitFigures
@@ -205,7 +204,7 @@ def stored(
 
 
 def _require() -> None:
-    require("bench", "server,embedded", "fastapi", "uvicorn", "websockets")
+    require_extras("`orbit bench`", "server")
 
 
 def _show(output: Output, settings: dict[str, str], figures: OrbitFigures, *blocks: Block) -> ExitCode:

@@ -10,9 +10,8 @@ from rich.console import Console
 
 from orbit.cli.commands.history import verdict_document
 from orbit.cli.exit_codes import ExitCode
-from orbit.cli.extras import require
 from orbit.cli.options import JsonOption
-from seapost.runtime.cli import Output
+from seapost.runtime.cli import Output, require_extras
 
 
 def demo(
@@ -45,7 +44,7 @@ def demo(
     Workers, a subscriber and the server are killed. Progress goes to standard error and the summary line to standard
     output. Exits with 1 if a guarantee was violated. Temporary data is removed afterwards.
     """
-    require("demo", "server,embedded", "fastapi", "uvicorn", "websockets")
+    require_extras("`orbit demo`", "server")
     from orbit.demo.run import DemoSettings, run_demo  # noqa: PLC0415 - needs the extra `server`
 
     settings = DemoSettings(flights=flights, seed=seed, kills=kills, server_dsn=dsn)

@@ -16,7 +16,6 @@ from orbit.access.token import digest_of
 from orbit.cli.commands.console import PORT
 from orbit.cli.databases import changed
 from orbit.cli.exit_codes import ExitCode
-from orbit.cli.extras import require
 from orbit.cli.options import (
     JsonOption,
 )
@@ -24,7 +23,7 @@ from orbit.store import migrations
 from seapost import console as shell
 from seapost.database import EmbeddedServer, is_reachable
 from seapost.errors import InvalidSetting
-from seapost.runtime.cli import Output
+from seapost.runtime.cli import Output, require_extras
 from seapost.runtime.signals import interruptible, stop_signals
 from seapost.telemetry import adopt_library_logs, logging
 
@@ -51,7 +50,7 @@ def dev(
     Creates the namespace and application `dev` and the queues. The token allows every action on every queue. Data and
     token survive a restart. Listens on 127.0.0.1 and ignores ORBIT_DATABASE_URL. Stop it with Ctrl-C.
     """
-    require("dev", "server,embedded", "fastapi", "uvicorn", "websockets")
+    require_extras("`orbit dev`", "server", "embedded")
     logging.configure("warning")
     adopt_library_logs()
     if not directory.exists():

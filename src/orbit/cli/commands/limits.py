@@ -19,7 +19,7 @@ from orbit.cli.options import (
     SomeNamespaceOption,
 )
 from orbit.cli.reporting import report, report_list
-from orbit.model.limits import OPEN_TASKS_MAX
+from orbit.model.limits import OPEN_TASKS_MAX, TASK_BACKOFF_SECONDS_MAX
 from orbit.store import operator
 from seapost.runtime.cli import Fields, Output
 
@@ -27,6 +27,19 @@ queues = typer.Typer(help="Create, list and change queues.", no_args_is_help=Tru
 quotas = typer.Typer(help="Limit open tasks per application.", no_args_is_help=True)
 
 QueueOption = Annotated[str, typer.Option("--name", metavar="Q", help="Name of the queue.")]
+BackoffOption = Annotated[
+    int | None,
+    typer.Option(
+        "--backoff-seconds",
+        min=1,
+        max=TASK_BACKOFF_SECONDS_MAX,
+        help="Pause before a task's first retry; it then doubles. Initially 1.",
+    ),
+]
+BackoffMaxOption = Annotated[
+    int | None,
+    typer.Option("--backoff-seconds-max", min=1, max=TASK_BACKOFF_SECONDS_MAX, help="Longest pause. Initially 30."),
+]
 
 
 @quotas.callback()
@@ -46,13 +59,21 @@ def create(
     ] = None,
     dsn: DsnOption = None,
     as_json: JsonOption = False,
+    backoff_seconds: BackoffOption = None,
+    backoff_seconds_max: BackoffMaxOption = None,
 ) -> ExitCode:
     """Create a queue in an existing namespace."""
     members = asyncio.run(
         changed(
             dsn,
             lambda database: administration.create_queue(
-                database, namespace=namespace, name=name, max_running=max_running, lease_seconds=lease_seconds
+                database,
+                namespace=namespace,
+                name=name,
+                max_running=max_running,
+                lease_seconds=lease_seconds,
+                backoff_seconds=backoff_seconds,
+                backoff_seconds_max=backoff_seconds_max,
             ),
         )
     )
@@ -78,15 +99,25 @@ def update(
     ] = None,
     dsn: DsnOption = None,
     as_json: JsonOption = False,
+    backoff_seconds: BackoffOption = None,
+    backoff_seconds_max: BackoffMaxOption = None,
 ) -> ExitCode:
-    """Change a queue's limits. A new lease applies from the next claim or heartbeat."""
-    if max_running is None and lease_seconds is None:
-        raise typer.BadParameter("--max-running or --lease-seconds is required")
+    """Change a queue's limits. A lease applies from the next claim or heartbeat, a backoff from the next failure."""
+    if not (max_running or lease_seconds or backoff_seconds or backoff_seconds_max):
+        raise typer.BadParameter(
+            "--max-running, --lease-seconds, --backoff-seconds or --backoff-seconds-max is required"
+        )
     return report(
         dsn,
         as_json,
         lambda database: operator.update_queue(
-            database, namespace, name, max_running=max_running, lease_seconds=lease_seconds
+            database,
+            namespace,
+            name,
+            max_running=max_running,
+            lease_seconds=lease_seconds,
+            backoff_seconds=backoff_seconds,
+            backoff_seconds_max=backoff_seconds_max,
         ),
     )
 

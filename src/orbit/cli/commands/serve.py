@@ -8,10 +8,9 @@ from typing import Annotated
 import typer
 
 from orbit.cli.exit_codes import ExitCode
-from orbit.cli.extras import require
 from orbit.cli.options import AuditDirectoryOption, DsnOption, JsonOption, dsn_of
 from orbit.tasks.fence import CommitMode
-from seapost.runtime.cli import LogLevelOption, Output
+from seapost.runtime.cli import LogLevelOption, Output, require_extras
 from seapost.runtime.signals import stop_signals
 from seapost.telemetry import adopt_library_logs, logging
 
@@ -81,7 +80,7 @@ def serve(
     that cut a request or an event connection short, and otherwise 0.
     """
     address = dsn_of(dsn)
-    require("serve", "server", "fastapi", "uvicorn", "websockets")
+    require_extras("`orbit serve`", "server")
     from orbit.server.run import OrbitServer, ServerSettings  # noqa: PLC0415 - needs the extra `server`
 
     logging.configure(log_level or "info")

@@ -1,4 +1,4 @@
-"""`orbit tasks`: list, inspect, cancel and resolve tasks, and recover expired attempts."""
+"""`orbit tasks`: list, inspect, cancel, resolve and rerun tasks, and recover expired attempts."""
 
 from __future__ import annotations
 
@@ -18,14 +18,16 @@ from orbit.cli.options import (
     ReasonOption,
 )
 from orbit.cli.reporting import report
+from orbit.model.errors import OrbitError
 from orbit.model.exact_json import raw_members, single_value
 from orbit.model.limits import RECOVER_EVERY_SECONDS, SEQUENCE_MAX
-from orbit.model.states import Resolution, TaskState
+from orbit.model.states import RERUN_STATES, Resolution, TaskState
 from orbit.store import operator
 from orbit.store import tasks as store
+from orbit.store.database import Database
 from seapost.runtime.cli import Fields, Output, Table, write_stdout
 
-app = typer.Typer(help="List, inspect, cancel, resolve and recover tasks.", no_args_is_help=True)
+app = typer.Typer(help="List, inspect, cancel, resolve, rerun and recover tasks.", no_args_is_help=True)
 
 BATCH = 100
 _COLUMNS = ("task_id", "queue", "state", "revision", "attempt_count", "updated_at")
@@ -76,7 +78,7 @@ def list_tasks(
 
 @app.command("get")
 def get(task: TaskArgument, dsn: DsnOption = None, as_json: JsonOption = False) -> ExitCode:
-    """Show a task with its input, its result, and the reason it was cancelled or resolved."""
+    """Show a task with its input, its result, and the reason it was cancelled, resolved or rerun."""
     text = asyncio.run(changed(dsn, lambda database: operator.task_text(database, task)))
     if as_json:
         write_stdout(text + "\n")  # not decoded, so numbers keep their digits
@@ -132,6 +134,61 @@ def resolve(
             database, task, outcome=outcome, reason=reason, result_json=text, revision=revision
         ),
     )
+
+
+@app.command("rerun")
+def rerun(
+    reason: ReasonOption,
+    tasks: Annotated[list[str] | None, typer.Argument(metavar="[TASK_ID]...", help="Task IDs (`task_…`).")] = None,
+    revision: RevisionOption = None,
+    namespace: Annotated[
+        str | None, typer.Option("--namespace", metavar="N", help="Instead of IDs: all its tasks in `--state`.")
+    ] = None,
+    state: Annotated[
+        list[str] | None, typer.Option("--state", metavar="STATE", help="`needs_review` or `failed`; repeatable.")
+    ] = None,
+    queue: Annotated[str | None, typer.Option("--queue", metavar="Q", help="Limit to this queue.")] = None,
+    application: Annotated[
+        str | None, typer.Option("--application", metavar="A", help="Limit to this application.")
+    ] = None,
+    dsn: DsnOption = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Queue tasks in `needs_review` or `failed` again, even unsafe ones. Their published results are unchanged.
+
+    `orbit tasks list` with the same filters shows the selection. If a task is refused, the others are still queued and
+    the exit code is 1.
+    """
+    if any(one is not None for one in (namespace, state, queue, application)) if tasks else not (namespace and state):
+        raise typer.BadParameter("give either task IDs, or --namespace and --state with optional filters")
+    if not set(state or ()) <= set(RERUN_STATES):
+        raise typer.BadParameter("--state must be needs_review or failed")
+    if revision is not None and len(tasks or ()) != 1:
+        raise typer.BadParameter("--revision needs exactly one task ID")
+
+    async def work(database: Database) -> tuple[list[operator.Members], dict[str, OrbitError]]:
+        chosen: dict[str, int | None] = dict.fromkeys(tasks or (), revision)
+        # Select everything first, so that a task that fails again meanwhile is not rerun twice.
+        while namespace and (
+            page := await operator.list_tasks(
+                database,
+                namespace,
+                application=application,
+                queue=queue,
+                states=state or (),
+                limit=BATCH,
+                after=next(reversed(chosen), None),
+            )
+        ):
+            chosen |= {one["task_id"]: one["revision"] for one in page}
+        return await operator.rerun_tasks(database, chosen, reason=reason)
+
+    queued, refused = asyncio.run(changed(dsn, work))
+    problems = [{"task_id": task, "code": str(error.code), "detail": error.detail} for task, error in refused.items()]
+    lines = [f"refused {task}: {error.detail}" for task, error in refused.items()]
+    summary = f"{len(queued)} of {len(queued) + len(refused)} tasks queued"
+    Output(as_json=as_json).emit({"items": queued, "refused": problems}, *lines, summary)
+    return ExitCode.FAILED if refused else ExitCode.DONE
 
 
 @app.command("recover")

@@ -19,7 +19,8 @@ from orbit.server.http.body import BodyCutOff
 from orbit.server.http.edge import Edge
 from orbit.server.http.health import HealthEndpoints
 from orbit.server.http.openapi import document, document_text
-from orbit.server.http.operations import OPERATIONS, Operation
+from orbit.server.http.operation import Operation
+from orbit.server.http.operations import OPERATIONS
 from orbit.server.http.subscriptions import SubscriptionEndpoints
 from orbit.server.http.task_queries import TaskQueryEndpoints
 from orbit.server.http.tasks import TaskEndpoints
@@ -68,6 +69,8 @@ def _handlers(services: Services) -> Mapping[str, Handler]:
         "getTask": tasks.get,
         "cancelTask": tasks.cancel,
         "resolveTask": tasks.resolve,
+        "rerunTask": tasks.rerun,
+        "rerunTasks": batches.rerun,
         "createSubscription": subscriptions.create,
         "listSubscriptions": subscriptions.list,
         "getSubscription": subscriptions.get,

@@ -1,4 +1,4 @@
-"""The endpoints that submit or confirm several tasks in one transaction (TSK-11)."""
+"""The endpoints that submit, confirm or rerun several tasks in one request (TSK-11)."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ from orbit.server.http.answering import ok, problem_members
 from orbit.server.http.body import read_body
 from orbit.server.http.calls import read_caller
 from orbit.store.answer import Answer
-from orbit.store.tasks import Confirmation, Submission
+from orbit.store.tasks import Confirmation, Rerun, Submission
 from orbit.tasks.service import Tasks
-from orbit.wire.batches import ConfirmBatch, ConfirmItem, SubmitBatch, SubmitItem, read_batch
+from orbit.wire.batches import ConfirmBatch, ConfirmItem, RerunBatch, RerunItem, SubmitBatch, SubmitItem, read_batch
 
 
 class BatchEndpoints:
@@ -35,6 +35,7 @@ class BatchEndpoints:
                 one.body.max_attempts,
                 one.body.idempotency_key,
                 one.fingerprint,
+                one.body.start_time,
             )
             for one in items
         ]
@@ -55,6 +56,17 @@ class BatchEndpoints:
             for one in items
         ]
         return _outcomes(request, "receipt", await self._tasks.confirm_batch(read_caller(request), orders))
+
+    async def rerun(self, request: Request) -> Response:
+        """Rerun tasks."""
+        items = read_batch(RerunItem, await read_body(request, bytes_max=RerunBatch.bytes_max))
+        orders = [
+            Rerun(
+                one.body.task_id, one.body.expected_revision, one.body.reason, one.body.idempotency_key, one.fingerprint
+            )
+            for one in items
+        ]
+        return _outcomes(request, "task", await self._tasks.rerun_batch(read_caller(request), orders))
 
 
 def _outcomes(request: Request, member: str, outcomes: Sequence[Answer | OrbitError]) -> Response:

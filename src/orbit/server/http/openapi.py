@@ -18,7 +18,8 @@ from pydantic.json_schema import models_json_schema
 from orbit.model.codes import CODES, ErrorCode
 from orbit.server.http.answering import ID_LENGTH_MAX, REPLAYED, REQUEST_ID
 from orbit.server.http.headers import IDEMPOTENCY_KEY, KEY_PATTERN
-from orbit.server.http.operations import OPERATIONS, Operation, Parameter
+from orbit.server.http.operation import Operation, Parameter
+from orbit.server.http.operations import OPERATIONS
 from orbit.wire.problems import MEDIA_TYPE, Problem
 
 VERSION: Final = "1.0.0"

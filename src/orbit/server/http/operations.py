@@ -2,98 +2,15 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
 
-from pydantic import BaseModel
-
-from orbit.model.codes import CODES, ErrorCode
+from orbit.model.codes import ErrorCode
 from orbit.model.limits import PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX
 from orbit.model.states import Action, DeliveryState, SubscriptionStatus, TaskState
+from orbit.server.http.operation import Operation, Parameter
 from orbit.server.http.query import CURSOR_LENGTH_MAX
 from orbit.wire import administration, answers, batches, bodies
 
-
-@dataclass(frozen=True, slots=True)
-class Parameter:
-    """One query parameter: its JSON Schema, and whether it may be given several times."""
-
-    name: str
-    summary: str
-    schema: dict[str, object]
-    repeatable: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class Operation:
-    """One HTTP operation.
-
-    Attributes:
-        action: the action that the credential needs, or None if no token is required.
-        keyed: whether the request carries an idempotency key.
-        codes: its specific error codes, in addition to those common to its kind.
-        located: the response member from which `Location` is built.
-    """
-
-    name: str
-    method: str
-    path: str
-    summary: str
-    action: Action | None
-    answer: type[BaseModel] | None
-    status: int = 200
-    body: type[bodies.RequestBody] | None = None
-    keyed: bool = False
-    query: tuple[Parameter, ...] = ()
-    codes: tuple[ErrorCode, ...] = ()
-    located: str | None = None
-
-    @property
-    def accepted(self) -> frozenset[str]:
-        """The query parameters that it takes."""
-        return frozenset(parameter.name for parameter in self.query)
-
-    @property
-    def repeatable(self) -> frozenset[str]:
-        """The query parameters that may be given several times."""
-        return frozenset(parameter.name for parameter in self.query if parameter.repeatable)
-
-    @property
-    def problems(self) -> tuple[ErrorCode, ...]:
-        """All error codes that it can return, ordered by HTTP status."""
-        found = {*self.codes, ErrorCode.INTERNAL}
-        if self.path.startswith("/v1/"):
-            found |= _OF_EVERY_REQUEST
-        if self.action is not None:
-            found |= _OF_EVERY_CALLER
-        if self.body is not None:
-            found |= _OF_EVERY_BODY
-            if bodies.RAW_MEMBERS & self.body.model_fields.keys():
-                found.add(ErrorCode.RESULT_TOO_LARGE)
-        if self.keyed:
-            found |= {ErrorCode.IDEMPOTENCY_KEY_REQUIRED, ErrorCode.IDEMPOTENCY_CONFLICT}
-        if "cursor" in self.accepted:
-            found.add(ErrorCode.INVALID_CURSOR)
-        return tuple(sorted(found, key=lambda code: (CODES[code].status or 0, code)))
-
-
-_OF_EVERY_REQUEST: Final = {
-    ErrorCode.VALIDATION_FAILED,
-    ErrorCode.SERVICE_BUSY,
-    ErrorCode.SERVICE_NOT_READY,
-    ErrorCode.SERVER_SHUTTING_DOWN,
-}
-_OF_EVERY_CALLER: Final = {
-    ErrorCode.UNAUTHENTICATED,
-    ErrorCode.NAMESPACE_DISABLED,
-    ErrorCode.APPLICATION_DISABLED,
-    ErrorCode.ACTION_NOT_ALLOWED,
-}
-_OF_EVERY_BODY: Final = {
-    ErrorCode.MALFORMED_REQUEST,
-    ErrorCode.REQUEST_TOO_LARGE,
-    ErrorCode.UNSUPPORTED_MEDIA_TYPE,
-}
 _OF_A_QUEUE: Final = (ErrorCode.QUEUE_NOT_ALLOWED, ErrorCode.QUEUE_NOT_FOUND)
 _OF_A_SUBSCRIPTION: Final = (
     ErrorCode.SUBSCRIPTION_NOT_FOUND,
@@ -255,6 +172,26 @@ OPERATIONS: Final = (
         body=bodies.TaskResolve,
         keyed=True,
         codes=_OF_A_TASK_CHANGE,
+    ),
+    Operation(
+        "rerunTask",
+        "POST",
+        TASK + "/rerun",
+        "Queue a task in `needs_review` or `failed` again; its published results are unchanged",
+        Action.TASKS_RESOLVE,
+        answers.Task,
+        body=bodies.TaskRerun,
+        keyed=True,
+        codes=(*_OF_A_TASK_CHANGE, ErrorCode.APPLICATION_QUOTA_EXCEEDED),
+    ),
+    Operation(
+        "rerunTasks",
+        "POST",
+        "/v1/task-reruns",
+        "Rerun several tasks, with a key and an outcome for each",
+        Action.TASKS_RESOLVE,
+        batches.SubmitOutcomes,
+        body=batches.RerunBatch,
     ),
     Operation(
         "createSubscription",

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from orbit.model.codes import CODES
 from orbit.model.limits import BODY_BYTES_MAX, PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX, RESULT_BYTES_MAX, TASK_BODY_BYTES_MAX
-from orbit.server.http.operations import OPERATIONS, Operation
+from orbit.server.http.operation import Operation
+from orbit.server.http.operations import OPERATIONS
 
 _HEAD = f"""\
 # Orbit over HTTP

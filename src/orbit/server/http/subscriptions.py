@@ -42,6 +42,7 @@ class SubscriptionEndpoints:
             from_sequence=body.from_sequence,
             max_pending=body.max_pending,
             max_attempts=body.max_attempts,
+            exist_ok=bool(body.exist_ok),
             **call.identity,
         )
         return answered(answer, SUBSCRIPTIONS, "subscription_id")

@@ -7,6 +7,7 @@ from fastapi import Request, Response
 from orbit.access.token import secret_digest
 from orbit.server.http.answering import answered, ok, path_id
 from orbit.server.http.calls import read_call, read_caller, read_keyed_call
+from orbit.store.tasks import Rerun
 from orbit.tasks.service import Tasks
 from orbit.wire import bodies
 from orbit.wire.times import time_text
@@ -15,7 +16,7 @@ TASKS = "/v1/tasks"
 
 
 class TaskEndpoints:
-    """Submit, read, cancel and resolve tasks; claim, renew and confirm attempts."""
+    """Submit, read, cancel, resolve and rerun tasks; claim, renew and confirm attempts."""
 
     def __init__(self, tasks: Tasks) -> None:
         self._tasks = tasks
@@ -29,6 +30,7 @@ class TaskEndpoints:
             input_json=call.body.input,
             effect_policy=call.body.effect_policy,
             max_attempts=call.body.max_attempts,
+            start_at=call.body.start_time,
             **call.identity,
         )
         return answered(answer, TASKS, "task_id")
@@ -64,6 +66,12 @@ class TaskEndpoints:
             **call.identity,
         )
         return answered(answer)
+
+    async def rerun(self, request: Request) -> Response:
+        """Queue a task again."""
+        call = await read_keyed_call(request, bodies.TaskRerun)
+        order = Rerun(path_id(request, "task_id"), call.body.expected_revision, call.body.reason, **call.identity)
+        return answered(await self._tasks.rerun(call.token, order))
 
     async def claim(self, request: Request) -> Response:
         """Claim tasks for a worker."""

@@ -12,7 +12,8 @@ declare
     v_id text := case when p_namespace is not null then orbit.namespace_named(p_namespace) end;
 begin
     return query select row_to_json(b)::text from (
-        select x.queue_id, n.name as namespace, x.name, x.enabled, x.max_running, x.lease_seconds
+        select x.queue_id, n.name as namespace, x.name, x.enabled, x.max_running, x.lease_seconds, x.backoff_seconds,
+            x.backoff_seconds_max
         from orbit.queues as x
         join orbit.namespaces as n using (namespace_id)
         where v_id is null or n.namespace_id = v_id

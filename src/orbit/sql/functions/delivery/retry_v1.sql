@@ -19,8 +19,6 @@ declare
     v_subscription orbit.event_subscriptions := orbit.subscription_read(v_credential, p_subscription_id);
     v_reason constant text := regexp_replace(p_reason, '^\s+|\s+$', '', 'g');
     v_stored record;
-    v_delivery orbit.event_deliveries;
-    v_now timestamptz;
     v_body text;
 begin
     if p_expected_revision is null or coalesce(char_length(v_reason), 0) not between 1 and 1000
@@ -38,31 +36,8 @@ begin
     end if;
     perform 1 from orbit.event_subscriptions as s where s.subscription_id = p_subscription_id for update;
     perform orbit.subscription_read(v_credential, p_subscription_id);  -- it may have been closed or rebound meanwhile
-    v_now := clock_timestamp();
-    v_delivery := orbit.delivery_read(p_subscription_id, p_delivery_id);
-    if v_delivery.state <> 'EXPIRED' then
-        raise exception using errcode = 'OB024', message = format('delivery %s is %s', p_delivery_id, v_delivery.state);
-    end if;
-    if v_delivery.revision <> p_expected_revision then
-        raise exception using errcode = 'OB014',
-            message = format('delivery %s has revision %s', p_delivery_id, v_delivery.revision),
-            detail = format('{"current_revision":%s}', v_delivery.revision);
-    end if;
-    if v_delivery.attempt_budget + p_additional_attempts > 1000000 then
-        raise exception using errcode = 'OB025',
-            message = format('the budget of delivery %s would exceed 1000000 attempts', p_delivery_id);
-    end if;
-    update orbit.event_deliveries as d
-    set state = 'PENDING', attempt_budget = d.attempt_budget + p_additional_attempts, available_at = v_now,
-        revision = d.revision + 1, updated_at = v_now
-    where d.delivery_id = p_delivery_id
-    returning d.* into v_delivery;
-    perform orbit.audit_write(v_delivery.namespace_id, v_credential.credential_id, 'event.delivery.retried',
-        'event_delivery', p_delivery_id, (
-            select row_to_json(a) from (
-                select v_delivery.subscription_id, v_delivery.event_id, p_additional_attempts as additional_attempts,
-                    v_delivery.attempt_budget, v_delivery.attempts, v_delivery.lease_epoch, p_reason as reason) as a));
-    v_body := orbit.delivery_body(v_delivery);
+    v_body := orbit.delivery_retry(v_credential.credential_id, p_subscription_id, p_delivery_id, p_expected_revision,
+        p_reason, p_additional_attempts);
     perform orbit.idempotency_end(v_stored.identity, 200, v_body);
     return query select 200, v_body, false, p_subscription_id;
 end $$;

@@ -31,13 +31,16 @@ begin
         select m.metric, c.labels, m.value::float8
         from (select case when p_names then array[n.name::text, q.name::text, s.state]
                   else array[n.namespace_id::text, q.queue_id::text, s.state] end as labels,
-                  count(f.created_at) as tasks,
-                  greatest(extract(epoch from now() - min(f.created_at)), 0) as age
+                  count(f.since) as tasks,
+                  greatest(extract(epoch from now() - min(f.since)), 0) as age
               from orbit.namespaces as n join orbit.queues as q using (namespace_id)
               join orbit.applications as a using (namespace_id)
               cross join unnest(array['queued', 'running', 'needs_review']) as s (state)
               left join lateral (
-                  select t.created_at from orbit.tasks as t
+                  -- A task that was deferred by a start time or a long backoff is not late until it is due.
+                  select case when t.state = 'queued' and t.available_at > t.updated_at + interval '30 seconds'
+                      then t.available_at else t.created_at end as since
+                  from orbit.tasks as t
                   where t.application_id = a.application_id and t.queue_id = q.queue_id and t.state = s.state
                   order by t.created_at limit 100000) as f on true
               group by n.namespace_id, n.name, q.queue_id, q.name, s.state) as c

@@ -1,4 +1,4 @@
--- Purpose: a task and its attempts (at most 100) as JSON, without input and result; no row for an unknown task.
+-- Purpose: a task with its attempts and reruns as JSON, without input and result; no row for an unknown task.
 -- Locks: none
 -- Errors: none
 create or replace function orbit.status_task_v1(p_id text)
@@ -14,6 +14,14 @@ begin
     return query select row_to_json(b)::text from (
         select t.task_id, t.state, t.attempt_count, t.max_attempts, t.created_at, t.updated_at, n.name as namespace,
             a.name as application, q.name as queue, q.queue_id, t.revision, t.effect_policy, t.reason,
+            t.effect_uncertain, t.available_at,
+            (select p.state from orbit.task_attempts as p where p.attempt_id = t.current_attempt_id) as attempt_state,
+            (select coalesce(json_agg(x order by x.created_at), '[]') from (
+                select l.created_at, l.detail_json::json -> 'attempt_count' as after_attempt,
+                    l.detail_json::json -> 'reason' as reason
+                from orbit.audit_log as l
+                where l.namespace_id = t.namespace_id and l.resource_type = 'task' and l.resource_id = t.task_id
+                  and l.action = 'task.rerun') as x) as reruns,
             (select coalesce(json_agg(x order by x.number), '[]') from (
                 select p.number, p.state, p.worker_id, p.started_at, p.finished_at
                 from orbit.task_attempts as p where p.task_id = t.task_id) as x) as attempts

@@ -17,19 +17,22 @@ declare
     v_newest constant boolean := p_state in ('succeeded', 'failed', 'cancelled');
 begin
     return query select row_to_json(b)::text from (
-        select f.*, n.name as namespace, a.name as application, q.name as queue, q.queue_id
+        select f.*, n.name as namespace, a.name as application, q.name as queue, q.queue_id,
+            (select p.state from orbit.task_attempts as p where p.attempt_id = f.current_attempt_id) as attempt_state
         from orbit.queues as q
         join orbit.namespaces as n using (namespace_id)
         join orbit.applications as a using (namespace_id)
         cross join lateral (
-            (select t.task_id, t.state, t.attempt_count, t.max_attempts, t.created_at, t.updated_at
+            (select t.task_id, t.state, t.attempt_count, t.max_attempts, t.created_at, t.updated_at, t.revision,
+                t.current_attempt_id
              from orbit.tasks as t
              where not v_newest and t.application_id = a.application_id and t.queue_id = q.queue_id
                and t.state = p_state
                and (t.created_at, t.task_id) > (coalesce(p_after_created_at, '-infinity'), p_after_id)
              order by t.created_at, t.task_id limit p_limit)
             union all
-            (select t.task_id, t.state, t.attempt_count, t.max_attempts, t.created_at, t.updated_at
+            (select t.task_id, t.state, t.attempt_count, t.max_attempts, t.created_at, t.updated_at, t.revision,
+                t.current_attempt_id
              from orbit.tasks as t
              where v_newest and t.application_id = a.application_id and t.queue_id = q.queue_id and t.state = p_state
                and (t.created_at, t.task_id) < (coalesce(p_after_created_at, 'infinity'), p_after_id)

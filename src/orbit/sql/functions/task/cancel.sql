@@ -20,7 +20,7 @@ begin
         v_attempt := v_task.current_attempt_id;
         perform orbit.attempt_end(v_attempt, 'ABANDONED');
     end if;
-    v_review := v_task.state = 'running' and v_task.effect_policy = 'unsafe';
+    v_review := v_task.state = 'running' and v_task.effect_policy = 'unsafe' or v_task.effect_uncertain;
     update orbit.tasks as t set reason = p_reason where t.task_id = p_task_id;
     v_new := orbit.task_settle(
         p_task_id, case when v_review then 'needs_review' else 'cancelled' end, v_review, null, v_attempt);

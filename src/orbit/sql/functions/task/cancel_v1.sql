@@ -1,6 +1,7 @@
 -- Purpose: cancels a task (TX-04, TSK-13). A queued task, or a running one with the `safe` effect policy, is cancelled;
---   any other running task needs review, with an uncertain effect. The attempt is abandoned and its permit removed. A
---   replay is answered before state and revision are checked (IDM-09).
+--   any other running task needs review, with an uncertain effect, as does a rerun of such a task that has not started.
+--   The attempt is abandoned and its permit removed. A replay is answered before state and revision are checked
+--   (IDM-09).
 -- Locks: idempotency identity, queue, task, attempt, permit, stream row last (A-26, A-27)
 -- Errors: OB001..OB004, OB008, OB026, OB015, OB012 state, OB014 revision
 create or replace function orbit.task_cancel_v1(

@@ -7,6 +7,6 @@ language plpgsql
 stable
 as $$
 begin
-    return left(orbit.task_summary(p_task), -1) || ',"input":' || p_task.input_json
-        || ',"result":' || coalesce(p_task.result_json, 'null') || '}';
+    return left(orbit.task_summary(p_task), -1) || ',"available_at":"' || orbit.time_text(p_task.available_at)
+        || '","input":' || p_task.input_json || ',"result":' || coalesce(p_task.result_json, 'null') || '}';
 end $$;

@@ -1,4 +1,4 @@
--- Purpose: writes what task_submit_v1 writes, for a whole batch, with one statement per table; a test compares the
+-- Purpose: writes what task_submit_v2 writes, for a whole batch, with one statement per table; a test compares the
 --   rows of both. It only accepts (decision 0012): it returns the responses if every item is valid, has a new key and
 --   names an enabled queue, and the application has no quota. Otherwise it writes nothing and returns null. The tasks
 --   get increasing times, so that workers claim them in the order of the arrays.

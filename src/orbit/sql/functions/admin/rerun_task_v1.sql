@@ -1,0 +1,16 @@
+-- Purpose: reruns any task (OPS-08, TSK-22).
+-- Locks: those of orbit.task_rerun
+-- Errors: OB008, OB012, OB013, OB014, OB026
+create or replace function orbit.admin_rerun_task_v1(p_task_id text, p_expected_revision bigint, p_reason text)
+returns text
+language plpgsql
+security definer
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+    v_task orbit.tasks;
+begin
+    v_task := orbit.task_rerun(null, (select t.queue_id from orbit.tasks as t where t.task_id = p_task_id), p_task_id,
+        p_expected_revision, p_reason);
+    return orbit.task_summary(v_task);
+end $$;

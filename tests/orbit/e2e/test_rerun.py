@@ -1,0 +1,148 @@
+"""Reruns of tasks and retries of deliveries, through the SDK, the CLI and the console."""
+
+import json
+
+import pytest
+from psycopg.conninfo import make_conninfo
+
+from orbit import sdk
+from orbit.cli import main
+from orbit.cli.commands import tasks as task_commands
+from orbit.console import create_console
+from seapost.console import Access
+from tests.kit.html_pages import mounted, read
+from tests.orbit.kit.invariants import assert_invariants
+
+pytestmark = pytest.mark.req("orbit:TSK-22", "orbit:OPS-08")
+
+
+@pytest.fixture
+def cli(orbit_database, capsys):
+    """Run a command as `orbit_operator`."""
+    dsn = make_conninfo(orbit_database.dsn, options="-c role=orbit_operator")
+
+    def run(line, code=0):
+        capsys.readouterr()
+        assert main.run([*line.split(), "--dsn", dsn, "--json"]) == code
+        return json.loads(capsys.readouterr().out)
+
+    return run
+
+
+@pytest.fixture
+def console(orbit_database):
+    """A console with both permissions."""
+    access = Access(actor="ana", actions=True, payloads=True)
+    return mounted(create_console(orbit_database.dsn, access=access, role="orbit_operator"))
+
+
+async def _post(console, path, **form):
+    return await console.post(path, data={"csrf": console.cookies["seapost_csrf"], "reason": "fixed", **form})
+
+
+def _park(scene, count):
+    return [scene.result('{"error":"<b>"}', outcome="failed", effect="unknown")["task_id"] for _ in range(count)]
+
+
+def _states(scene):
+    return [state for (state,) in scene.rows("select state from orbit.tasks order by created_at")]
+
+
+def test_a_rerun_adds_a_result_after_the_published_ones(orbit_server, orbit_scene):
+    """Repeats are replayed, a bulk rerun reports each task, and the quota and the action apply."""
+    scene, url = orbit_scene, orbit_server.base_url
+    subscription, (first, second, third) = scene.subscribe(), _park(scene, 3)
+    reader = scene.issue("reader", actions=("tasks:read", "tasks:create"))
+    with sdk.ManagementClient(url, scene.owner.token) as client, sdk.ManagementClient(url, reader.token) as weak:
+        parked = list(client.iter_tasks(states=["needs_review"]))
+        with pytest.raises(sdk.Forbidden):
+            weak.rerun_tasks(parked, reason="fixed")
+        queued = client.rerun_task(first, expected_revision=3, reason="fixed", idempotency_key="revision-3")
+        assert (queued.state, queued.revision, queued.result) == ("queued", 4, None)
+        scene.confirm(scene.claim()[0], "7")
+        scene.run("select orbit.quota_set_v1(null, 'shop', 1)")
+        replayed, done, refused = client.rerun_tasks(parked, reason="fixed")
+    assert (replayed, done.task_id, refused.code) == (queued, second, "APPLICATION_QUOTA_EXCEEDED")
+    assert _states(scene) == ["succeeded", "queued", "needs_review"]
+    with sdk.EventConnection.connect(url, scene.owner.token, subscription, capacity=8) as connection:
+        seen = [(one.snapshot["task_id"], one.snapshot["revision"], one.result_text) for one in connection.pull(8)]
+    assert seen == [*((task, 3, '{"error":"<b>"}') for task in (first, second, third)), (first, 6, "7")]
+    audited = "select resource_id, credential_id, detail_json::json ->> 'reason' from orbit.audit_log"
+    assert scene.rows(audited + " where action = 'task.rerun' order by created_at") == [
+        (task, scene.owner.credential_id, "fixed") for task in (first, second)
+    ]
+    assert_invariants(scene.connection)
+
+
+def test_the_command_reruns_ids_or_a_selection(cli, orbit_scene, monkeypatch):
+    """A refused task fails the command without stopping the others. A task runs even after its hundredth attempt."""
+    monkeypatch.setattr(task_commands, "BATCH", 2)
+    scene = orbit_scene
+    first, *others = _park(scene, 4)
+    scene.result(outcome="failed")
+    scene.run("update orbit.tasks set attempt_count = 100, max_attempts = 100 where task_id = %s", first)
+    for wrong in ("", "--namespace acme", f"{first} --queue orders", "--namespace acme --state running"):
+        cli(f"tasks rerun {wrong} --reason fixed", 2)
+    assert cli(f"tasks rerun {first} --revision 1 --reason fixed", 1)["refused"][0]["code"] == "REVISION_CONFLICT"
+    said = cli(f"tasks rerun task_unknown {first} --reason fixed", 1)
+    assert [one["task_id"] for one in said["refused"] + said["items"]] == ["task_unknown", first]
+    said = cli("tasks rerun --namespace acme --state needs_review --queue orders --reason fixed")
+    assert [one["task_id"] for one in said["items"]] == others
+    scene.confirm(scene.claim()[0], "1")
+    assert _states(scene) == ["succeeded", "queued", "queued", "queued", "failed"]
+
+
+async def test_the_console_explains_and_reruns(console, orbit_scene):
+    """Only the ticked tasks are rerun, and one that changed after the page was loaded is reported."""
+    scene = orbit_scene
+    tasks = _park(scene, 3)
+    assert 'handler failed {"error":"<b>"}' in await read(console, "/tasks")
+    assert "The handler failed" in await read(console, "/task", id=tasks[0])
+    assert (await _post(console, "/task/rerun", id=tasks[0], revision=2)).status_code == 409
+    assert (await _post(console, "/task/rerun", id=tasks[0], revision=3)).status_code == 200
+    assert "UTC ana (console): fixed" in await read(console, "/task", id=tasks[0])
+    page = {f"id{row}": task for row, task in enumerate(tasks)} | {f"revision{row}": 3 for row in range(3)}
+    assert (await _post(console, "/tasks/rerun", **page)).status_code == 400
+    assert "Queued 1 of 1" in (await _post(console, "/tasks/rerun", ticked1="on", **page)).text
+    assert _states(scene) == ["queued", "queued", "needs_review"]
+    partly = await _post(console, "/tasks/rerun", scope="page", **page)
+    assert (partly.status_code, "Queued 1 of 3" in partly.text) == (409, True)
+    assert _states(scene) == ["queued"] * 3
+
+
+@pytest.mark.req("orbit:RTY-07")
+async def test_an_operator_retries_exhausted_deliveries(console, orbit_database, orbit_scene):
+    """One or all, in the console; the command is tested below."""
+    subscription, (first, *_) = _exhaust(orbit_scene)
+    assert "Retry deliveries" in await read(console, f"/subscriptions/{subscription}")
+    auditor = mounted(create_console(orbit_database.dsn, access=Access(), role="orbit_auditor"))
+    assert "Retry deliveries" not in await read(auditor, f"/subscriptions/{subscription}")
+    assert (await _post(console, "/subscription/retry", id=subscription, attempts=101)).status_code == 400
+    await _post(console, "/subscription/retry", id=subscription, delivery=first, attempts=1)
+    assert "retry: 2." in (await _post(console, "/subscription/retry", id=subscription, attempts=3)).text
+    stored = orbit_scene.rows("select state, attempt_budget from orbit.event_deliveries order by event_sequence")
+    assert stored == [("PENDING", 2), ("PENDING", 4), ("PENDING", 4)]
+
+
+@pytest.mark.req("orbit:RTY-07")
+def test_the_command_retries_exhausted_deliveries(cli, orbit_scene):
+    """Each retry is audited, and a closed subscription is refused."""
+    subscription, (first, *others) = _exhaust(orbit_scene)
+    retry = f"subscriptions retry {subscription} --reason fixed"
+    assert [one["attempt_budget"] for one in cli(f"{retry} --delivery {first} --add 2")["items"]] == [3]
+    cli(f"{retry} --delivery {first}", 1)
+    assert [one["delivery_id"] for one in cli(retry)["items"]] == others
+    assert len(orbit_scene.lease(subscription).leases) == 3
+    assert orbit_scene.value("select count(*) from orbit.audit_log where action = 'event.delivery.retried'") == 3
+    cli(f"subscriptions close {subscription} --reason done --discard")
+    cli(retry, 1)
+
+
+def _exhaust(scene):
+    subscription = scene.subscribe(max_attempts=1)
+    scene.results(3)
+    deliveries = [one.delivery_id for one in scene.lease(subscription).leases]
+    for delivery in deliveries:
+        scene.age_lease(delivery)
+    scene.lease(subscription)
+    return subscription, deliveries
