@@ -1,4 +1,9 @@
 """Compatibility with every release: its public surface, its migrations and the data that it stored."""
 
-RELEASES = {"0.1.0": "50838a4", "0.2.0": "1169abb"}
+RELEASES = {"0.1.0": "50838a4", "0.2.0": "1169abb", "0.3.0": "ddafbeec"}
 """The commit of each release, oldest first."""
+
+
+def since(first):
+    """This release and the later ones."""
+    return list(RELEASES)[list(RELEASES).index(first) :]

@@ -47,9 +47,11 @@ class Installation:
     def run(self, line, *, code=0, **env):
         """Run a command line to its end and check its exit code."""
         program, *arguments = line.split()
-        done = commands.finished(
-            Path(sys.executable).with_name(program), arguments, folder=self.folder, env=self.env | env
-        )
+        options = {"folder": self.folder, "env": self.env | env}
+        if forked := getattr(commands, program, None):  # saves the imports
+            done = forked(*arguments, **options)
+        else:
+            done = commands.finished(Path(sys.executable).with_name(program), arguments, **options)
         assert done.code == code, f"{line}\n{done.stdout}{done.stderr}"
         return done
 
@@ -103,7 +105,7 @@ def empty():
 
 @contextmanager
 def restored(name, release="0.1.0"):
-    """The installation as the release left it."""
+    """The installation as the release left it. The block must upgrade it: afterwards `doctor` has to pass."""
     with empty() as site:
         with tarfile.open(Path(__file__).with_name("stored") / release / f"{name}.tar.xz") as tar:
             for member in tar:
@@ -116,6 +118,14 @@ def restored(name, release="0.1.0"):
         subprocess.run(load, cwd=site.folder, check=True)
         site.client = json.loads((site.folder / "client.json").read_bytes())
         yield site
+        _examine(site)
+
+
+def _examine(site):
+    files = {path.name for path in site.folder.glob("*.toml")}
+    lines = ["seapost doctor", "seapost doctor --consumer"] if "seapost.toml" in files else ["orbit doctor"]
+    for line in ["oceanway doctor"] if "oceanway.toml" in files else lines:
+        assert "is obsolete" not in site.run(line).stdout
 
 
 @contextmanager

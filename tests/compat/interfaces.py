@@ -25,6 +25,7 @@ from orbit.server.http.app import create_app as orbit_app
 from orbit.server.ws.endpoint import add_event_endpoint
 from seapost.cli.monitor import monitoring
 from seapost.cli.settings import known_fields
+from seapost.database.installer import migrate
 from seapost.server.receiver import create_app as receiver_app
 from seapost.telemetry import catalog
 from tests.compat.python_names import PACKAGES
@@ -166,8 +167,10 @@ async def routes():
 
 def sql_objects(server):
     """Functions and views of every schema, from the catalogs of newly installed databases."""
-    found = {}
+    found, api_tree = {}, _attributes("oceanway.api.schema").get("api_tree")
     for database in [new_orbit_database(server), *(new_database(server, one) for one in Database)]:
+        if api_tree and database.connect().execute("select to_regnamespace('billing')").fetchone()[0]:
+            migrate(database.dsn, tree=api_tree())
         found.update(database.connect().execute(SQL_OBJECTS).fetchall())
         server.drop(database)
     return found

@@ -1,11 +1,12 @@
 """Runs the services that exist from release 0.2.0 on, for the writers and the tests."""
 
 import asyncio
+import socket
 from contextlib import contextmanager
 
 from oceanway.client import Client
 from tests.kit import commands
-from tests.kit.eventually import eventually_async
+from tests.kit.eventually import eventually, eventually_async
 from tests.kit.serving import free_port
 from tests.kit.webhooks import OLD, endpoint, status
 
@@ -29,9 +30,20 @@ def dispatch_parcels(site, *, until, **env):
     return asyncio.run(run())
 
 
+def _listens(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
 @contextmanager
 def oceanway_api(site):
     """Run `oceanway api`, kill it after the block, and give a function that makes a client for a key."""
     port, program = free_port(), commands.PROGRAM.with_name("oceanway")
-    with commands.Running("api", "--port", str(port), folder=site.folder, env=site.env, program=program):
-        yield lambda key: Client(f"http://127.0.0.1:{port}", key)
+    url = site.env["OCEANWAY_API_URL"] = f"http://127.0.0.1:{port}"
+    with commands.Running("api", "--port", str(port), folder=site.folder, env=site.env, program=program) as api:
+        try:
+            eventually(lambda: _listens(port), what="the API's start", deadline_seconds=90)
+        except AssertionError as error:
+            error.add_note("".join(api.stderr))
+            raise
+        yield lambda key: Client(url, key)

@@ -18,6 +18,8 @@ from tests.kit.oceanway.lives import Attempt, Life
 from tests.kit.orbit.server import serving
 from tests.kit.serving import free_port
 
+pytestmark = pytest.mark.timeout(300)
+
 FACTS = ("seapost.outbox_events", "seapost.inbox_receipts", "seapost.outbox_deliveries", "seapost.outbox_quarantine")
 OCEANWAY = [f"oceanway_{name}" for name in ("core", "execution", "gateway", "metering", "billing")]
 BILLING = """select e.aggregate_id, d.status, d.attempt_count
@@ -84,7 +86,7 @@ def test_seapost_verifies_and_restores_the_archive(shop, release):
 
     envelopes = "select event_id, event_envelope from seapost.outbox_events"
     assert set(shop.rows("postgres", envelopes)) < set(shop.rows("outbox", envelopes))
-    assert shop.deliveries("postgres") == {"acknowledged": {"0.1.0": 4, "0.2.0": 8}[release]}
+    assert shop.deliveries("postgres") == {"acknowledged": {"0.1.0": 4, "0.2.0": 8, "0.3.0": 8}[release]}
 
 
 def test_orbit_finishes_tasks_and_delivers_unacknowledged_results(release):

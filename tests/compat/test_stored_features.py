@@ -8,13 +8,13 @@ import pytest
 
 from oceanway.client import ApiError
 from orbit.sdk import EventConnection, HistoryExpired, ManagementClient, Worker
-from tests.compat import RELEASES
+from tests.compat import since
 from tests.compat.installation import restored, unchanged
 from tests.compat.services import dispatch_parcels, oceanway_api
 from tests.kit.eventually import eventually
 from tests.kit.orbit.server import serving
 
-pytestmark = pytest.mark.parametrize("release", list(RELEASES)[1:])
+pytestmark = [pytest.mark.parametrize("release", since("0.2.0")), pytest.mark.timeout(300)]
 
 FACTS = ("seapost.outbox_redeliveries", "seapost.redelivery_jobs", "seapost.outbox_quarantine_history")
 GENERATIONS = """select e.aggregate_id, g.destination, g.generation, g.status
@@ -68,6 +68,7 @@ def test_seapost_continues_generations_ordered_keys_delays_and_webhooks(release)
             "quarantined": 1,
         }
 
+        [(real_clock,)] = site.rows("outbox", "select pg_get_functiondef('seapost.clock_now'::regproc)")
         _set_clock(site, "due")
         site.run("seapost redelivery resume interrupted --actor ada")
         called = _dispatch(site, {"acknowledged": 19, "pending": 4, "quarantined": 1})
@@ -85,6 +86,8 @@ def test_seapost_continues_generations_ordered_keys_delays_and_webhooks(release)
         assert len(receipts) == 4
         assert receipts < set(site.rows("outbox", WEBHOOK_RECEIPTS))
         assert site.rows("outbox", "select * from seapost.audit_places") == []
+        with psycopg.connect(site.dsn("outbox")) as connection:
+            connection.execute(real_clock)
 
 
 def test_orbit_continues_a_cleaned_journal(release):
@@ -113,6 +116,18 @@ def test_orbit_continues_a_cleaned_journal(release):
         site.run("orbit events verify history.jsonl")
 
 
+def _upgrade_beside_an_old_process(site, *, has_obsolete):
+    """One idle client of any database keeps the obsolete objects of all, until `--post`."""
+    left = "select from pg_proc where proname = 'outbox_append_one'"
+    with psycopg.connect(site.dsn("oceanway_gateway"), autocommit=True):
+        output = site.run("oceanway init").stdout
+        if has_obsolete:
+            assert "run `oceanway init --post`" in output
+            assert site.rows("oceanway_core", left)
+        site.run("oceanway init --post")
+    assert not site.rows("oceanway_core", left)
+
+
 def test_oceanway_bills_the_runs_of_an_api_tenant(release):
     """Keys keep their scopes, and each run is billed once, exactly, at the prices of its admission."""
     with restored("oceanway", release) as site:
@@ -121,7 +136,7 @@ def test_oceanway_bills_the_runs_of_an_api_tenant(release):
         where run_id like '%|open' and outcome is null returning run_id"""
         assert len(site.rows("oceanway_billing", keep_open)) == 1
         with unchanged(site, ["oceanway_billing"], ("api.key", "api.price_book", "api.run", "billing.ledger_entry")):
-            site.run("oceanway init")
+            _upgrade_beside_an_old_process(site, has_obsolete=release == "0.2.0")
         keys = site.client["keys"]
         with site.pipeline() as pipeline, oceanway_api(site) as connect, connect(keys["all"]) as client:
             for name, status in (("reader", 403), ("revoked", 401)):

@@ -12,9 +12,13 @@ import tomllib
 from datetime import UTC, datetime
 from pathlib import Path
 
-from tests.compat import RELEASES
+from tests.compat import RELEASES, since
 
-PARTS = ("surface", "seapost_data", "orbit_data", "oceanway_data")
+PARTS = {
+    **dict.fromkeys(["surface", "seapost_data", "orbit_data", "oceanway_data"], "0.1.0"),
+    **dict.fromkeys(["streams_data", "books_data"], "0.3.0"),
+}
+"""Each writer, and the first release that has its features."""
 COMPAT = Path(__file__).resolve().parents[1]
 WRITTEN_AT = datetime(2025, 2, 1, tzinfo=UTC)
 SLEEP = "import select, time\ntime.sleep = lambda seconds: select.select([], [], [], seconds)\n"
@@ -33,8 +37,9 @@ def main(release="", *parts):
     """Write these parts; the writers and the commands that they start import the released packages and test kit."""
     if release not in RELEASES:
         sys.exit(f"Name a release: {', '.join(RELEASES)}.")
-    if unknown := set(parts) - set(PARTS):
-        sys.exit(f"Unknown part {min(unknown)}; choose from {', '.join(PARTS)}.")
+    known = [part for part, first in PARTS.items() if release in since(first)]
+    if unknown := set(parts) - set(known):
+        sys.exit(f"Unknown part {min(unknown)}; choose from {', '.join(known)}.")
     with tempfile.TemporaryDirectory() as export:
         tree = subprocess.check_output(["git", "archive", RELEASES[release]], cwd=COMPAT.parents[1])
         subprocess.run(["tar", "-xm"], input=tree, cwd=export, check=True)
@@ -49,7 +54,7 @@ def main(release="", *parts):
         probe = [sys.executable, "-c", "import orbit; print(orbit.__file__)"]
         imported = subprocess.check_output(probe, cwd=export, env=env, text=True)
         assert imported.startswith(export), f"{imported} hides the released code"
-        for part in parts or PARTS:
+        for part in parts or known:
             folder = COMPAT / ("surface" if part == "surface" else "stored") / release
             folder.mkdir(exist_ok=True)
             writer = [sys.executable, "-m", f"tests.compat.generate.{part}", folder]

@@ -13,8 +13,9 @@ def _key(site, *scopes):
 
 
 @contextmanager
-def tenant(site, pipeline):
+def tenant(site, pipeline, release):
     """Settle runs before the block. After it, leave work that a blocked forwarder has not passed on."""
+    own_run = {} if release == "0.2.0" else {"own_run": True}  # `books_data` has the calls that share a window
     keys = site.client["keys"] = {"all": _key(site, "read", "meter", "manage")}
     keys |= {"reader": _key(site, "read"), "revoked": _key(site, "read")}
     site.run(f"oceanway key revoke {keys['revoked'].partition('.')[0]}")
@@ -27,7 +28,7 @@ def tenant(site, pipeline):
         client.top_up("acme", 10, reference="first")
         client.publish_prices("mini", {"input_tokens": "0.15"}, per=1_000_000)
         for run_id in ("settled", "corrected", "closed", "open"):
-            client.admit("acme", "mini", reserve=1, run_id=run_id)
+            client.admit("acme", "mini", reserve=1, run_id=run_id, **own_run)
         for run_id in ("settled", "corrected"):
             client.close_run(run_id, {"input_tokens": 1_001})
 
@@ -41,6 +42,6 @@ def tenant(site, pipeline):
         gateway.execute("lock table seapost.event in share mode")
         client.correct("corrected", {"input_tokens": 2_001})
         client.close_run("closed", {"input_tokens": 3_001})
-        client.admit("acme", "mini", reserve=1, run_id="expired")
+        client.admit("acme", "mini", reserve=1, run_id="expired", **own_run)
         client.report("expired", {"input_tokens": 4_001})
         eventually(lambda: site.rows("postgres", "select from pg_locks where not granted"), what="the forwarder")

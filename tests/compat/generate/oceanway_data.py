@@ -37,7 +37,7 @@ def write(site, release):
     """Leave one run at each stage, and from 0.2.0 on a tenant of the API."""
     api = None if release == "0.1.0" else import_module(f"{__package__}.oceanway_api_data")
     site.run("oceanway init --server user=postgres")  # host and port come from PGHOST and PGPORT
-    with site.pipeline() as pipeline, api.tenant(site, pipeline) if api else nullcontext():
+    with site.pipeline() as pipeline, api.tenant(site, pipeline, release) if api else nullcontext():
         _execute(site, pipeline, "settled", "100")
         _start(site, pipeline, "open")
         pipeline.settle()

@@ -1,0 +1,103 @@
+"""Today's code keeps the books that a release wrote through OceanWay's API, and bills its work in flight."""
+
+from datetime import UTC, date, datetime
+
+import pytest
+
+from oceanway.api.balances import BalanceWatch
+from oceanway.client import Conflict, InsufficientFunds, UsageRecord
+from oceanway.installation.layout import Database
+from tests.compat import since
+from tests.compat.books import answers, import_usage, post_windows
+from tests.compat.installation import restored, unchanged
+from tests.compat.services import oceanway_api
+from tests.kit.eventually import eventually
+
+FACTS = ("api.price_book", "api.period", "api.statement", "api.import", "api.record", "billing.ledger_entry")
+KEEP_OPEN = "update api.call set expires_at = now() + interval '1 hour' where call_id = 'open' returning 1"
+
+
+def _released_part(current, released):
+    """The current answer without the fields that were added since."""
+    if isinstance(current, dict) and isinstance(released, dict):
+        return {name: _released_part(value, released[name]) for name, value in current.items() if name in released}
+    if isinstance(current, list) and isinstance(released, list) and len(current) == len(released):
+        return [*map(_released_part, current, released)]
+    return current
+
+
+def _check_work_in_flight(site, pipeline, client):
+    """Each call is billed at the price of its admission, which is 2; a new one pays 3."""
+    client.close_run("open", {"input_tokens": 4})
+    client.admit("busy", "model", reserve=20, run_id="new")
+    client.close_run("new", {"input_tokens": 5})
+    eventually(lambda: "open" not in {run.state for run in client.runs(["reported", "silent"])}, what="expiry")
+    post_windows(site, pipeline)
+    expected = {"raised": 22, "lowered": 18, "in-closed-window": 2, "in-open-window": 4}
+    expected |= {"open": 8, "reported": 6, "silent": 0, "new": 15}
+    runs = client.list_runs("busy").runs
+    assert {run.id: (run.state, run.total) for run in runs} == {name: ("settled", n) for name, n in expected.items()}
+    assert {one.value: one.total for one in client.totals("stage", "busy")} == {
+        "open": 8,
+        "reported": 6,
+        "silent": 0,
+        None: 61,
+    }
+    busy = client.account("busy")
+    assert (busy.charged, busy.reserved, busy.available) == (75, 0, 425)
+
+
+def _check_payments(site, pipeline, client):
+    """References are still posted once, credit expires, and a top-up pays the debt."""
+    client.top_up("acme", 200, reference="second", occurred_at=datetime(2024, 12, 3, tzinfo=UTC))
+    with pytest.raises((Conflict, InsufficientFunds)):
+        client.refund("acme", 151, reference="too-much", top_up="second")
+    assert client.void("acme", "second").balance == 1_000 - 15 - 14 - 8 - 4
+    assert client.account("debtor").debt == 6
+    client.top_up("debtor", 20, reference="repayment")
+    BalanceWatch(pipeline.pools[Database.BILLING], has_webhook=False).step(100)
+
+    def balances():
+        post_windows(site, pipeline)
+        debtor, promo = client.account("debtor"), client.account("promo")
+        return (debtor.debt, debtor.available, promo.credit, promo.balance) == (0, 14, 5, 105)
+
+    eventually(balances, what="the paid debt and the expired credit", deadline_seconds=60)
+
+
+def _check_imports_and_months(site, pipeline, client):
+    """Billed rows and records are duplicates, undone rows are free, and the next close states the adjustments."""
+    fields = {"account": "acme", "price_book": "model", "usage": {"input_tokens": 2}, "tags": {"project": "search"}}
+    repeated = UsageRecord(id="late", occurred_at=datetime(2024, 12, 20, tzinfo=UTC), **fields)
+    assert [one.status for one in client.record([repeated])] == ["duplicate"]
+    [billed] = [one for one in client.imports() if one.state == "billed"]
+    for account in ("importer", "undone"):
+        import_usage(site, account)
+        assert client.account(account).balance == 100 - 24
+    client.undo_import(billed.id, wait_seconds=0)
+    post_windows(site, pipeline)
+    assert client.account("importer").balance == 100
+
+    assert client.close_period("2025-01").time_zone == "Europe/Berlin"
+    january = client.statement("acme", period="2025-01")
+    assert (january.opening_balance, january.adjusted, january.closing_balance) == (1_112, 5 - 6 + 4, 1_109)
+    assert client.price_book("model", at=date(2024, 11, 30)).version == "1"
+
+
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("release", since("0.3.0"))
+def test_oceanway_keeps_the_books_and_continues_them(release):
+    """The API answers as the release did, and the closed months stay the same while the books go on."""
+    with restored("books", release) as site:
+        assert site.rows("oceanway_billing", KEEP_OPEN)
+        with unchanged(site, ["oceanway_billing"], FACTS):
+            site.run("oceanway init")
+        released = site.client["answers"]
+        with site.pipeline() as pipeline, oceanway_api(site) as connect, connect(site.client["key"]) as client:
+            assert _released_part(answers(client), released) == released
+            _check_work_in_flight(site, pipeline, client)
+            _check_payments(site, pipeline, client)
+            _check_imports_and_months(site, pipeline, client)
+            closed = released["statements"][:2]
+            assert _released_part(answers(client)["statements"][:2], closed) == closed
+        site.run("oceanway prove")
