@@ -39,6 +39,15 @@ $(LOWEST)/.installed: requirements/lowest.txt pyproject.toml | $(BIN)/python
 	@$(LOWEST)/bin/pip -qq install --no-deps --no-build-isolation --editable .
 	@touch $@
 
+PROVIDERS := build/providers
+
+$(PROVIDERS)/.installed: requirements/providers.txt pyproject.toml | $(BIN)/python
+	@echo "setting up $(PROVIDERS)"
+	@$(BIN)/python -m venv --clear $(PROVIDERS)
+	@$(PROVIDERS)/bin/pip -qq install --no-compile --require-hashes --no-deps --only-binary :all: -r requirements/providers.txt
+	@$(PROVIDERS)/bin/pip -qq install --no-deps --no-build-isolation --editable .
+	@touch $@
+
 # The comparison systems run on Seapost's own interpreter; the benchmarks refuse any other.
 RIVALS := build/bench-venv
 RIVALS_DONE := $(dir $(RIVALS)).rivals
@@ -92,6 +101,9 @@ test-browser: venv build/axe/.installed ##verify Test the console in Chromium (D
 test-monitoring: venv ##verify Test the alert rules and the dashboard (Debian: apt-get install prometheus)
 	@$(TEST_ENV) $(BIN)/python -m pytest $(PYTEST_ARGS) tests/prometheus
 
+test-providers: $(PROVIDERS)/.installed ##verify Bill what the providers' real SDKs return, and compare imported prices with LiteLLM's calculator
+	@PYTHONDONTWRITEBYTECODE= $(PROVIDERS)/bin/python -m tests.providers
+
 test-size: venv ##verify Check query plans with a backlog of a million deliveries
 	@SEAPOST_PLAN_ROWS=1000000 $(BIN)/python -m pytest -n 0 tests/db/test_plans_at_size.py
 
@@ -117,8 +129,9 @@ fencing: venv ##verify Check that every operation and driver rejects stale fenci
 fencing-rivals: venv rivals ##verify Compare how Seapost and other queues handle a stale acknowledgement
 	@$(BIN)/python -m benchmarks.fencing
 
-operations: venv ##verify Check random sequences of operator actions against a model (SEED=n SEEDS=n)
-	@$(TEST_ENV) $(BIN)/python -m tests.operations --seed $(SEED) --seeds $(SEEDS) --jobs $(WORKERS)
+operations: venv ##verify Check random sequences of operator actions against a model (SEED=n SEEDS=n PROJECTION=1)
+	@$(TEST_ENV) $(BIN)/python -m tests.operations --seed $(SEED) --seeds $(SEEDS) --jobs $(WORKERS) \
+		$(if $(PROJECTION),--projection)
 
 faults: venv $(if $(FAULT),,operations) ##verify Run `operations` and the fault-injection matrix; over 30 min (SEED=n ROUNDS=n FAULT=name)
 	@$(BIN)/python -m tests.fault.matrix --seed $(SEED) --rounds $(or $(ROUNDS),20) $(addprefix --fault ,$(FAULT))

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import os
 import signal
+import sys
+
+import pytest
 
 # A shell lets what it starts in the background ignore Ctrl-C, and every process below inherits that.
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
@@ -29,3 +32,10 @@ pytest_plugins = [
     "tests.kit.sql_files",
     "tests.kit.trace",
 ]
+
+
+@pytest.fixture(autouse=True)
+def _own_routes() -> None:
+    """Appends compare the routes of every application in the process, which must not be those of other tests."""
+    if route_check := sys.modules.get("seapost.outbox.route_check"):
+        route_check.forget()

@@ -1,6 +1,7 @@
 """What every broker must do. Each check gets a `Stream` of its own, so that they can run side by side."""
 
 import asyncio
+import itertools
 import time
 from collections import defaultdict
 from contextlib import AsyncExitStack, suppress
@@ -9,6 +10,7 @@ from uuid import uuid4
 
 from seapost.transport.brokers.interface import BrokerUnavailable, Confirmed, Message
 from tests.brokers.servers import BYTES_MAX
+from tests.kit.cancelling import cancel_at_each_await
 from tests.kit.eventually import eventually_async
 
 SECONDS = 45
@@ -71,14 +73,14 @@ class Stream(AsyncExitStack):
         await retried(attempt)
 
 
-async def read(subscription, wanted, *, acknowledges=lambda _: True):
+async def read(subscription, wanted, *, acknowledges=lambda _: True, limit=50):
     """Fetch at least once, and until the wanted IDs have arrived. Return everything that did."""
     messages, missing = [], set(map(str, wanted))
 
     async def step():
         with suppress(BrokerUnavailable):
-            batch = await subscription.fetch(50, 0.1)
-            assert len(batch) <= 50
+            batch = await subscription.fetch(limit, 0.1)
+            assert len(batch) <= limit
             await subscription.acknowledge([one for one in batch if acknowledges(one.message)])
             messages.extend(one.message for one in batch)
             missing.difference_update(one.message.id for one in batch)
@@ -185,18 +187,41 @@ async def a_large_message_fails_alone(stream):
     assert 2 not in numbers(await read(subscription, set(range(9)) - {2}))
 
 
-async def a_cancelled_fetch_loses_nothing(stream):
-    """Fetches are cancelled at various moments while messages arrive."""
-    subscription = await stream.subscribe()
-    await stream.publish(numbered([0]))
-    await read(subscription, [0])
-    for number in range(1, 11):
-        fetching = asyncio.create_task(subscription.fetch(10, 1))
-        await stream.publish(numbered([number]))
-        await asyncio.sleep(number / 2_000)
-        fetching.cancel()
-        await asyncio.gather(fetching, return_exceptions=True)
-    await read(subscription, range(1, 11))
+async def cancellation_leaks_nothing(stream):
+    """Each call is cancelled at each of its awaits. Small fetches then still flow, and no message is lost."""
+    subscription, counter = await stream.subscribe(), itertools.count()
+    sent, arrived, held = set(), set(), []
+
+    async def publish():
+        await stream.publish(numbered(new := [next(counter), next(counter)]))
+        sent.update(new)
+        return new
+
+    async def flows():
+        arrived.update(numbers(await read(subscription, await publish(), limit=2)))
+
+    async def hold():
+        await publish()
+        held[:] = await eventually_async(lambda: subscription.fetch(2, 0.1), what="messages")
+
+    async def hold_as_done():
+        await hold()
+        arrived.update(numbers(one.message for one in held))
+
+    async def join():
+        stream.push_async_callback((await stream.publisher.subscribe("other", "beginning")).close)
+
+    def publish_unwanted():
+        return stream.publisher.publish(numbered([-1, -2]), timeout_seconds=SECONDS)
+
+    await flows()
+    await cancel_at_each_await(publish_unwanted, flows)
+    await cancel_at_each_await(lambda: subscription.fetch(2, 0.1), flows, before=hold)
+    await cancel_at_each_await(lambda: subscription.acknowledge(held), flows, before=hold_as_done)
+    for connecting in (stream.publisher.check, join):  # a connection that stays open shows as a task left behind
+        await cancel_at_each_await(connecting, lambda: asyncio.sleep(0))
+    await flows()
+    await read(subscription, sent - arrived, limit=2)
 
 
 CHECKS = [
@@ -206,7 +231,7 @@ CHECKS = [
     processes_share_a_subscription,
     a_subscription_starts_where_it_says,
     a_large_message_fails_alone,
-    a_cancelled_fetch_loses_nothing,
+    cancellation_leaks_nothing,
 ]
 
 

@@ -11,7 +11,7 @@ from cloudevents.core.formats.json import JSONFormat
 
 from seapost.runtime.transports import open_broker
 from seapost.transport.brokers import jetstream
-from seapost.transport.brokers.interface import BrokerUnavailable, Message
+from seapost.transport.brokers.interface import BrokerUnavailable, Confirmed, Message
 from seapost.transport.brokers.settings import BrokerSettings
 from tests.brokers import servers
 from tests.brokers.conformance import HEADERS, Stream, conforms, numbered, read, survives_a_wipe
@@ -48,12 +48,13 @@ async def test_nats(tmp_path, monkeypatch):
         new_stream = partial(Stream, partial(connect, url=cluster.url))
 
         async def others_read_cloudevents(stream):
-            """The SDK has no binding for NATS, whose binary mode is that of HTTP."""
+            """The SDK has no binding for NATS, which differs from that for HTTP in the content type."""
             await stream.publish([EVENT])
             async with nats_kit.Deployment(tmp_path, cluster.url).client() as client:
                 name = f"seapost_{stream.name.replace('.', '~')}_stream"
                 assert (await client.jetstream().stream_info(name)).config.num_replicas == 3
                 raw = await (await client.jetstream().subscribe(name.replace("_", "."), stream=name)).next_msg(20)
+            assert raw.headers["ce-datacontenttype"] == "application/json"
             assert_is_the_event(http.from_binary(http.HTTPMessage(raw.headers, raw.data), JSONFormat()))
 
         await conforms(new_stream, others_read_cloudevents)
@@ -63,6 +64,47 @@ async def test_nats(tmp_path, monkeypatch):
             cluster.kill(0)
             await stream.publish(numbered([30]))
             await read(subscription, [30])
+
+
+async def test_nats_with_limits(tmp_path):
+    """A small stream drops only what every subscriber has taken, and the server's consumer limits are followed."""
+    server, config = nats_kit.servers(tmp_path), tmp_path / "0.conf"
+    limits = "limits { max_ack_pending: 500, max_request_batch: 20 }"
+    config.write_text(config.read_text().replace("jetstream {", f"jetstream {{ {limits},"))
+    with server as one:
+        async with Stream(partial(connect, url=one.url, nats_stream_bytes_max=65_536)) as stream:
+            await stream.publish(numbered([0]))
+            quick, slow, count = await stream.subscribe("quick"), await stream.subscribe("slow"), 1
+
+            async def publishes():
+                # Large, because server 2.9 drops an old message if only the overhead of a new one does not fit.
+                message = Message(str(count), "key", b"x" * 2_000, HEADERS)
+                return (await stream.publisher.publish([message], timeout_seconds=30))[0]
+
+            while type(result := await publishes()) is Confirmed:
+                count += 1
+            assert result.kind == "full"
+            await eventually_async(partial(_fetches, quick, 20))
+            await read(quick, range(count))
+            assert (await publishes()).kind == "full"
+            await read(slow, range(count))
+            for start in range(count, count + 800, 50):
+                await stream.publish(numbered(range(start, start + 50)))
+                for subscription in (quick, slow):
+                    await read(subscription, range(start, start + 50))
+
+
+async def _fetches(subscription, count):
+    return len(await subscription.fetch(50, 0.1)) == count
+
+
+async def a_queue_made_in_advance_is_read(channel, stream):
+    """Its arguments differ from Seapost's."""
+    name = f"seapost.{stream.name}"
+    queue = await channel.declare_queue(f"{name}:billing.eu", durable=True, arguments={"x-queue-type": "quorum"})
+    await queue.bind(await channel.declare_exchange(name, "fanout", durable=True))
+    await stream.publish(numbered([1]))
+    await read(await stream.subscribe(), [1])
 
 
 async def test_rabbitmq(tmp_path, caplog):
@@ -115,6 +157,8 @@ async def test_rabbitmq(tmp_path, caplog):
         async with await aio_pika.connect(f"amqp://ada:hunter2@127.0.0.1:{port}") as plain:
             channel = await plain.channel()
             await conforms(new_stream, others_read_cloudevents, logs_in, a_deleted_queue_is_declared_again)
+            async with new_stream() as stream:
+                await a_queue_made_in_advance_is_read(channel, stream)
             async with new_stream() as stream:
                 await survives_a_wipe(stream, wipe, start)
     assert "hunter2" not in caplog.text

@@ -1,12 +1,20 @@
-"""From an append to a handler, through RabbitMQ and Kafka. The demo does the same on NATS."""
+"""From an append to a handler, through each broker at its shipped settings."""
 
 from contextlib import contextmanager
 
 import pytest
 
 from tests.brokers import servers
+from tests.kit import broker as nats_kit
 from tests.kit.eventually import eventually_async
 from tests.kit.streams import Stream
+
+
+@contextmanager
+def nats(folder):
+    """A private server."""
+    with nats_kit.servers(folder / "nats") as server:
+        yield server.url
 
 
 @contextmanager
@@ -27,7 +35,7 @@ def kafka(_folder):
 
 
 @pytest.mark.req("STR-01", "STR-02", "STR-03")
-@pytest.mark.parametrize("broker", [rabbitmq, kafka])
+@pytest.mark.parametrize("broker", [nats, rabbitmq, kafka])
 async def test_a_subscriber_applies_each_key_in_order_once(database_server, tmp_path, broker):
     """Signatures and manifests survive each broker's headers, and a republication changes nothing."""
     with broker(tmp_path) as url:
@@ -45,5 +53,22 @@ async def test_a_subscriber_applies_each_key_in_order_once(database_server, tmp_
             await books.applies(15)
             await books.reaches(state="ok", held=0, rejected=0)
         assert [books.applied(key) for key in ("Zürich", "b", "c")] == [[1, 2, 3, 4, 5]] * 3
+        for service in stream.services:
+            service.close()
+
+
+@pytest.mark.req("STR-02")
+async def test_a_kafka_subscriber_outlasts_a_long_rebalance(database_server, tmp_path):
+    """A second process joins. The mock's rebalance lasts about a session timeout, which is longer than a call's."""
+    with kafka(tmp_path) as url:
+        stream = Stream(database_server, tmp_path, url)
+        shop, books = await stream.producer(), await stream.subscriber(gap_seconds=30)
+        async with shop.worker(), books.worker():
+            await eventually_async(lambda: books.status().get("producers"), deadline_seconds=60)
+            async with books.worker():
+                for number in range(20):
+                    shop.append(f"key-{number}", 1)
+                await eventually_async(lambda: all(books.applied(f"key-{n}") for n in range(20)), deadline_seconds=60)
+                await eventually_async(lambda: books.status()["lag"] == 0, deadline_seconds=60)
         for service in stream.services:
             service.close()

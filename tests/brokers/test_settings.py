@@ -1,6 +1,7 @@
 """Wrong settings, the options of the Kafka client, and the check of `seapost doctor`."""
 
 from concurrent.futures import Future
+from types import SimpleNamespace
 
 import pytest
 
@@ -8,7 +9,7 @@ from seapost.errors import InvalidSetting
 from seapost.runtime.transports import open_broker
 from seapost.transport.brokers.interface import BrokerUnavailable
 from seapost.transport.brokers.settings import BrokerSettings
-from tests.brokers.conformance import Stream, numbered
+from tests.brokers.conformance import Stream, numbered, until_lag
 from tests.brokers.servers import MockKafka
 from tests.kit import commands
 from tests.kit.broker import servers
@@ -43,6 +44,8 @@ def test_wrong_settings_name_the_field_and_no_secret():
         ("kafka://host:99999", {}, "url"),
         ("kafka://host,kafkas://other", {}, "url"),
         ("kafka://host", {"kafka_password": "hunter2"}, "kafka_user"),
+        ("kafka://host", {"kafka_options": ["hunter2"]}, "kafka_options"),
+        ("kafka://host", {"kafka_options": ["acks=hunter2"]}, "kafka_options"),
         ("kafkas://host", {"kafka_certificate_file": "absent.pem"}, "kafka_certificate_file"),
     ]
     for url, settings, field in cases:
@@ -84,8 +87,45 @@ async def test_only_a_publisher_creates_the_kafka_topic(monkeypatch):
             await stream.broker(kafka_provision=False).check()
         assert requests == []
         await stream.publish(numbered(range(3)))
-        assert (requests, await subscription.lag()) == ([(12, 3, "2")], 3)
+        await until_lag(subscription, 3)
+    async with Stream(lambda name: connect(name, f"kafka://127.0.0.1:{cluster.port}", kafka_replicas=2)) as stream:
+        await stream.publish(numbered([1]))
+    assert requests == [(12, 3, "2"), (12, 2, "1")]
     cluster.stop()
+
+
+async def test_a_compacted_kafka_topic_is_refused(monkeypatch):
+    """By `doctor` and by publishers. The mock has no controller or configurations, so their answers are simulated."""
+    cluster = MockKafka()
+    cluster.create("seapost.orders")
+
+    class Admin(kafka.AdminClient):
+        def list_topics(self, *arguments, **options):
+            found = super().list_topics(*arguments, **options)
+            found.controller_id = min(found.brokers)
+            return found
+
+        def describe_configs(self, resources, **_):
+            answer = Future()
+            answer.set_result({"cleanup.policy": SimpleNamespace(value=policy)})
+            return {resources[0]: answer}
+
+    monkeypatch.setattr(kafka, "AdminClient", Admin)
+    broker, policy = connect("orders", f"kafka://127.0.0.1:{cluster.port}"), "delete"
+    assert "4 partitions" in await broker.check()
+    policy = "compact,delete"
+    with pytest.raises(BrokerUnavailable, match="is compacted"):
+        await broker.check()
+    (result,) = await broker.publish(numbered([1]), timeout_seconds=30)
+    assert "is compacted" in result.reason
+    cluster.stop()
+
+
+def test_own_kafka_options_override_the_defaults():
+    """Values may contain = and spaces."""
+    settings = BrokerSettings(kafka_options=["security.protocol=sasl_ssl", "sasl.oauthbearer.config=a=b c=d"])
+    options = kafka_options.client_options("kafka://one", settings, None)
+    assert (options["security.protocol"], options["sasl.oauthbearer.config"]) == ("sasl_ssl", "a=b c=d")
 
 
 def test_doctor_checks_every_broker(database, tmp_path):

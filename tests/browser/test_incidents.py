@@ -9,6 +9,7 @@ import pytest
 import seapost
 from seapost.console import Access, create_console, serving_in_background
 from seapost.runtime import Operator, Worker, load_settings
+from seapost.telemetry.error_details import showing_details
 from tests.kit.console import TOKEN, OrderPlaced, billing, place, route
 from tests.kit.eventually import eventually_async
 
@@ -101,6 +102,34 @@ async def test_failing_handler(database, link, page, capsys):
     assert re.search(f"ValueError.*{attempt.sanitized_error_ref}", capsys.readouterr().err)
 
 
+async def test_three_failures_can_be_told_apart(database, page):
+    """With the payloads permission, on a laptop and a phone, and next to a long key."""
+    errors = {"no billing address": seapost.Reject("no billing address"), "KeyError: 'vat_id'": KeyError("vat_id")}
+    errors["ValueError: no tax rate"] = ValueError("no tax rate")
+    inbox = seapost.Inbox("billing")
+
+    @inbox.consumer(OrderPlaced)
+    def bill(_transaction, event):
+        raise errors[event.note]
+
+    route(database, "billing")
+    ids = [place(database, str(number) * 120, note=note) for number, note in enumerate(errors)]
+    with showing_details():
+        async with Worker(inbox, settings=settings(database)):
+            for event_id, outcome in zip(ids, ("non_retryable", "retryable", "retryable"), strict=True):
+                await attempted(database, event_id, outcome)
+    with serving_in_background(create_console(database.dsn, access=Access(token=TOKEN, payloads=True))) as url:
+        await page.goto(f"{url}login?token={TOKEN}&next=/deliveries")
+        for width in (1024, 360):
+            await page.set_viewport_size({"width": width, "height": 740})
+            for event_id, text in zip(ids, errors, strict=True):
+                box = await page.get_by_role("row").filter(has_text=str(event_id)).get_by_text(text).bounding_box()
+                assert box["x"] + box["width"] <= width
+        await page.goto(f"{url}events/{ids[1]}")
+        await expect(page.get_by_text("KeyError: 'vat_id'", exact=True)).to_be_in_viewport()
+        await shows(page, "raise errors[event.note]")
+
+
 async def test_no_dispatcher(database, link, page):
     """An open overview notices that the dispatcher has stopped, and keeps the keyboard focus."""
     route(database, "billing")
@@ -136,7 +165,7 @@ async def test_quarantine_and_redelivery(database, link, page):
     async with Worker(billing(), dsn=database.dsn):
         await attempted(database, event_id, "acknowledged")
     await page.get_by_role("link", name="Audit log").click()
-    await shows(page, re.compile(r"operator\s+redeliver"))
+    await shows(page, re.compile(r"operator\s+redelivery.start\s+billing"))
     await page.goto(f"{link}&next=/events/{event_id}")
     await shows(page, "Receipt verified")
 

@@ -49,3 +49,22 @@ async def test_a_stalled_subscription_leads_to_its_cause(page, orbit_database, o
         await page.keyboard.press("Enter")
         await expect(page.get_by_role("status")).to_have_text("New state: failed.")
     assert scene.value("select state from orbit.tasks where task_id = %s", task) == "failed"
+
+
+@pytest.mark.req("orbit:TSK-22")
+async def test_parked_tasks_are_rerun_from_the_list(page, orbit_database, orbit_scene):
+    """The list names the cause, and Enter reruns only the ticked task."""
+    ticked, other = (orbit_scene.result('"KeyError"', outcome="failed", effect="unknown")["task_id"] for _ in range(2))
+    console = create_console(orbit_database.dsn, access=Access(actions=True, payloads=True), role="orbit_operator")
+    with serving_in_background(console) as link:
+        await page.goto(link)
+        await page.get_by_role("link", name="See all").click()
+        await expect(page.get_by_role("row").filter(has_text=ticked)).to_contain_text("KeyError")
+        await page.get_by_label(f"Select {ticked}").check()
+        await page.get_by_label("Reason").fill("handler fixed")
+        await page.keyboard.press("Enter")
+        await expect(page.get_by_role("status")).to_have_text("Queued 1 of 1 tasks.")
+        assert orbit_scene.value("select task_id from orbit.tasks where state = 'needs_review'") == other
+        await page.get_by_label("Reason").fill("the rest too")
+        await page.get_by_role("button", name="Rerun all").click()
+        await expect(page.get_by_role("main")).to_contain_text("No tasks in this state")

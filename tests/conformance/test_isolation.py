@@ -200,6 +200,8 @@ async def test_work_on_another_connection_is_not_repeated_for_a_neighbour(rig, d
                 other.execute(text(statement))
 
     rig.acts["elsewhere"] = elsewhere
+    if rig.kind == "django":
+        rig.transactions.also_writes = {alias}
     async with rig.started():
         await check(rig, ["elsewhere", "exit"], ["applied", RETRIED], await rig.warm_up())
     assert rig.kernel.value("select sum(total) from public.counter") == 1

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from typing import Any, cast
 
 import pytest
-from sqlalchemy import Engine, create_engine, text
-from sqlalchemy.exc import IntegrityError
+from sqlalchemy import Engine, create_engine, event, text
+from sqlalchemy.exc import IntegrityError, InvalidRequestError
 from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session, async_sessionmaker
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scoped_session, sessionmaker
 
@@ -74,6 +74,52 @@ def test_a_flush_that_fails_appends_nothing(engine: Engine, shop: Shop) -> None:
         session.commit()
 
     assert shop.numbers() == [2]
+
+
+@pytest.mark.parametrize("hook", ["before_flush", "after_flush", "after_flush_postexec", "after_insert"])
+def test_a_flush_hook_appends_in_the_transaction(engine: Engine, shop: Shop, hook: str) -> None:
+    """Whether a commit, a rollback or another append follows the flush that runs it."""
+    pending: list[int] = []
+
+    def collect(*_arguments: object) -> None:
+        while pending:
+            append(session, Counted(n=pending.pop()))
+
+    with Session(engine) as session:
+        target = Business if hook == "after_insert" else session
+        event.listen(target, hook, collect)
+        try:
+            for n, finish in ((1, session.commit), (2, session.rollback), (3, session.commit)):
+                session.add(Business(n=n))
+                pending.append(n)
+                if n > 1:
+                    append(session, Counted(n=10 * n))
+                finish()
+        finally:
+            event.remove(target, hook, collect)
+
+    assert (sorted(shop.numbers()), shop.business()) == ([1, 3, 30], [1, 3])
+
+
+def test_a_hook_that_flushes_still_fails_the_append(engine: Engine, shop: Shop) -> None:
+    """Its error reads like the one that append expects inside a hook."""
+    with Session(engine) as session:
+        event.listen(session, "before_flush", lambda *_: session.flush())
+        session.add(Business(n=1))
+        with pytest.raises(InvalidRequestError, match="already flushing"):
+            append(session, Counted(n=1))
+    assert shop.numbers() == []
+
+
+@pytest.mark.parametrize("driver", ["psycopg", "asyncpg"])
+async def test_a_flush_hook_of_an_async_session_appends(shop: Shop, driver: str) -> None:
+    """The hook receives the synchronous Session."""
+    engine = async_engine_of(shop.database.dsn, driver, prepared=True)
+    async with AsyncSession(engine) as session, session.begin():
+        event.listen(session.sync_session, "after_flush", lambda inner, _: append(inner, Counted(n=1)))
+        session.add(Business(n=1))
+    await engine.dispose()
+    assert (shop.numbers(), shop.business()) == ([1], [1])
 
 
 def test_without_autoflush_the_session_is_left_alone(engine: Engine, shop: Shop) -> None:

@@ -110,8 +110,8 @@ async def test_an_invalid_timeout_is_refused_by_name():
 
 @pytest.mark.req("REF-07")
 async def test_optional_codes_reach_only_callers_that_list_them():
-    """A caller that sends no header gets older codes with the same consequence."""
-    said = [DEFERRED, NonRetryable(ErrorCode.HANDLER_REJECTED)]
+    """A caller that sends no header gets older codes with the same consequence, and no message."""
+    said = [DEFERRED, NonRetryable(ErrorCode.HANDLER_REJECTED, message="no address")]
 
     async def receive(_request):
         return said
@@ -121,6 +121,7 @@ async def test_optional_codes_reach_only_callers_that_list_them():
         assert await transport.deliver(claims, timeout_seconds=20) == said
         answer = await client.post(wire.PATH, content=wire.encode_request(request_of(claims)))
     assert [one["code"] for one in answer.json()["results"]] == ["worker_stopped", "version_unsupported"]
+    assert "no address" not in answer.text
 
 
 @pytest.mark.parametrize(

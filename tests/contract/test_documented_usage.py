@@ -31,7 +31,7 @@ PAGES = sorted(
 )
 FENCE = re.compile(r"^ *```(\w*)[^\n]*\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 COMMAND = re.compile(r"(?:[A-Z_]+=\S+ )*((?:seapost|orbit|oceanway|make) [a-z].*)")
-FOREIGN_FLAGS = {"--no-deps", "--no-owner", "--seapost-dsn"}  # of pip, pg_restore and pytest
+FOREIGN_FLAGS = {"--database", "--no-deps", "--no-owner", "--seapost-dsn"}  # of Django, pip, pg_restore and pytest
 
 
 def each_page(check):
@@ -175,6 +175,7 @@ def test_messages_recommend_only_what_exists():
 def test_help_does_not_import_the_server_stack(name):
     """So it is quick, and works without the extras."""
     heavy = ["fastapi", "starlette", "uvicorn", "websockets", "httpx", "jwt", "embedded_postgres", "watchfiles"]
+    heavy += ["aiohttp", "httpx2"]
     code = f"import sys; sys.modules.update(dict.fromkeys({heavy})); from {name}.cli.main import main; main()"
     done = subprocess.run([sys.executable, "-c", code, "--help"], capture_output=True, text=True, check=False)
     assert (done.stderr, "Usage" in done.stdout) == ("", True)

@@ -97,7 +97,7 @@ async def test_replicas_deploy_at_once(database):
 def test_two_producers_use_the_same_version(database, strict_database, cli):
     """The second producer's events wait until its delivery set is registered, and each names its application."""
     shop, users = app("shop", placed="mail"), app("users", joined="mail")
-    inbox, producers = seapost.Inbox("mail"), []
+    inbox, producers = seapost.Inbox("mail", require_registration=True), []
     for application, source in ((shop, database), (users, strict_database)):
         source.route(application)
         [kind] = application.events
@@ -152,7 +152,7 @@ async def test_the_producer_name_never_changes_under_a_projection(database):
 
 def test_a_consumer_catches_up_with_another_applications_version(database, strict_database, cli, capsys):
     """The deployment warns, the retries name the cause, and `--version` registers even a superseded delivery set."""
-    shop, inbox = app("shop", placed="mail"), seapost.Inbox("mail")
+    shop, inbox = app("shop", placed="mail"), seapost.Inbox("mail", require_registration=True)
     [kind] = shop.events
     inbox.consumer(kind)(lambda _transaction, _event: None)
     logging.configure()

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import io
+from contextlib import suppress
 
 import pytest
 import sqlalchemy as sa
+from alembic import command
 from alembic.autogenerate import compare_metadata
+from alembic.config import Config
 from alembic.migration import MigrationContext
 from alembic.operations import Operations
 from alembic.util import CommandError
@@ -38,6 +41,60 @@ def test_a_revision_installs_and_autogenerate_sees_only_the_application(database
                 context = MigrationContext.configure(connection, opts={"include_schemas": True, **options})
                 changes = compare_metadata(context, orders.Base.metadata)
             assert [(kind, table.name) for kind, table in changes] == [("remove_table", "obsolete")]
+
+
+ENV = """
+from alembic import context
+from seapost.alembic import run_migrations
+
+with context.config.attributes["engine"].connect() as connection:
+    context.configure(connection=connection)
+    run_migrations(context.config.attributes["shop"])
+"""
+REVISION = """
+from alembic import op
+revision, down_revision = "{}", {}
+def upgrade(): op.execute("{}")
+def downgrade(): pass
+"""
+
+
+def test_every_upgrade_applies_the_routes(empty_database, tmp_path):
+    """Also without a new revision, but neither in another command nor after a failed revision."""
+    (tmp_path / "versions").mkdir()
+    (tmp_path / "env.py").write_text(ENV)
+    (tmp_path / "versions" / "a.py").write_text(REVISION.format("a", None, "create table orders ()"))
+    connection = empty_database.connect(autocommit=True)
+
+    def routed_after(run, target, *destinations):
+        shop = seapost.Application("shop")
+        shop.route(OrderPlaced, *destinations)
+        config = Config(
+            attributes={"engine": sa.create_engine(empty_database.url(), poolclass=sa.NullPool), "shop": shop}
+        )
+        config.set_main_option("script_location", str(tmp_path))
+        with suppress(sa.exc.DataError):
+            run(config, target)
+        query = "select destination from seapost.delivery_set_members where status = 'active' order by 1"
+        return [name for (name,) in connection.execute(query)]
+
+    assert routed_after(command.upgrade, "head", "billing") == ["billing"]
+    assert connection.execute("select count(*) from orders").fetchone() == (0,)
+    assert routed_after(command.upgrade, "head", "billing", "search") == ["billing", "search"]
+    assert routed_after(command.stamp, "head", "mail") == ["billing", "search"]
+    (tmp_path / "versions" / "b.py").write_text(REVISION.format("b", "'a'", "select 1 / 0"))
+    assert routed_after(command.upgrade, "head", "mail") == ["billing", "search"]
+    assert routed_after(command.downgrade, "base", "mail") == ["billing", "search"]
+
+
+def test_the_refusal_of_a_pooler_names_the_argument(database, pgbouncer_plain):
+    """The migration needs a direct connection."""
+    pooled = conninfo_to_dict(pgbouncer_plain.dsn(database.dsn))
+    engine = sa.create_engine("postgresql+psycopg://", connect_args=pooled, poolclass=sa.NullPool)
+    with engine.connect() as connection, Operations.context(MigrationContext.configure(connection)):
+        with pytest.raises(CommandError, match=r"pooler.*dsn=\.\.\."):
+            upgrade_seapost()
+        assert not upgrade_seapost(dsn=database.dsn).changed
 
 
 async def test_an_asyncpg_environment_upgrades(database):

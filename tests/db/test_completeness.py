@@ -108,10 +108,10 @@ def test_the_metrics_of_a_projection_say_what_it_lacks(database: TestDatabase, k
     _ = kit.rebuild(database, kit.accounts("2"))
     _ = asyncio.run(kit.deliver(database, kit.accounts("2"), kit.delivery(kit.moved("ahead", 2), "2")))
     proof = prove(kernel.connection, kit.accounts("2"))
-    assert proof.document["eventReceiptAntiJoin"] == 1
+    assert proof.document["eventReceiptAntiJoin"] == 3  # the refused one, and the two behind a gap
     lines = metrics.exposition().decode().splitlines()
     mine = {line.partition("{")[0]: line for line in lines if f'consumer="{kit.CONSUMER}"' in line}
-    assert mine[NOT_APPLIED.name].endswith(" 1.0")
+    assert mine[NOT_APPLIED.name].endswith(" 3.0")
     assert mine[REVISION_GAPS.name].endswith(" 2.0")
     assert {f"{APPLY_SECONDS.name}_count", SCHEMA_REJECTS.name} <= set(mine)
 

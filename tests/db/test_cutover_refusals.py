@@ -27,7 +27,8 @@ __all__ = ["onlooker", "two_versions"]
 @pytest.mark.parametrize("trouble", ["building", "empty", "lagging", "wrong set", "used set", "unknown"])
 def test_a_version_that_is_not_ready_is_refused(database: TestDatabase, kernel: Kernel, trouble: str) -> None:
     """Each refusal names what is wrong, and readers stay where they are."""
-    kernel.append(kit.moved("a", 1), kit.moved("b", 1))
+    if trouble != "empty":
+        kernel.append(kit.moved("a", 1), kit.moved("b", 1))
     if trouble != "building":
         _ = kit.rebuild(database, kit.accounts("2"))
     words = {
@@ -41,9 +42,7 @@ def test_a_version_that_is_not_ready_is_refused(database: TestDatabase, kernel: 
     chosen = cutover(database)
     match trouble:
         case "empty":
-            kernel.run("set session_replication_role = replica")
-            kernel.run("delete from seapost.inbox_receipt")
-            kernel.run("set session_replication_role = origin")
+            kernel.append(kit.moved("a", 1))
         case "lagging":
             kernel.append(kit.moved("c", 1), kit.moved("d", 1))
             chosen = cutover(database, rest_max=1)

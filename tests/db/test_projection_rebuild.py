@@ -153,6 +153,17 @@ def test_poison_that_is_passed_over_is_never_complete(database: TestDatabase, ke
     assert [account for account, *_ in kit.balances(kernel, "2") if account == "bad"] == []
 
 
+def test_a_poison_events_reason_may_have_any_characters(database: TestDatabase, kernel: Kernel) -> None:
+    """Those that PostgreSQL cannot store are escaped."""
+
+    def odd() -> None:
+        raise LookupError("a\0b\ud800")
+
+    kernel.append(kit.moved("bad", 1, word="odd"))
+    assert kit.rebuild(database, kit.accounts("2", acts=kit.Acts({"odd": odd})), on_poison=OnPoison.SKIP).skipped == 1
+    assert kernel.value("select max(stalled_reason) from seapost.projection_version") == r"LookupError: a\x00b\ud800"
+
+
 def _explode() -> None:
     raise LookupError("explode")
 

@@ -133,7 +133,8 @@ def _call_the_rest(victim: _Victim, path: str) -> set[int]:
                     victim.connection.execute(one.call())
             except psycopg.Error as error:
                 # What raised is not counted by the server; but the error tells where it was raised.
-                if f"{one.name}(" in (error.diag.context or ""):
+                context = error.diag.context or ""
+                if f"{one.name}(" in context or f'SQL function "{one.name}" statement' in context:
                     called.add(one.oid)
             victim.rest()
             victim.take(SAFE)

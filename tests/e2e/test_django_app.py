@@ -70,6 +70,16 @@ class Plain(unittest.TestCase):
 """
 
 
+LOGGING = """
+LOGGING = {
+    "version": 1,
+    "formatters": {"plain": {"format": "%(name)s %(levelname)s %(message)s"}},
+    "handlers": {"file": {"class": "logging.FileHandler", "filename": "site.log", "formatter": "plain"}},
+    "loggers": {"seapost": {"handlers": ["file"], "level": "INFO"}},
+}
+"""
+
+
 def _environment(dsn):
     return {"DJANGO_SHOP_DSN": dsn, "DJANGO_SETTINGS_MODULE": "site_settings"}
 
@@ -106,6 +116,22 @@ def test_migrate_installs_and_upgrades_and_the_worker_delivers(database_server, 
             worker.signal(signal.SIGTERM)
             assert worker.finish().code == 0
         assert "billing" in manage(own.dsn, "seapost", "status", "--json")
+
+
+def test_the_worker_logs_through_the_projects_logging(database, manage, tmp_path):
+    """With `log.output`, the whole log goes there, and `log.error_details` adds the handler's traceback."""
+    manage(database.dsn, "migrate")
+    order = "from examples.django_shop.services import *; place_order('a', 7)"
+    manage(database.dsn, "shell", "-c", order, settings=LOGGING)
+    database.connect(autocommit=True).execute("drop table django_shop_invoice")
+    env = _environment(database.dsn) | {"SEAPOST_LOG_OUTPUT": "python", "SEAPOST_LOG_ERROR_DETAILS": "true"}
+    log = tmp_path / "site.log"
+    with Running("-c", MANAGE, "seapost_worker", folder=tmp_path, env=env, program=Path(sys.executable)) as worker:
+        eventually(lambda: 'ProgrammingError: relation "django_shop_invoice"' in log.read_text(), what="a traceback")
+        worker.signal(signal.SIGTERM)
+        assert worker.finish().stderr == ""
+    assert "seapost.dispatcher INFO dispatcher.started" in log.read_text()
+    assert "seapost.inbox ERROR inbox.handler_failed consumer=billing event_type=order.placed" in log.read_text()
 
 
 def test_manage_test_stays_in_the_test_database(database_server, manage):
@@ -168,6 +194,21 @@ def test_checks_name_each_mistake(empty_database, manage, tmp_path):
     settings = "INSTALLED_APPS += ['mistakes']; DATABASES['default']['OPTIONS'] = {'options': '-c search_path=seapost'}"
     output = manage(empty_database.dsn, "check", "--database=default", settings=settings, code=1)
     assert [output.count(f"seapost.{one}") for one in ("E002", "E003", "E004", "W001", "W002")] == [1] * 5
+
+
+@pytest.mark.parametrize("command", [["serve"], ["consume"], ["dispatch", "--app"]], ids=lambda words: words[0])
+def test_commands_that_run_handlers_print_the_checks(manage, tmp_path, command):
+    """Also for an inbox outside the apps' modules. Failed checks do not stop the command; here its settings do."""
+    (tmp_path / "mistakes").mkdir()
+    (tmp_path / "mistakes" / "__init__.py").touch()
+    (tmp_path / "mistakes" / "inbox.py").write_text(MISTAKES)
+    (tmp_path / "apart.py").write_text("from mistakes.inbox import *\nboth = [mail, seapost.Inbox('x')]")
+    arguments = ["seapost", *command, "apart:both", "--config=missing.toml"]
+    output = manage("dbname=unused", *arguments, settings="INSTALLED_APPS += ['mistakes']", code=3)
+    for name in ("mail", "x"):
+        assert output.count(f"(seapost.W002) ORM writes by handlers of the inbox {name!r}") == 1
+    assert "(seapost.E003) order.placed@1 is routed" in output
+    assert "missing.toml" in output
 
 
 @pytest.mark.parametrize(

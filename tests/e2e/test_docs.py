@@ -21,9 +21,11 @@ from tests.kit.kernel import Kernel
 ORDERS: Final = "create table public.orders (id text primary key, total numeric not null)"
 
 DOCUMENTS: Final = ROOT / "docs"
-TUTORIALS: Final = sorted(page for page in pages_with_code() if page.is_relative_to(DOCUMENTS / "tutorials"))
+RUNNABLE: Final = set(pages_with_code()) - {DOCUMENTS / "tutorials" / "two-services.md"}  # see test_two_services.py
+ORBIT: Final = DOCUMENTS / "orbit" / "overview.md"
+TUTORIALS: Final = sorted(page for page in RUNNABLE if page.is_relative_to(DOCUMENTS / "tutorials") or page == ORBIT)
 BACKUP: Final = DOCUMENTS / "operations" / "backup.md"
-PAGES: Final = sorted(set(pages_with_code()) - {*TUTORIALS, BACKUP})
+PAGES: Final = sorted(RUNNABLE - {*TUTORIALS, BACKUP})
 
 
 @pytest.fixture

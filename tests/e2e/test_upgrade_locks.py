@@ -24,3 +24,5 @@ def test_the_upgrade_does_not_deadlock_with_an_append():
             append.execute("select from seapost.destination_setting")
             append.execute("lock seapost.event, seapost.delivery, seapost.delivery_ready in row exclusive mode nowait")
         assert upgrade.result().changed
+        for database in ("outbox", "consumer"):
+            migrate(site.dsn(database), post=True)

@@ -1,22 +1,32 @@
-"""Hypothesis strategies for event classes, together with values of their fields."""
+"""Hypothesis strategies for event classes, together with values of their fields, and what a consumer reads."""
 
 import json
 import types
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
-from enum import Enum, IntEnum
+from enum import Enum, IntEnum, StrEnum
 from typing import Annotated, Any, Literal
 from uuid import UUID
 
 import pydantic
+import pytest
+from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from pydantic import AfterValidator, AliasChoices, AliasPath, BeforeValidator, Field, PlainSerializer
 
+from seapost.contracts.envelope import open_envelope
 from seapost.contracts.events import Event, EventPart
+from seapost.model.errors import ContractError
+from seapost.outbox.append import prepare
 
+generated = settings(max_examples=150, deadline=None, print_blob=True, suppress_health_check=list(HealthCheck))
+
+KEY = 'k,"payload":'
 Size = Enum("Size", {"SMALL": "s", "LARGE": "l"})
 Level = IntEnum("Level", {"LOW": 1, "HIGH": 2})
+Payment = StrEnum("Payment", {"FAILED": "failed", "PAID": "paid"})
+Refund = StrEnum("Refund", {"FAILED": "failed", "SENT": "sent"})
 
 TEXTS = st.text(st.characters(codec="utf-8", min_codepoint=1), max_size=5)
 INTEGERS = st.integers(-(2**53) + 1, 2**53 - 1)
@@ -75,12 +85,43 @@ DOUBTFUL = [
 ]
 """Append may refuse these, depending on the value."""
 
+RIVALS = [
+    (Payment, Payment.FAILED),
+    (Refund, Refund.FAILED),
+    (Refund, Refund.SENT),
+    (Literal[Refund.FAILED], Refund.FAILED),
+    (str, "failed"),
+    (Level, Level.LOW),
+    (int, 1),
+    (bool, True),
+    (Decimal, Decimal(1)),
+]
+"""Branches for unions; most of their values equal one of another type."""
 
-def define(annotations, namespace=(), base=Event):
+
+def define(annotations, namespace=(), base=Event, **keywords):
     """A new class with these fields; an event class has the type `test.generated@1`."""
     body = {"__annotations__": annotations, "__module__": __name__, **dict(namespace)}
-    keywords = {"type": "test.generated@1"} if base is Event else {}
+    keywords |= {"type": "test.generated@1"} if base is Event else {}
     return types.new_class("Generated", (base,), keywords, lambda target: target.update(body))
+
+
+def opened(event):
+    """The envelope of an event, as an inbox opens it."""
+    return open_envelope(prepare(event, key=KEY, revision=1).envelope)
+
+
+def read_back(event, reader=None):
+    """What a handler receives."""
+    envelope = opened(event)
+    return (reader or type(event)).decode_canonical(envelope.payload, envelope.payload_text)
+
+
+def refusal(event):
+    """The error of an event that must be refused."""
+    with pytest.raises(ContractError) as caught:
+        prepare(event, key=KEY, revision=1)
+    return caught.value
 
 
 @st.composite

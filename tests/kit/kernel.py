@@ -167,11 +167,14 @@ class Kernel:
         reference: str | None = None,
         counted: bool = True,
         lost: bool = False,
+        message: str | None = None,
+        traceback: str | None = None,
     ) -> list[Row]:
         """Finish claims as retryable; the refused rows."""
         size = len(claims)
         return self.rows(
-            "select * from seapost.delivery_retry_v1(%s, %s, %s, %s, %s::interval[], %s, %s::text[], %s, %s)",
+            "select * from seapost.delivery_retry_v2(%s, %s, %s, %s, %s::interval[], %s, %s::text[], %s, %s,"
+            " %s::text[], %s::text[])",
             destination or claims[0].destination,
             *_fences(claims),
             [delay] * size,
@@ -179,6 +182,8 @@ class Kernel:
             [reference] * size,
             [counted] * size,
             [lost] * size,
+            [message] * size,
+            [traceback] * size,
         )
 
     def quarantine(
@@ -187,15 +192,19 @@ class Kernel:
         destination: str | None = None,
         code: str = "schema_invalid",
         reference: str | None = None,
+        message: str | None = None,
+        traceback: str | None = None,
     ) -> list[Row]:
         """Finish claims as non-retryable; the refused rows."""
         size = len(claims)
         return self.rows(
-            "select * from seapost.delivery_quarantine_v1(%s, %s, %s, %s, %s, %s::text[])",
+            "select * from seapost.delivery_quarantine_v2(%s, %s, %s, %s, %s, %s::text[], %s::text[], %s::text[])",
             destination or claims[0].destination,
             *_fences(claims),
             [code] * size,
             [reference] * size,
+            [message] * size,
+            [traceback] * size,
         )
 
     def renew(self, *claims: Claim, destination: str | None = None, lease: timedelta = HALF_MINUTE) -> set[UUID]:

@@ -26,6 +26,8 @@ class OrderOptions(TypedDict, total=False):
     destination_settings: Mapping[str, Any]
     dispatcher_settings: Mapping[str, Any]
     consumer_timeouts: Mapping[str, float]
+    checks_receipts: bool
+    connections_max: int
     trap: Trap | None
     clock_shift_seconds: float
     seed: int
@@ -43,6 +45,8 @@ class Order:
         owner: the dispatcher's name, to give two of them the same one; empty: a fresh one, as always.
         destination_settings, dispatcher_settings: replace the quick ones of `tests.kit.worker`.
         consumer_timeouts: limits of the consumers' sessions, in place of the patient ones there.
+        checks_receipts: whether a dispatcher asks an HTTP consumer for its latest receipts, to detect a restore.
+        connections_max: of each destination's HTTP transport.
         clock_shift_seconds: how wrong this process's own clock is.
         seed, kills: for a producer, see `tests.kit.producer`; a feeder has a seed (`tests.kit.feeder`).
         report, log: files of this process.
@@ -60,6 +64,8 @@ class Order:
     destination_settings: Mapping[str, Any] = field(default_factory=dict[str, Any])
     dispatcher_settings: Mapping[str, Any] = field(default_factory=dict[str, Any])
     consumer_timeouts: Mapping[str, float] = field(default_factory=dict[str, float])
+    checks_receipts: bool = False
+    connections_max: int | None = None
     trap: Trap | None = None
     clock_shift_seconds: float = 0.0
     seed: int = 0

@@ -12,8 +12,10 @@ OPERATIONS = {
     "stream_subscriptions",
     "destination_activity",
     "live_dispatchers",
+    "outbox_delivery_errors",
     "outbox_event_summaries",
     "renamed_routes",
+    "replaced_routes",
     "revision_counters",
     "archive_files",
     "outbox_quarantine_history",
@@ -44,6 +46,21 @@ OPERATIONS = {
     "projection_tables",
     "completeness_snapshots",
 }
+PRODUCED = {
+    "completeness_forgotten_v1",
+    "completeness_kept_v1",
+    "completeness_produced_v1",
+    "completeness_revisions_v1",
+    "completeness_known_v1",
+    "completeness_set_aside_v1",
+}
+COMPARISON = {
+    "completeness_absent_v1",
+    "completeness_forgotten_v1",
+    "completeness_is_archive_settled_v1",
+    "completeness_accepted_v1",
+    "completeness_legacy_waived_v1",
+}
 RECONCILIATION = {"reconcile_events_v1", "reconcile_state_v1"}
 RETENTION = {"consumer_horizons", "legal_holds", "retained_events", "retention_runs", "retention_settings"}
 HORIZONS = {"retention_expirable_v1", "retention_holders_v1", "retention_horizons_v1"}
@@ -52,7 +69,7 @@ SELECT: dict[str, set[str]] = {
     "producer": READS_FOR_ALL | DEFINITIONS,
     "dispatcher": READS_FOR_ALL
     | DEFINITIONS
-    | {"bootstrap_status", "destination_status", "stream_subscriptions"}
+    | {"bootstrap_status", "destination_settings", "destination_status", "stream_subscriptions"}
     | {"destination_activity", "live_dispatchers", "outbox_quarantine"},
     "consumer": READS_FOR_ALL
     | DEFINITIONS
@@ -70,7 +87,9 @@ SELECT: dict[str, set[str]] = {
 EXECUTE: dict[str, set[str]] = {
     "producer": {
         "canonical_json_v1",
+        "delivery_set_expect_v1",
         "outbox_ingest_v1",
+        "outbox_ingest_v2",
         "stream_subscribe_v1",
         "stream_take_v1",
         "stream_unverified_v1",
@@ -83,15 +102,22 @@ EXECUTE: dict[str, set[str]] = {
         "projection_current",
     },
     "dispatcher": {
+        *PRODUCED,
         "backpressure_show_v1",
         "clock_now",
         "delivery_acknowledge_v1",
         "delivery_claim_v1",
         "delivery_claim_v2",
         "delivery_quarantine_v1",
+        "delivery_quarantine_v2",
         "delivery_recover_v1",
         "delivery_renew_v1",
         "delivery_retry_v1",
+        "delivery_retry_v2",
+        "delivery_set_differences_v1",
+        "delivery_set_report_v1",
+        "delivery_unhandled_v1",
+        "projection_unrouted_v1",
         "destination_failure_v1",
         "destination_gone_v1",
         "destination_running_v1",
@@ -99,6 +125,7 @@ EXECUTE: dict[str, set[str]] = {
         "destination_held",
         "destination_quarantined",
         "destination_waiting",
+        "dispatcher_due_v1",
         "dispatcher_report_v1",
         "dispatcher_sleep_v1",
         "dispatcher_wake_v1",
@@ -109,6 +136,12 @@ EXECUTE: dict[str, set[str]] = {
         "retention_status_v1",
     },
     "consumer": {
+        *COMPARISON,
+        *("completeness_archive_read_v1", "completeness_holes_v1", "completeness_purged_v1", "projection_offer_v1"),
+        *("projection_fetched_v1", "projection_held_after_v1"),
+        "delivery_set_accept_v1",
+        "delivery_set_differences_v1",
+        "delivery_set_report_v1",
         "inbox_begin_v1",
         "inbox_committed_at_v1",
         "inbox_finish_v1",
@@ -122,12 +155,16 @@ EXECUTE: dict[str, set[str]] = {
         "observation_record_v1",
         "projection_accept_v1",
         "projection_advance_v1",
+        "projection_advance_v2",
+        "projection_awaited_v1",
+        "projection_note_revisions_v1",
         "projection_applied_v1",
         "projection_claim_v1",
         "projection_current",
         "projection_count_gaps_v1",
         "projection_expected_v1",
         "projection_feed_v1",
+        "projection_follow_v1",
         "projection_meet_v1",
         "projection_meet_v2",
         "projection_missing_v1",
@@ -137,6 +174,7 @@ EXECUTE: dict[str, set[str]] = {
         "projection_wait_v1",
     },
     "operator": {
+        *(*PRODUCED, *COMPARISON, "completeness_envelopes_v1", "projection_unrouted_v1", "completeness_waive_v1"),
         *RECONCILIATION,
         "reconcile_waive_v1",
         "stream_dismiss_v1",
@@ -144,6 +182,7 @@ EXECUTE: dict[str, set[str]] = {
         "stream_resend_v1",
         *HORIZONS,
         "delivery_list_v1",
+        "delivery_list_v2",
         "destination_failure_v1",
         "destination_running_v1",
         "inbox_lookup_v1",
@@ -166,6 +205,8 @@ EXECUTE: dict[str, set[str]] = {
         "delivery_set_activate_v1",
         "delivery_set_copy_v1",
         "delivery_set_declare_v1",
+        "delivery_set_declared_v1",
+        "delivery_set_differences_v1",
         "delivery_set_register_v1",
         "destination_retry_now_v1",
         "destination_retry_now_v2",
@@ -200,9 +241,12 @@ EXECUTE: dict[str, set[str]] = {
         "retention_status_v1",
     },
     "auditor": {
+        *(*PRODUCED, *COMPARISON, "completeness_envelopes_v1", "projection_unrouted_v1"),
+        "delivery_set_differences_v1",
         *RECONCILIATION,
         *HORIZONS,
         "delivery_list_v1",
+        "delivery_list_v2",
         "destination_failure_v1",
         "destination_running_v1",
         "inbox_lookup_v1",
@@ -226,12 +270,14 @@ EXECUTE: dict[str, set[str]] = {
         "retention_status_v1",
     },
     "verifier": {
+        *(*PRODUCED, *COMPARISON, "completeness_prove_v2"),
         "completeness_prove_v1",
         "completeness_query_v1",
         "projection_applied_v1",
         "projection_current",
     },
     "keeper": {
+        *(*PRODUCED, "completeness_envelopes_v1", "projection_unrouted_v1"),
         *HORIZONS,
         *("archive_move_v1", "archive_name_v1", "archive_write_off_v1", "retention_announce_v1", "retention_files_v1"),
         "retention_consumers_v1",
@@ -239,6 +285,7 @@ EXECUTE: dict[str, set[str]] = {
         "retention_expire_receipts_v1",
         "retention_owed_v1",
         *(f"bootstrap_{name}_v1" for name in ["begin", "compare", "finish", "move", "set_aside", "stored", "take"]),
+        *(f"bootstrap_{name}" for name in ["finish_v2", "reused_revisions_v1", "revision_holder_v1", "undelivered_v1"]),
         *(
             f"archive_{name}_v1"
             for name in ["add", "approve", "begin", "choose", "definitions", "files", "read", "restart", "seal", "view"]

@@ -128,6 +128,17 @@ class Site:
             await self.drained()
         return event_ids
 
+    async def deliver_under_new_routes(self, transport="local", **address):
+        """Deliver events of two delivery sets that only the producer knows, and check that none needed a retry."""
+        for number in (1, 2):
+            self.shop["application"].route(self.shop["Changed"], seapost.Destination(f"x{number}", mandatory=False))
+            apply_routes(self.shop["application"], self.producer.dsn)
+            self.append(f"a{number}", f"{number}b")
+        async with self.running(transport, **address):
+            await self.drained()
+        assert (self.applied("a"), len(self.applied())) == (["a1", "a2"], 4)
+        assert self.sql(self.producer, "select max(attempt_number) from seapost.delivery_attempt_start") == [(1,)]
+
     async def lose(self, database, *steps):
         """Deliver events, then restore a database to the moment before; return their IDs."""
         backup = self.backup(database)

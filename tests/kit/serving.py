@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import ssl
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import asynccontextmanager, closing, suppress
 
@@ -24,7 +25,7 @@ async def serving(app: FastAPI) -> AsyncGenerator[str]:
 
 
 @asynccontextmanager
-async def peer(script: Script) -> AsyncGenerator[str]:
+async def peer(script: Script, tls: ssl.SSLContext | None = None) -> AsyncGenerator[str]:
     """Listen on a loopback port and let the script answer each connection; gives the base URL."""
     answering: dict[asyncio.Task[None], asyncio.StreamWriter] = {}
 
@@ -35,9 +36,9 @@ async def peer(script: Script) -> AsyncGenerator[str]:
     def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         answering[asyncio.create_task(answer(reader, writer))] = writer
 
-    server = await asyncio.start_server(connected, "127.0.0.1", 0)
+    server = await asyncio.start_server(connected, "127.0.0.1", 0, ssl=tls, backlog=1_024)
     try:
-        yield f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        yield f"{'https' if tls else 'http'}://127.0.0.1:{server.sockets[0].getsockname()[1]}"
     finally:
         # asyncio leaks a connection that is accepted but not yet set up when the server closes. That takes two turns.
         asyncio.get_running_loop().remove_reader(server.sockets[0].fileno())
@@ -46,7 +47,8 @@ async def peer(script: Script) -> AsyncGenerator[str]:
         server.close()
         for task, writer in answering.items():
             task.cancel()
-            writer.transport.abort()
+            with suppress(AttributeError):  # Python 3.11.2 raises it for a TLS transport that is already closed
+                writer.transport.abort()
         for result in await asyncio.gather(*answering, return_exceptions=True):
             if isinstance(result, Exception):
                 raise result

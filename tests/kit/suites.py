@@ -3,6 +3,9 @@
 Every test case is in exactly one suite. `tests/suites.toml` names the tests that are not in `fast`. Outside the `unit`
 directories, `fast` also keeps only one case of each parametrized test, and the others are in `slow`. So are
 Hypothesis tests, which draw new examples on every run.
+
+`--sample=behaviours` skips only cases that repeat a behaviour on an interchangeable axis: the driver or the guard
+level. Every other parameter, including a new one, counts as a distinct behaviour.
 """
 
 import random
@@ -20,6 +23,25 @@ SUITE_OF = {
 }
 """Directory, file or `file::function`, relative to `tests` -> suite."""
 
+SEED = "fast"
+GUARD_LEVELS = ("each_guard_database", "each_scene")
+DRIVERS = ("kind", "library", "rig")
+"""The parameters that name a driver in `tests/conformance`."""
+NO_DRIVERS = ("deciding", "projection")
+"""Values of those parameters that are kinds of inbox, and so behaviours of their own."""
+ON_EVERY_DRIVER = (
+    "test_a_rollback_leaves_nothing",
+    "test_others_see_it_after_the_commit",
+    "test_effect_and_receipt_come_together_and_once",
+    "test_each_act_affects_only_its_own_event",
+)
+"""The guarantees that each adapter implements itself, so its driver is not interchangeable."""
+SKIPPED = {
+    "behaviours": "cases that repeat a behaviour with another driver or guard level",
+    "tests": "further cases of parametrized tests",
+}
+NOTES = pytest.StashKey[list]()
+
 
 def listed_suite(name):
     """The suite of the most specific entry that contains the directory, file or function."""
@@ -28,24 +50,38 @@ def listed_suite(name):
     return SUITE_OF.get(name, "fast")
 
 
-def sample(cases, seed, count=1):
-    """At most `count` IDs of each parametrized test; the choice depends only on the seed and on that test's cases."""
-    groups = defaultdict(list)
-    for case in cases:
-        groups[case.partition("[")[0]].append(case)
-    return {
-        case
-        for name, group in groups.items()
-        for case in random.Random(seed + name).sample(group, min(count, len(group)))
-    }
+def function_of(case):
+    """The ID without the parameters."""
+    return case.partition("[")[0]
+
+
+def behaviours(items):
+    """Map each test ID to the first one that differs from it only on interchangeable axes."""
+    first, found = {}, {}
+    for item in items:
+        has_drivers = item.nodeid.startswith("tests/conformance/") and item.originalname not in ON_EVERY_DRIVER
+        axes = {*GUARD_LEVELS, *(DRIVERS if has_drivers else ())}
+        values = item.callspec.params.items() if hasattr(item, "callspec") else ()
+        # Values need not be hashable or comparable, and the cases of a product share the same objects.
+        others = tuple(id(value) for name, value in values if name not in axes or value in NO_DRIVERS)
+        found[item.nodeid] = first.setdefault((function_of(item.nodeid), others), item.nodeid)
+    return found
+
+
+def sample(groups):
+    """One ID of each group, given ID -> group. The choice depends only on the seed and on that group."""
+    members = defaultdict(list)
+    for case, group in groups.items():
+        members[group].append(case)
+    return {random.Random(SEED + group).sample(cases, 1)[0] for group, cases in members.items()}
 
 
 def divide(cases, randomized=()):
     """Map each test ID to its suite; `randomized` are the IDs of Hypothesis tests."""
-    representatives = sample(cases, "fast")
+    representatives = sample({case: function_of(case) for case in cases})
     suites = {}
     for case in cases:
-        name = case.partition("[")[0].removeprefix("tests/")
+        name = function_of(case).removeprefix("tests/")
         is_extra = case in randomized or (case not in representatives and "unit" not in name.split("/"))
         suite = listed_suite(name)
         suites[case] = "slow" if suite == "fast" and is_extra else suite
@@ -55,12 +91,7 @@ def divide(cases, randomized=()):
 def pytest_addoption(parser):
     """Add the options."""
     parser.addoption("--suite", choices=["fast", "slow", "lint"], help="run one suite, unless paths are given")
-    parser.addoption("--sample", metavar="N:SEED", help="run N cases of each parametrized test, chosen by the seed")
-
-
-def pytest_report_header(config):
-    """Print the seed."""
-    return [f"--sample={choice}"] if (choice := config.getoption("--sample")) else []
+    parser.addoption("--sample", choices=list(SKIPPED), help="run one case of each behaviour, or of each test")
 
 
 def _wanted_suite(config):
@@ -77,17 +108,37 @@ def pytest_ignore_collect(collection_path, config):
     return None
 
 
-@pytest.hookimpl(tryfirst=True)
+@pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(config, items):
-    """Choose before `-k` does, and make the same choice in every worker."""
+    """Choose the suite before `-k` selects, and the sample afterwards. Every worker makes the same choice."""
+    choice, notes, covered = config.getoption("--sample"), [], set()
+    groups = behaviours(items) if choice == "behaviours" else {item.nodeid: function_of(item.nodeid) for item in items}
     if suite := _wanted_suite(config):
-        randomized = {item.nodeid for item in items if hasattr(item.obj, "hypothesis")}
-        suites = divide([item.nodeid for item in items], randomized)
+        suites = divide(list(groups), {item.nodeid for item in items if hasattr(item.obj, "hypothesis")})
+        if suite == "fast":
+            notes.append(f"{list(suites.values()).count('slow')} more cases of these files are in `make test-slow`")
+        elif choice == "behaviours":
+            covered = {groups[case] for case, found in suites.items() if found == "fast"}
         _keep(config, items, {case for case, found in suites.items() if found == suite})
-    if choice := config.getoption("--sample"):
-        count, _, seed = choice.partition(":")
+    yield
+    if choice:
         traced = {item.nodeid for item in items if suite and _has_own_requirement(item)}
-        _keep(config, items, traced | sample([item.nodeid for item in items], seed, int(count)))
+        chosen = sample({item.nodeid: groups[item.nodeid] for item in items if groups[item.nodeid] not in covered})
+        notes.append(f"--sample={choice} skipped {_keep(config, items, traced | chosen)} {SKIPPED[choice]}")
+    config.stash[NOTES] = getattr(config, "workeroutput", {})["sampling"] = notes
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_testnodedown(node):
+    """With xdist, only the workers collect."""
+    if notes := getattr(node, "workeroutput", {}).get("sampling"):
+        node.config.stash[NOTES] = notes
+
+
+def pytest_terminal_summary(terminalreporter, config):
+    """Say what was left out."""
+    for note in config.stash.get(NOTES, []):
+        terminalreporter.write_line(f"not run: {note}")
 
 
 def _has_own_requirement(item):
@@ -96,5 +147,8 @@ def _has_own_requirement(item):
 
 
 def _keep(config, items, cases):
-    config.hook.pytest_deselected(items=[item for item in items if item.nodeid not in cases])
+    """Deselect the others, and return their number."""
+    others = [item for item in items if item.nodeid not in cases]
+    config.hook.pytest_deselected(items=others)
     items[:] = [item for item in items if item.nodeid in cases]
+    return len(others)

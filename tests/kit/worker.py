@@ -25,7 +25,7 @@ from seapost.inbox.receive import Receiving
 from seapost.runtime.http import HttpServer, listen
 from seapost.server.receiver import create_app
 from seapost.transport.address import AddressPolicy
-from seapost.transport.http import HttpTransport
+from seapost.transport.http import HttpLimits, HttpTransport
 from seapost.transport.inprocess import InProcessTransport
 from seapost.transport.protocol import Transport
 from tests.kit import feeder, handlers, producer
@@ -87,7 +87,7 @@ async def _dispatch(order: Order, points: Points) -> None:
         transports = await _transports(order, points, stack)
         dispatcher = Dispatcher(
             pool,
-            [Destination(line, PointedTransport(transports[line.name], points)) for line in lines],
+            [_destination(order, line, transports[line.name], points) for line in lines],
             listen_dsn=order.listen or order.source,
             listen_role="seapost_dispatcher",
             owner=order.owner or None,
@@ -99,13 +99,20 @@ async def _dispatch(order: Order, points: Points) -> None:
         await dispatcher.run()
 
 
+def _destination(order: Order, line: DestinationSettings, transport: Transport, points: Points) -> Destination:
+    lookup = Destination(line, transport).lookup if order.checks_receipts else None
+    return Destination(line, PointedTransport(transport, points), lookup=lookup)
+
+
 async def _transports(order: Order, points: Points, stack: AsyncExitStack) -> dict[str, Transport]:
     """In-process where the consumers' database is named, HTTP elsewhere."""
     if not order.sink:
-        transport = await stack.enter_async_context(
-            HttpTransport(order.url, policy=AddressPolicy.allowing("127.0.0.0/8"))
-        )
-        return dict.fromkeys(order.destinations, transport)
+        policy = AddressPolicy.allowing("127.0.0.0/8")
+        limits = HttpLimits(connections_max=order.connections_max)
+        return {
+            name: await stack.enter_async_context(HttpTransport(order.url, policy=policy, limits=limits))
+            for name in order.destinations
+        }
     receivings = await stack.enter_async_context(_receivings(order, points))
     return {receiving.inbox.destination: InProcessTransport(receiving.receive) for receiving in receivings}
 

@@ -26,6 +26,7 @@ def main() -> int:
     parser.add_argument("--steps", type=int, default=STEPS, help="actions per seed")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="the number of processes")
     parser.add_argument("--shrink", action="store_true", help="shorten a failing history; takes up to five minutes")
+    parser.add_argument("--projection", action="store_true", help="add a projection and a backfill to each history")
     options = parser.parse_args()
     if min(options.seeds, options.steps, options.jobs) < 1:
         parser.error("--seeds, --steps and --jobs must be at least 1")
@@ -46,7 +47,7 @@ def _play_all(options: argparse.Namespace, seeds: range) -> list[int]:
         for number in seeds:
             configure("warning", log := io.StringIO())
             try:
-                play(server, number, steps=options.steps, shrink=options.shrink)
+                play(server, number, steps=options.steps, shrink=options.shrink, projection=options.projection)
                 _say(f"seed {number} passed")
             except Exception:  # noqa: BLE001 - the other seeds go on
                 failed.append(number)

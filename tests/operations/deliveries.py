@@ -4,17 +4,24 @@ from __future__ import annotations
 
 import time
 from datetime import timedelta
+from unittest.mock import patch
 
 from hypothesis import strategies as st
 
+from seapost.dispatcher.stall import StallWatch
+from seapost.transport import progress
 from tests.kit.server_defaults import frozen
+from tests.operations import shop
 from tests.operations.model import JOB, PICKS, ROLES, SALES, TRAFFIC, Model, action
-from tests.operations.processes import SECONDS_MAX
+from tests.operations.processes import DESTINATION, SECONDS_MAX
 
 _SETTLED = (
     ("consumer", "select count(*) from public.applied"),
-    ("producer", "select count(*) from seapost.outbox_quarantine"),
+    ("producer", "select count(*) from seapost.outbox_quarantine where destination <> 'views'"),
 )
+_HANDLER_FAILURES = """
+select event_id, split_part(error_ref, '-', 2), error_message, error_traceback from seapost.delivery_attempt_finish
+where error_ref ~ '^handler-(Reject|RuntimeError)-' and error_code <> 'identity_conflict'"""
 
 
 class Deliveries(Model):
@@ -68,6 +75,22 @@ class Deliveries(Model):
         self.check()
         self.trade(["deliver"])
 
+    @action(1, backlog=st.lists(SALES, min_size=2, max_size=6))
+    def slow_down(self, backlog):
+        """From now on every handler counts as slow: its call settles outcomes early and gives up its lane."""
+        self.trade(["stop", *backlog])
+        self.cleanup.enter_context(patch.multiple(progress, SLOW_SECONDS=0, LOOK_SECONDS_MIN=0.002))
+        self.cleanup.enter_context(patch.dict(DESTINATION))
+        DESTINATION.pop("lanes", None)
+        self.trade(["deliver"])
+
+    @action(1, backlog=st.lists(SALES, min_size=2, max_size=6))
+    def replace_transports(self, backlog):
+        """Replace each remote transport after every call, as after a stall."""
+        self.trade(["stop", *backlog])
+        with patch.object(StallWatch, "observe", lambda watch, *_: watch._replace(0)):
+            self.trade(["deliver"])
+
     @action(1, meanwhile=TRAFFIC)
     def freeze_consumer(self, meanwhile):
         """Deliver to a read-only consumer database. The deliveries wait, and none is applied or quarantined."""
@@ -107,12 +130,24 @@ class Deliveries(Model):
     def check(self) -> None:
         """Whatever a consumer would refuse is refused before it is queued."""
         super().check()
-        steps = {event.event_id: step for step, event in self.oracle.events.items()}
+        steps = self.steps_by_id()
         query = "select event_id, destination, reason from seapost.outbox_quarantine where reason <> 'handler_rejected'"
         for event_id, destination, reason in self.site.rows("producer", query):
+            if destination in {shop.VIEWS, shop.NOTES}:  # proofs judge those
+                continue
             step = steps[event_id]
             assert step in self.revived and self.is_old(step), f"queued in vain: {step} at {destination}: {reason}"  # noqa: PT018
             self.oracle.report([(destination.removesuffix("-2"), step)])
+        self._verify_explained(steps)
+
+    def _verify_explained(self, steps: dict) -> None:
+        """Each failure of a handler has its own event's text, as far as the setting allows."""
+        details = self.processes.error_details
+        for event_id, kind, message, traceback in self.site.rows("producer", _HANDLER_FAILURES):
+            reason = f"a bug\\x00 at step {steps[event_id]}"
+            expected = reason if kind == "Reject" else f"RuntimeError: {reason}" if details else None
+            assert message == expected, f"wrongly explained: {kind} of step {steps[event_id]}: {message!r}"
+            assert (reason in traceback) if details else traceback is None, f"wrong traceback: {traceback}"
 
     def recover(self) -> None:
         """Drain every destination."""

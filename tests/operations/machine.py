@@ -7,6 +7,7 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from seapost.testing.databases import DatabaseServer
 from tests.operations.deliveries import Deliveries
+from tests.operations.projections import PLACES, Projections
 from tests.operations.restores import Restores
 from tests.operations.retention import Retention
 from tests.operations.routes import Routes
@@ -19,13 +20,23 @@ class Operations(Streams, Deliveries, Routes, Restores, Retention):
     """Later classes recover first, and earlier ones verify first."""
 
 
-def play(server: DatabaseServer, number: int, *, steps: int = STEPS, shrink: bool = False) -> list[str]:
-    """Play the history of one seed, over HTTP if it is odd, and return it. A failure has the history as a note."""
+class ReadModels(Projections, Operations):
+    """The same, with a projection."""
+
+
+def play(
+    server: DatabaseServer, number: int, *, steps: int = STEPS, shrink: bool = False, projection: bool = False
+) -> list[str]:
+    """Play the history of one seed, over HTTP if it is odd, and return it. A failure has the history as a note.
+
+    A projection's database depends on the seed too.
+    """
     models: list[Operations] = []
 
     @seed(number)
     def start() -> Operations:
-        models.append(Operations(server, http=bool(number % 2)))
+        http, place = bool(number % 2), PLACES[number % len(PLACES)]
+        models.append(ReadModels(server, http=http, place=place) if projection else Operations(server, http=http))
         return models[-1]
 
     chosen = settings(

@@ -51,7 +51,7 @@ TRAFFIC = st.builds(
 )
 """Appends. Then `deliver` starts the dispatcher and leaves it running, and `stop` stops it."""
 
-_BUSY = """
+BUSY = """
 select destination from unnest(%s::text[]) as n (destination) left join seapost.destination_setting using (destination)
 where destination in (select destination from seapost.delivery_lease)
    or paused_at is null and (receipts_lost_at is null or not ordered) and destination in (
@@ -119,7 +119,8 @@ class Model(RuleBasedStateMachine):
     @rule(data=st.data())
     def act(self, data):
         """One rule for all actions: Hypothesis would weight separate rules equally, and disable most in each run."""
-        names = [name for name, (weight, when, _) in _ACTIONS.items() if when(self) for _ in range(weight)]
+        own = {name: one for name, one in _ACTIONS.items() if hasattr(self, name)}
+        names = [name for name, (weight, when, _) in own.items() if when(self) for _ in range(weight)]
         name = data.draw(st.sampled_from(names))
         getattr(self, name)(**data.draw(_ACTIONS[name][2]))
 
@@ -144,7 +145,7 @@ class Model(RuleBasedStateMachine):
     def processes(self) -> Processes:
         """Production's dispatcher and consumers."""
         _ = self.site  # dropped after the processes have stopped
-        processes = Processes(self.folder, http=self.http)
+        processes = Processes(self.folder, http=self.http, error_details=self.horizon_days == 45)
         self.cleanup.callback(processes.close)
         return processes
 
@@ -161,6 +162,10 @@ class Model(RuleBasedStateMachine):
         release = self.release
         current = [(role, release.consumers[role], release.destinations[role]) for role in sorted(release.routed)]
         return [shop.inbox(*names, self.bugs) for names in (*current, self.draining) if names]
+
+    def steps_by_id(self) -> dict[UUID, int]:
+        """The step of each committed event."""
+        return {event.event_id: step for step, event in self.oracle.events.items()}
 
     def is_old(self, step: int) -> bool:
         """Whether an event was appended before the horizon."""
@@ -244,4 +249,4 @@ class Model(RuleBasedStateMachine):
 
     def _busy(self) -> list[tuple]:
         served = [self.destination(role) for role in self.release.routed]
-        return self.site.rows("producer", _BUSY, served + ([self.draining[2]] if self.draining else []))
+        return self.site.rows("producer", BUSY, served + ([self.draining[2]] if self.draining else []))

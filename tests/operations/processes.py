@@ -29,7 +29,8 @@ DESTINATION = {
 class Processes:
     """Over HTTP the consumers can stop while the dispatcher runs. In process, both stop together."""
 
-    def __init__(self, folder: Path, *, http: bool) -> None:
+    def __init__(self, folder: Path, *, http: bool, error_details: bool = False) -> None:
+        self.error_details = error_details
         self._loop = asyncio.new_event_loop()
         self._thread = Thread(target=self._loop.run_forever, daemon=True)
         self._thread.start()
@@ -56,7 +57,7 @@ class Processes:
         """Start whatever is not running."""
         values = {"database": {"dsn": producer}, "dispatcher": {"poll_seconds": (0.005, 0.01, 0.05)}}
         values["workload"] = {"private_key_file": self.keys[0]}
-        consuming = {"consumer": {"dsn": consumer, "pool_size": 2}}
+        consuming = {"consumer": {"dsn": consumer, "pool_size": 2}, "log": {"error_details": self.error_details}}
         destination = DESTINATION
         if self._url is None:
             values |= consuming
@@ -80,7 +81,7 @@ class Processes:
 
     def stop_all(self) -> None:
         """Stop every process."""
-        for name in ("subscriber", "dispatcher", "receiver", "server"):
+        for name in ("views", "subscriber", "dispatcher", "receiver", "server"):
             self.stop(name)
 
     def close(self) -> None:

@@ -53,7 +53,6 @@ class Restores(Model):
         self.site.restore("consumer", backup.database)
         self.unreconciled["consumer"] |= self.release.routed | {role for role, _ in self.oracle.seen}
         self.check()
-        self.register_versions()
         if self.processes.is_dispatching:
             time.sleep(max(0, outage_end - time.monotonic()))
         self.trade(["deliver"] * was_dispatching)

@@ -174,10 +174,7 @@ class Retention(Model):
         return [path.parent for path in by_age if path.parent.name not in self._foreign]
 
     def _contents(self, archive: Path) -> set[int]:
-        text = b"".join(
-            zstandard.ZstdDecompressor().stream_reader(io.BytesIO(path.read_bytes()), read_across_frames=True).read()
-            for path in archive.glob("events-*")
-        )
+        text = text_of(archive)
         return {step for step, event in self.oracle.events.items() if str(event.event_id).encode() in text}
 
     def _rows_left(self) -> list[tuple[str, str]]:
@@ -190,6 +187,14 @@ class Retention(Model):
             query = " union all ".join(f"(select '{name}' from {name} limit 1)" for name in tables)  # noqa: S608
             left += [(side, name) for (name,) in self.site.rows(side, query)]
         return left
+
+
+def text_of(archive: Path) -> bytes:
+    """The lines of an archive's events."""
+    return b"".join(
+        zstandard.ZstdDecompressor().stream_reader(io.BytesIO(path.read_bytes()), read_across_frames=True).read()
+        for path in archive.glob("events-*")
+    )
 
 
 def _flag(side: str) -> str:

@@ -33,7 +33,7 @@ class Routes(Model):
         self.deploy()
         self.retire_ledger()
 
-    @action(1, when=lambda self: self.release.application == "shop")
+    @action(1, when=lambda self: self.release.application == "shop" and not self.release.names_producer)
     def rename_application(self):
         """Its name is the producer's name, unless it declares another."""
         self.release.application = "store"
@@ -71,8 +71,8 @@ class Routes(Model):
         self.site.succeed(f"destination resume {new}")
 
     def deploy(self) -> None:
-        """Apply the release's routes at the consumer, and then at the producer."""
-        self._register()
+        """Apply the release's routes. The consumer obtains them from the dispatcher, also after a restore."""
+        self._build()
         self.site.succeed(f"routes apply {APPLICATION} --exclusive")
 
     def retire_ledger(self) -> None:
@@ -80,24 +80,16 @@ class Routes(Model):
         self.site.succeed(f"destination retire ledger {JOB}")
         self.oracle.retire([one for one in self.oracle.outbox.owed if one[0] == "ledger"])
 
-    def register_versions(self) -> None:
-        """Tell a restored consumer every version of the routes."""
-        shop.deployed = self.application
-        versions = self.site.rows("producer", "select delivery_set_version from seapost.delivery_set_versions")
-        for (version,) in sorted(versions)[1:]:
-            self.site.succeed(f"routes apply {APPLICATION} --consumer --version {version}")
-
     def _try_rename(self) -> bool:
-        self._register()
+        self._build()
         plan = self.site.run(f"routes plan {APPLICATION} --exclusive --check")
         assert (plan.code, bool(plan.document["renames"])) == (7, True), f"rename unreported: {plan.stdout}"
         return self.site.run(f"routes apply {APPLICATION} --exclusive").code == 0
 
-    def _register(self) -> None:
+    def _build(self) -> None:
         self._stop()
         self.application, self.event_class = self.release.build()
         shop.deployed = self.application
-        self.site.succeed(f"routes apply {APPLICATION} --exclusive --consumer")
 
     def _stop(self) -> None:
         self.processes.stop_dispatcher()

@@ -12,6 +12,9 @@ ORDERED = {"search": True, "billing": False, "ledger": True}
 FEED = "feed"
 """The stream destination."""
 
+VIEW, VIEWS, NOTES = "orders", "views", "notes"
+"""The projection, its destination, and the destination of every note."""
+
 TABLE = """
 create table public.applied (
     position int generated always as identity, role text, step int, key text, revision bigint, cents int)"""
@@ -32,10 +35,16 @@ class Release:
     destinations: dict[str, str] = field(default_factory=lambda: {role: role for role in ORDERED})
     consumers: dict[str, str] = field(default_factory=lambda: {role: role for role in ORDERED})
     has_stream: bool = False
+    names_producer: bool = False
+    """The event class names it, as it must before a projection is added."""
+    has_notes: bool = False
+    view: int | None = None
+    """The active version of the projection."""
+    routes_view: bool = True
 
     def build(self) -> tuple[seapost.Application, type[seapost.Event]]:
         """A new event class too, because a class keeps the name of the first application that declares it."""
-        event = _event_class()
+        event = _event_class("shop" if self.names_producer else None)
         application = seapost.Application(self.application, producer=self.producer)
         for role in sorted(self.routed):
             application.route(
@@ -43,18 +52,47 @@ class Release:
             )
         if self.has_stream:
             application.route(event, seapost.Destination(FEED, publish_only=True, ordered=True))
+        if self.has_notes:
+            application.route(OrderNoted, NOTES)
+        if self.view and self.routes_view:
+            _route_view(application, event, self.view)
         return application, event
 
 
-def _event_class() -> type[seapost.Event]:
-    class OrderChanged(seapost.Event, type="order.changed@1"):
+class OrderNoted(seapost.Event, type="order.noted@1", producer="shop"):
+    """It shares the revisions of its order with the changes."""
+
+    step: int
+
+
+def takes_notes(version: int) -> bool:
+    """Whether a version of the projection handles notes as well as changes."""
+    return version % 2 == 0
+
+
+def subscriber(view: int | None = None) -> seapost.Application:
+    """The routes in the database of the stream's subscriber."""
+    application = seapost.Application("subscriber")
+    application.route(OrderChanged, seapost.Destination("search", ordered=True))
+    if view:
+        _route_view(application, OrderChanged, view)
+    return application
+
+
+def _route_view(application: seapost.Application, changed: type[seapost.Event], version: int) -> None:
+    for event in (changed, OrderNoted) if takes_notes(version) else (changed,):
+        application.route(event, seapost.Destination(VIEWS, projection=seapost.ProjectionTarget(VIEW, str(version))))
+
+
+def _event_class(producer: str | None) -> type[seapost.Event]:
+    class OrderChanged(seapost.Event, type="order.changed@1", producer=producer):
         step: int
         amounts: dict[str, int]
 
     return OrderChanged
 
 
-OrderChanged = _event_class()
+OrderChanged = _event_class("shop")
 
 
 def inbox(role: str, consumer: str, destination: str, bugs: dict[tuple[str, int], str]) -> seapost.Inbox:
@@ -66,7 +104,7 @@ def inbox(role: str, consumer: str, destination: str, bugs: dict[tuple[str, int]
 
     def fail(event):
         if bug := bugs.get((role, event.step)):
-            raise seapost.Reject("a bug") if bug == "reject" else RuntimeError("a bug")
+            raise (seapost.Reject if bug == "reject" else RuntimeError)(f"a bug\0 at step {event.step}")
 
     async def look_up(event):
         return dict(event.amounts)

@@ -6,7 +6,6 @@ from unittest.mock import patch
 
 import psycopg
 
-import seapost
 from seapost.database.installer import GuardLevel
 from seapost.runtime import Worker, apply_routes, load_settings
 from tests.kit.eventually import eventually
@@ -39,6 +38,8 @@ class Streams(Model):
         self._feed = Oracle({ROLE: True})
         self._subscriber = None
         self._was_restored = False
+        self.given_up: set[int] = set()
+        """The steps that were missing when the operator dismissed a gap."""
 
     @action(4, when=lambda self: not self.release.has_stream)
     def add_stream(self):
@@ -55,9 +56,7 @@ class Streams(Model):
         self.cleanup.callback(lambda: self.server.drop(self._subscriber))
         self.cleanup.callback(self.processes.stop_all)
         self._query(shop.TABLE)
-        application = seapost.Application("subscriber")
-        application.route(shop.OrderChanged, seapost.Destination(ROLE, ordered=True))
-        apply_routes(application, self._subscriber.dsn)
+        apply_routes(shop.subscriber(), self._subscriber.dsn)
         self._subscribe()
 
     @action(3, when=_has_stream, meanwhile=TRAFFIC)
@@ -137,6 +136,7 @@ class Streams(Model):
         if self._read()[0] == "gap":
             assert done.code or self._was_restored, f"not repaired: {self._unapplied()}"
             self._feed.unordered |= self._feed.outbox.owed - self._feed.applied
+            self.given_up |= {step for _, step in self._unapplied()}
             [(manifests,)] = self._query("select missing_manifests from seapost.stream_subscriptions")
             for _ in range(2 if manifests else 1):  # the manifests behind a missing one may list missing events
                 self._query("select seapost.stream_dismiss_v1('orders', 'gaps', 'OPS-1', 'maria')")
@@ -146,11 +146,14 @@ class Streams(Model):
         assert not self._unapplied(), f"lost: {self._unapplied()}"
 
     def _unapplied(self) -> list[tuple[str, int]]:
+        steps = self.published()
+        return [one for one in self._feed.missing() if one[1] in steps]
+
+    def published(self) -> set[int]:
         """What the producer has published and still knows of."""
         query = "select event_id from seapost.delivery_queue where destination = %s"
         queued = {event_id for (event_id,) in self.site.rows("producer", query, shop.FEED)}
-        steps = {step for step in self.oracle.outbox.steps if self.oracle.events[step].event_id not in queued}
-        return [one for one in self._feed.missing() if one[1] in steps]
+        return {step for step in self.oracle.outbox.steps if self.oracle.events[step].event_id not in queued}
 
     def _read(self) -> tuple:
         """Wait until the subscriber has taken two more heartbeats and has nothing to do. The dispatcher must run."""
@@ -161,7 +164,8 @@ class Streams(Model):
         )
         query = """
             select state, republish_since from seapost.stream_subscriptions
-            where awaited = 0 and (held = 0 or state = 'gap') and not exists (select from seapost.delivery_queue)
+            where awaited = 0 and (held = 0 or state = 'gap')
+              and not exists (select from seapost.delivery_queue where destination = 'search')
               and not exists (select from seapost.stream_event where noticed_at > checked_at - interval '0.2 s')"""
         [found] = eventually(lambda: self._query(query), what="an idle subscriber")
         self.check()

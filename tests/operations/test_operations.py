@@ -55,6 +55,18 @@ HISTORIES = {
         ("wipe_broker", {"meanwhile": [A, A]}),
         ("pass_days", {"days": 40, "then": [A]}),
     ],
+    "slow calls and new transports meet a restore": [
+        ("slow_down", {"backlog": [A, Sale("b"), A, Sale("c", "search:reject"), Sale("b")]}),
+        ("replace_transports", {"backlog": [A, Sale("b"), A]}),
+        ("restore_consumer", {"lost": [A, Sale("b")], "at_once": False, "then": [A]}),
+    ],
+    "explained failures are restored, held and purged": [
+        ("append", {"then": [Sale("b", "search:reject"), Sale("c", "billing:crash"), DELIVER]}),
+        ("restore_producer", {"lost": [A, DELIVER]}),
+        ("pass_days", {"days": 40}),
+        ("redeliver", {"is_fixed": True, "then": [DELIVER]}),
+        ("pass_days", {"days": 70}),
+    ],
 }
 
 

@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import Any
 
 import psycopg
 import pytest
@@ -35,8 +34,10 @@ EFFECTS = "create table public.effect (event_id uuid not null, colour text not n
 SLEEPERS = """
 select count(*) from pg_locks as l join pg_stat_activity as a using (pid)
 where l.locktype = 'advisory' and a.datname = current_database() and a.application_name = 'seapost-listener'"""
-SESSION_SETTINGS = "select name, setting from pg_settings where source = 'session' and name <> 'application_name'"
-"""PgBouncer itself gives the session the name of each client."""
+SESSION_SETTINGS = """
+select name, setting from pg_settings
+where source = 'session' and name not in ('application_name', 'transaction_isolation')"""
+"""PgBouncer itself gives the session the name of each client, and each BEGIN chooses the isolation level anew."""
 HELD = """
 select count(*) from pg_locks as l join pg_stat_activity as a using (pid)
 where l.locktype = 'advisory' and a.datname = current_database() and a.application_name <> 'seapost-listener'"""
@@ -129,22 +130,15 @@ async def test_a_direct_listener_hears_appends_that_went_through(
 
 
 @pytest.mark.req("F84")
-async def test_listening_through_it_is_refused(pgbouncer: PgBouncer, database: TestDatabase, kernel: Kernel) -> None:
-    """A listener that would hear nothing ends the dispatcher with advice."""
-    assert kernel.count("event") == 0
+async def test_a_listener_that_meets_it_gives_way_to_polling(pgbouncer, database, kernel) -> None:
+    """No sleep is declared on a shared session, and the events arrive."""
     dsn = pgbouncer.dsn(database.dsn)
-    async with open_pool(dsn, part="dispatcher", behind_pooler=True) as pool:
-        receiving = Receiving(scripted_inbox(Script()), pool, open_sync_pool(dsn, part="inbox", behind_pooler=True))
-        consumer = Destination(DestinationSettings(name=NAME), InProcessTransport(receiving.receive))
-        dispatcher = Dispatcher(pool, [consumer], listen_dsn=dsn, settings=POLLING)
-        with pytest.raises((UnsupportedDatabase, ExceptionGroup)) as refusal:
-            await asyncio.wait_for(dispatcher.run(), 30)
-    assert "direct connection" in _texts(refusal.value)
-
-
-def _texts(error: BaseException) -> str:
-    parts: Any = getattr(error, "exceptions", ())
-    return " ".join((str(error), *map(_texts, parts)))
+    async with working(dsn, dsn, POLLING) as dispatcher:
+        append(dsn, ORDERED)
+        await acknowledged(kernel, 1)
+        assert dispatcher.listener is not None
+        assert not dispatcher.listener.connections
+    assert kernel.value(SLEEPERS) == 0
 
 
 @pytest.mark.req("F84")

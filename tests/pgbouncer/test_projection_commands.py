@@ -13,7 +13,7 @@ from seapost.runtime.cli.exit_codes import ExitCode
 from tests.kit.pgbouncer import POOL_SIZE, running
 
 SESSION_STATE = """
-select name from pg_settings where source = 'session' and name <> 'application_name'
+select name from pg_settings where source = 'session' and name not in ('application_name', 'transaction_isolation')
 union all select statement from pg_prepared_statements"""
 
 

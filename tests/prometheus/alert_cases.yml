@@ -65,6 +65,10 @@ seapost:
     series: seapost_destination_receipts_lost
     firing: ["0x29 1"]
     silent: ["0x30", "1x29 0"]
+  SeapostRoutesDiffer:
+    series: seapost_route_differences{destination="billing",state="unapplied"}
+    firing: ["1x30"]
+    silent: ["0x30", "0x24 1x5"]
   SeapostStreamGap:
     series: seapost_stream_state{stream="orders",state="gap"}
     firing: ["_x30 1"]

@@ -1,6 +1,22 @@
 """The division of the tests among `make test`, `make test-slow` and `make check`."""
 
-from tests.kit.suites import SUITE_OF, TESTS, divide, sample
+import os
+import re
+import subprocess
+import sys
+
+from tests.kit.suites import ON_EVERY_DRIVER, SUITE_OF, TESTS, divide
+
+MATRIX = """
+import pytest
+
+@pytest.fixture(params=["lean", "strict"])
+def each_guard_database(): ...
+
+@pytest.mark.parametrize("kind", ["sync", "async", "projection"])
+@pytest.mark.parametrize("fault", ["cut", "full", "kill"])
+def test_it(kind, fault, each_guard_database): ...
+"""
 
 
 def test_every_entry_names_existing_tests():
@@ -9,14 +25,32 @@ def test_every_entry_names_existing_tests():
         path, _, function = entry.partition("::")
         assert (TESTS / path).exists(), entry
         assert not function or f"def {function}(" in (TESTS / path).read_text(encoding="utf-8"), entry
+    conformance = "".join(path.read_text(encoding="utf-8") for path in (TESTS / "conformance").glob("test_*.py"))
+    assert [name for name in ON_EVERY_DRIVER if f"def {name}(" not in conformance] == []
 
 
-def test_a_sample_keeps_every_test_and_changes_with_the_seed():
-    """So that, over many days, every case runs."""
-    cases = ["plain", *(f"matrix[{number}]" for number in range(12))]
-    samples = [sample(cases, str(day), 4) for day in range(30)]
-    assert {(len(one), "plain" in one) for one in samples} == {(5, True)}
-    assert set().union(*samples) == set(cases)
+def test_a_sample_skips_no_distinct_behaviour_and_says_how_much_it_skips(tmp_path):
+    """Each fault runs once in the two suites together, on some driver, and on each kind of inbox."""
+    (tmp_path / "tests" / "conformance").mkdir(parents=True)
+    (tmp_path / "tests" / "conformance" / "test_new.py").write_text(MATRIX, encoding="utf-8")
+    (tmp_path / "pytest.ini").touch()
+    plugin = (TESTS / "kit" / "suites.py").read_text(encoding="utf-8")
+    (tmp_path / "tests" / "kit").mkdir()
+    (tmp_path / "tests" / "kit" / "suites.py").write_text(plugin, encoding="utf-8")
+    (tmp_path / "tests" / "suites.toml").touch()
+
+    def run(*options):
+        command = [sys.executable, "-m", "pytest", "-p", "tests.kit.suites", "-p", "xdist", "-v", *options]
+        env = os.environ | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+        return subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True, check=True).stdout
+
+    fast, slow = run("--suite=fast"), run("--suite=slow", "--sample=behaviours", "-n1")
+    cases = re.findall(r"PASSED \S+\[(.*)\]", slow) + re.findall(r"\[(\S+)\] PASSED", fast)
+    found = [sorted(set(case.split("-")) - {"sync", "async", "lean", "strict"}) for case in cases]
+    faults = ["cut", "full", "kill"]
+    assert sorted(found) == sorted([[one] for one in faults] + [[one, "projection"] for one in faults])
+    assert "not run: 17 more cases" in fast
+    assert "not run: --sample=behaviours skipped 12 cases" in slow
 
 
 def test_a_matrix_keeps_one_case_and_the_others_are_slow():

@@ -120,7 +120,7 @@ def test_an_export_that_is_killed_anywhere_is_gone_on_with(
     """A crash before or after any write or commit permits no purge, and the next run completes one valid archive."""
     seed = new_seed()
     events = kit.finished(lean_kernel, 60)
-    steps = [*range(1, 12), *(random.Random(seed).randrange(3, 9) for _ in range(12))]
+    steps = [*range(1, 12), *random.Random(seed).choices(range(3, 9), k=12)]
     command = [sys.executable, "-c", PROGRAM, database.dsn, str(tmp_path), kit.border().isoformat()]
     done = subprocess.run(
         [*command, *map(str, steps)], cwd=ROOT, capture_output=True, text=True, check=True, timeout=100

@@ -106,7 +106,7 @@ def test_it_counts_as_quarantine_in_a_proof(database: TestDatabase) -> None:
     kernel = scene.prepare(database)
     write(kernel, replace(GOOD, body=BROKEN))
     _ = take_over(database)
-    counted = "select seapost.completeness_quarantined('orders', 'c@orders@1')"
+    counted = "select seapost.completeness_legacy_rows('orders')"
     assert kernel.value(counted) == 0
     kernel.run(
         "select seapost.projection_register_v2('orders', '1', '{order.placed@1}', '{1}', '{}', '{}',"

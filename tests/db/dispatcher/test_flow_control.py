@@ -49,7 +49,7 @@ async def one_call(database, outcome, *, seconds=0):
     async with open_context(database, clock=clock) as context:
         target = Destination(LONG_BACKOFF, ScriptedTransport(answer))
         loops = DestinationLoops(context, target, leases=Leases(), listener=None)
-        await loops.lanes[0].run_once(await Claimer(context, LONG_BACKOFF).run_once(10))
+        await loops.lanes.all[0].run_once(await Claimer(context, LONG_BACKOFF).run_once(10))
     return loops.breaker, clock
 
 

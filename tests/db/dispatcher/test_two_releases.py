@@ -59,7 +59,7 @@ def source(database_server: DatabaseServer) -> Iterator[TestDatabase]:
 
 
 @pytest.mark.req("F65", "REF-11")
-async def test_an_event_of_the_next_release_waits_until_every_consumer_knows_it(
+async def test_an_event_of_the_next_release_waits_for_a_process_that_knows_it(
     database: TestDatabase, source: TestDatabase, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Old and new dispatchers and consumers take from one queue: nothing is quarantined, passed over or done twice."""
@@ -76,14 +76,12 @@ async def test_an_event_of_the_next_release_waits_until_every_consumer_knows_it(
         consumer(database, inbox=_release(Ordered)) as old,
         Receiving(_release(Ordered, OrderedLater), old.pool, old.sync_pool) as new,
     ):
-        async with serving(source, (QUICK, ScriptedTransport(_calling(new)))):
-            async with serving(source, (QUICK, ScriptedTransport(_calling(old.receiving)))):
-                await all_acknowledged(producer, 50)
-                await eventually_async(lambda: _tries(producer) >= 3, what="three tries of every later event")
-            assert producer.count("delivery_quarantine") == 0
+        async with serving(source, (QUICK, ScriptedTransport(_calling(old.receiving)))):
+            await all_acknowledged(producer, 50)
+            await eventually_async(lambda: _tries(producer) >= 3, what="three tries of every later event")
             assert len(old.effects()) == 50
-            Kernel(old.database.connect(autocommit=True)).register(LATER_DEFINITION)  # the old release is gone
-            await all_acknowledged(producer, 70)
+            async with serving(source, (QUICK, ScriptedTransport(_calling(new)))):
+                await all_acknowledged(producer, 70)
         assert sorted(old.effects()) == old.receipts()
     assert producer.count("delivery_quarantine") == 0
 

@@ -318,6 +318,7 @@ def test_append_names_the_limit_before_it_writes(shared_kernel, limit):
     envelopes = [builders.envelope(), _with_value(value)]
     _refused_before_writing(shared_kernel, words, "select seapost.outbox_append_v1(%b)", envelopes[1:])
     _refused_before_writing(shared_kernel, words, "select seapost.outbox_append_v2(%b, null, true)", envelopes)
+    _refused_before_writing(shared_kernel, words, "select seapost.outbox_ingest_v1('s', 'm', %b)", envelopes[1])
 
 
 @pytest.mark.req("REF-02")

@@ -14,6 +14,7 @@ from seapost import runtime
 from seapost.model.errors import InvalidSetting, SchemaMissing, UnknownDelivery, UnknownEvent
 from seapost.runtime.http import HttpServer, listen
 from seapost.runtime.keys import ensure_pair
+from seapost.telemetry import logging
 from tests.kit.eventually import eventually_async
 
 
@@ -59,6 +60,19 @@ async def deliver(database, *amounts):
 def invoices(database):
     """The billed amounts."""
     return [cents for (cents,) in database.connect(autocommit=True).execute("select * from invoices order by 1")]
+
+
+async def test_a_worker_in_an_application_follows_the_log_output(database, billing, caplog, capsys):
+    """No call of `configure_logging` is needed."""
+    settings = runtime.load_settings({"database": {"dsn": database.dsn}, "log": {"output": "python"}})
+    try:
+        async with runtime.Worker(billing, settings=settings):
+            await deliver(database, -1)
+    finally:
+        logging.configure()
+    events = {record.seapost["event"] for record in caplog.records if record.name.startswith("seapost.")}
+    assert events >= {"inbox.handler_rejected", "dispatcher.delivery_quarantined"}
+    assert capsys.readouterr().err == ""
 
 
 async def test_a_worker_can_run_twice_and_leaves_the_process_alone(database, billing):

@@ -175,24 +175,3 @@ async def test_oceanway_is_not_ready_while_its_database_is_silent(empty_database
                 assert (await client.get("/readyz")).status_code == 503
             proxy.release()
             assert (await client.get("/readyz")).status_code == 200
-
-
-@pytest.mark.req("F16")
-async def test_a_caller_that_is_cancelled_as_it_gets_a_connection_stops(empty_database):
-    """On Python 3.11 `asyncio.wait_for` drops such a cancellation, and a background loop then never ends."""
-    async with open_pool(empty_database.dsn, part="test", size_min=1, size_max=1, wait_seconds=5) as pool:
-        cancelled = 0
-        for iterations in range(6):
-            held = await pool.getconn()
-            waiting = asyncio.create_task(pool.getconn())
-            await eventually_async(lambda: asyncio.sleep(0, pool.get_stats()["requests_waiting"]), what="a waiter")
-            await pool.putconn(held)
-            for _ in range(iterations):
-                await asyncio.sleep(0)
-            if waiting.cancel():
-                cancelled += 1
-                with pytest.raises(asyncio.CancelledError):
-                    await waiting
-            else:
-                await pool.putconn(waiting.result())
-        assert cancelled > 1

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+import asyncio
 import io
 from contextlib import ExitStack
 from datetime import timedelta
 
 import asyncpg
 import pytest
+from fastapi import FastAPI
+from fastapi.testclient import TestClient
 from sqlalchemy import NullPool, create_engine, text
-from sqlalchemy.ext.asyncio import create_async_engine
+from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from sqlalchemy.orm import sessionmaker
 
 import seapost
-from seapost.adapters.sqlalchemy import SessionTransactions
+from seapost.adapters.asyncpg import AsyncpgTransactions
+from seapost.adapters.sqlalchemy import AsyncSessionTransactions, SessionTransactions, append_async
 from seapost.model.errors import InvalidSetting
 from seapost.runtime import load_settings
 from seapost.telemetry import logging
@@ -85,6 +89,51 @@ def test_engines_are_checked_whatever_their_url_says(database, real):
         assert run(database.url()).acknowledged == 1
 
 
+def test_an_asyncpg_engine_is_shared_with_a_test_client(database):
+    """Each side keeps the connections of its own event loop."""
+    _place(database)
+    engine = create_async_engine(database.url("postgresql+asyncpg"))
+    sessions, api = async_sessionmaker(engine), FastAPI()
+    inbox = seapost.Inbox(NAME, transactions=AsyncSessionTransactions(sessions))
+    inbox.consumer(Ordered)(_ignore)
+
+    @api.post("/")
+    async def place():
+        async with sessions.begin() as session:
+            await append_async(session, Ordered(do="apply"))
+
+    with TestClient(api) as client:
+        for expected in (2, 1):
+            client.post("/").raise_for_status()
+            assert run_until_idle(database, inbox) == Drained(acknowledged=expected)
+        client.portal.call(engine.dispose)
+
+
+def test_an_asyncpg_pool_of_another_event_loop_is_named(database):
+    """The call that the error advises works."""
+    _place(database)
+
+    async def connect():
+        pool = await asyncpg.create_pool(database.url("postgresql"), min_size=1)
+        return pool, seapost.Inbox(NAME, transactions=AsyncpgTransactions(pool))
+
+    with TestClient(FastAPI()) as client:
+        pool, inbox = client.portal.call(connect)
+        inbox.consumer(Ordered)(_ignore)
+        try:
+            with pytest.raises(InvalidSetting, match=r"another event loop.*client\.portal\.call"):
+                run_until_idle(database, inbox)
+            with pytest.raises(InvalidSetting, match="another event loop"):
+                asyncio.run(run_until_idle_async(database, inbox))
+            assert client.portal.call(run_until_idle_async, database, inbox) == Drained(acknowledged=1)
+        finally:
+            client.portal.call(pool.close)
+
+
+async def _ignore(_transaction, _event):
+    pass
+
+
 @pytest.mark.parametrize(
     "configured",
     [
@@ -136,8 +185,8 @@ def test_a_failing_handler_shows_its_traceback(database, capsys, kind):
     assert all(text in shown for text in ("in _fail\n", "KeyError: 'rate'", "ValueError: no tax rate for Atlantis"))
 
 
-def test_a_configured_log_still_withholds_messages(database, capsys):
-    """And so does standard error, once the delivery is over."""
+def test_a_configured_log_withholds_messages_again_after_the_run(database, capsys):
+    """`log.error_details` is on only while the kit delivers."""
     inbox, stream = seapost.Inbox(NAME), io.StringIO()
     inbox.consumer(Ordered)(lambda _transaction, _event: _fail())
     _place(database)
@@ -147,9 +196,10 @@ def test_a_configured_log_still_withholds_messages(database, capsys):
     finally:
         logging.configure()
     assert "for Atlantis" in capsys.readouterr().err
+    assert "for Atlantis" in stream.getvalue()
     logging.get_logger("test").error("later", exc_info=ValueError("Atlantis"))
-    logged = stream.getvalue() + capsys.readouterr().err
-    assert (logged.count("builtins.ValueError"), logged.count("Atlantis")) == (2, 0)
+    logged = capsys.readouterr().err
+    assert (logged.count("builtins.ValueError"), logged.count("Atlantis")) == (1, 0)
 
 
 def test_roles_are_opt_in(database, capsys):

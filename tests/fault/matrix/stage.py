@@ -161,12 +161,13 @@ class Stage(Scene):
         consumer: OrderOptions | None = None,
         first: OrderOptions | None = None,
         second: OrderOptions | None = None,
+        dispatchers: int = 2,
     ) -> None:
-        """Start two dispatchers, and the consumer where calls go over HTTP; options replace parts of their orders."""
+        """Start the dispatchers, and the consumer where calls go over HTTP; options replace parts of their orders."""
         if self.over_http:
             told: OrderOptions = {"consumer_timeouts": TIMEOUTS, **(consumer or {})}
             self.hire(CONSUMER, lambda: self.consumer(CONSUMER, **told))
-        for name, options in zip(DISPATCHERS, (first, second), strict=True):
+        for name, options in zip(DISPATCHERS[:dispatchers], (first, second), strict=False):
             self.hire(name, lambda name=name, options=options: self.deliverer(name, **(options or {})))
 
     def hire(self, name: str, start: Callable[[], Worker]) -> Worker:

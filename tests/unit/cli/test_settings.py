@@ -149,7 +149,7 @@ def test_a_mistake_is_named_with_field_rule_and_place(tmp_path: Path, text: str,
     ("variable", "words"),
     [
         ("SEAPOST_DATABASE_DNS", ["SEAPOST_DATABASE_DNS", "SEAPOST_DATABASE_DSN"]),
-        ("SEAPOST_DESTINATIONS_SEARCH_URL", ["SEAPOST_DESTINATIONS_SEARCH_URL"]),
+        ("SEAPOST_DESTINATIONS_SEARCH_URI", ["SEAPOST_DESTINATIONS_SEARCH_URI", "SEAPOST_DESTINATIONS_SEARCH_URL"]),
         ("SEAPOST_DISPATCHER_DRAIN_SECONDS", ["dispatcher.drain_seconds", "SEAPOST_DISPATCHER_DRAIN_SECONDS"]),
     ],
 )

@@ -83,7 +83,12 @@ def test_the_digest_covers_every_line_to_its_leaves(path: tuple[str | int, ...])
         place = place[step]
     value = place[path[-1]]
     place[path[-1]] = (not value) if isinstance(value, bool) else f"{value}0"
-    assert _sealed(document)[DIGEST] != _document()[DIGEST]
+    if path[0] == "applicableEvents":  # its members would be orphans
+        for line in document["members"][1:]:
+            line[path[-1]] = place[path[-1]]
+    with pytest.raises(DigestMismatch):
+        DeliverySetDefinition.decode(document, receipts=None)
+    assert DeliverySetDefinition.decode(_sealed(document), receipts=None).digest() != document[DIGEST]
 
 
 @pytest.mark.req("SET-13")

@@ -56,6 +56,7 @@ def broken(old, new, base=Event):
         (tuple[int, str], tuple[int, int], ["/x/*"]),
     ],
 )
+@pytest.mark.filterwarnings("ignore:A consumer of .* would read the unset fields")
 def test_changes_are_judged_in_both_directions(old, new, places):
     """A change and its rollback get the same verdict."""
     assert broken({"x": old}, {"x": new}) == broken({"x": new}, {"x": old}) == places

@@ -13,45 +13,24 @@ from zoneinfo import ZoneInfo
 
 import pydantic
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import AfterValidator, BeforeValidator, Field, PlainSerializer, SecretStr
 
-from seapost.contracts.envelope import PreparedEvent, new_event_id, open_envelope
+from seapost.contracts.envelope import PreparedEvent, new_event_id
 from seapost.contracts.events import Event, EventPart, EventRegistry
 from seapost.contracts.schema_export import json_schema
 from seapost.model.errors import ContractError, InvalidEnvelope, LimitExceeded
 from seapost.outbox.append import envelopes_of, prepare
-from tests.kit.event_models import ANYTHING, define, models
+from tests.kit.event_models import ANYTHING, KEY, define, generated, models, opened, read_back, refusal
 
 pytestmark = pytest.mark.req("APP-03")
 
-generated = settings(max_examples=150, deadline=None, print_blob=True, suppress_health_check=list(HealthCheck))
-
-KEY = 'k,"payload":'
 T = TypeVar("T")
 Part = define({"n": int}, base=EventPart)
 Plain = define({"x": int})
 DOUBLE = {"double": pydantic.computed_field(property(lambda self: 2 * self.x), return_type=int)}
 BASE64 = {"model_config": {"ser_json_bytes": "base64", "val_json_bytes": "base64"}}
-
-
-def opened(event):
-    """The envelope of an event, as an inbox opens it."""
-    return open_envelope(prepare(event, key=KEY, revision=1).envelope)
-
-
-def read_back(event, reader=None):
-    """What a handler receives."""
-    envelope = opened(event)
-    return (reader or type(event)).decode_canonical(envelope.payload, envelope.payload_text)
-
-
-def refusal(event):
-    """The error of an event that must be refused."""
-    with pytest.raises(ContractError) as caught:
-        prepare(event, key=KEY, revision=1)
-    return caught.value
 
 
 @generated

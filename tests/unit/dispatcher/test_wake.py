@@ -103,13 +103,18 @@ async def test_a_notification_before_the_wait_is_not_forgotten() -> None:
 
 
 async def test_it_polls_in_stages() -> None:
-    """Without any notification the waits end by themselves, each at most as long as its stage."""
+    """Without any notification the waits end by themselves, until the stages are used up; then it is idle."""
     wake = _wake(FakeListener(), 0.001, 0.002, 0.003)
     await wake.rest()
     started = time.monotonic()
-    for _ in range(6):
+    for _ in range(3):
         await wake.rest()
-    assert time.monotonic() - started >= 0.9 * (0.001 + 0.002 + 4 * 0.003)
+    assert time.monotonic() - started >= 0.001 + 0.002
+    resting = await _waits(wake)
+    assert wake.is_idle
+    wake.nudge()
+    await resting
+    assert not wake.is_idle
 
 
 @pytest.mark.req("F72")
@@ -150,7 +155,7 @@ async def test_an_error_of_the_declaration_leaves_polling() -> None:
     """A missing right to declare costs the notifications, never the deliveries."""
     listener = FakeListener()
     listener.error = psycopg.errors.InsufficientPrivilege()
-    wake = _wake(listener, 0.001)
+    wake = _wake(listener, 0.001, 0.001, 0.001)
     for _ in range(5):
         await wake.rest()
     assert not wake.declared

@@ -7,9 +7,10 @@ import pytest
 from psycopg import errors
 from psycopg_pool import PoolTimeout, TooManyRequests
 
-from seapost.inbox.failures import outcome_of
+from seapost.inbox.failures import TransactionLost, outcome_of
 from seapost.model.errors import EventConflict, Reject, Retry
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
+from seapost.telemetry.error_details import showing_details
 
 
 @pytest.mark.req("RTY-01", "RTY-02", "RTY-03", "REF-07")
@@ -40,3 +41,11 @@ from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
 def test_error_has_its_outcome(error: Exception, outcome: Outcome) -> None:
     """Each class of error has one outcome; only Reject is non_retryable, and no unknown code gets through."""
     assert outcome_of(error, "r") == outcome
+
+
+def test_a_message_names_the_cause_behind_a_wrapper() -> None:
+    """For a task group, and for a handler that caught a database error."""
+    group = ExceptionGroup("outer", [ExceptionGroup("inner", [KeyError("rate")])])
+    with showing_details():
+        assert outcome_of(group, "ref").message == "KeyError: 'rate'"
+        assert "caught the database error" in outcome_of(TransactionLost(), "ref").message

@@ -5,7 +5,7 @@ import math
 
 import pytest
 
-from seapost.telemetry import Gauges, Sampler
+from seapost.telemetry import Gauges, Sampler, deferred_sampling
 from seapost.telemetry.metrics import Metrics
 from tests.kit.eventually import eventually_async
 from tests.kit.monotonic import ManualClock
@@ -39,6 +39,27 @@ async def test_gauges_expire_while_the_event_loop_is_blocked():
         assert math.isnan(*values(metrics.exposition(), OLDEST))
         assert [values(metrics.exposition(), name) for name in (REFRESHED, HEALTHY)] == [[0], [0]]
     assert metrics.exposition() == b""
+
+
+async def test_a_deferred_sampler_reads_nothing_until_the_first_scrape_which_has_its_values():
+    """Later scrapes cause no reads, and a sampler that was closed before stays closed."""
+    reads = []
+
+    async def read(gauges):
+        reads.append(gauges)
+        gauges.values.update(queues(billing=3).values)
+
+    metrics = Metrics(clock=ManualClock())
+    with deferred_sampling() as before_scrape:
+        sampler, closed = (Sampler({"backlog": read}, every_seconds=3_600, metrics=metrics) for _ in range(2))
+    await closed.aclose()
+    async with sampler:
+        assert not reads
+        for _ in range(2):
+            await asyncio.gather(before_scrape(), before_scrape())
+            assert (len(reads), values(metrics.exposition(), PENDING)) == (1, [3])
+    async with Sampler({"backlog": read}, metrics=metrics):
+        assert len(reads) == 2
 
 
 async def test_a_collector_that_never_answers_is_reported_alone(monkeypatch):

@@ -12,7 +12,7 @@ import pytest
 from seapost.model.errors import AddressRefused
 from seapost.model.outcome import ErrorCode, Retryable
 from seapost.transport.address import PUBLIC_ONLY, AddressPolicy
-from seapost.transport.http import HttpLimits, HttpTransport
+from seapost.transport.http import HttpTransport
 from tests.kit.consumer import claim
 from tests.kit.eventually import eventually_async
 from tests.kit.serving import always, peer, response
@@ -197,7 +197,7 @@ async def test_proxy_variables_are_ignored(monkeypatch: pytest.MonkeyPatch) -> N
 
 @pytest.mark.req("F23")
 async def test_names_that_never_resolve_hold_up_no_other_destination(monkeypatch: pytest.MonkeyPatch) -> None:
-    """While the resolver hangs for fifty destinations, with two connections each, another one's name is resolved."""
+    """While the resolver hangs for fifty destinations, with two calls each, another one's name is resolved."""
     asked: list[str] = []
     released = threading.Event()
     resolve = socket.getaddrinfo
@@ -211,13 +211,11 @@ async def test_names_that_never_resolve_hold_up_no_other_destination(monkeypatch
 
     monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
     policy = AddressPolicy.allowing("127.0.0.1")
-    dead = [
-        HttpTransport("http://dead.example/", policy=policy, limits=HttpLimits(connections_max=2)) for _ in range(50)
-    ]
+    dead = [HttpTransport("http://dead.example/", policy=policy) for _ in range(50)]
     async with peer(always(response(b"{}"))) as url:
         calls = [asyncio.ensure_future(one.deliver([claim()], timeout_seconds=60)) for one in dead for _ in range(2)]
         try:
-            await eventually_async(lambda: len(asked) == len(calls), what="every dead name being asked for")
+            await eventually_async(lambda: len(asked) == len(dead), what="every dead name being asked for")
             port = url.rpartition(":")[2]
             async with HttpTransport(f"http://alive.example:{port}/", policy=policy) as alive:
                 (outcome,) = await alive.deliver([claim()], timeout_seconds=30)

@@ -12,6 +12,7 @@ from cloudevents.core.bindings.http import HTTPMessage, from_http_event
 from standardwebhooks import Webhook, WebhookVerificationError
 
 from seapost.contracts.ack import decode_ack
+from seapost.contracts.envelope import new_event_id
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
 from seapost.contracts.verification import verify_acknowledgement
 from seapost.dispatcher import policy
@@ -99,13 +100,13 @@ async def test_a_2xx_satisfies_only_a_webhook_route():
         (status(307, "location: /elsewhere\r\n"), ["dependency_unavailable"] * 2),
         (status(422), ["dependency_unavailable"] * 2),
         (b"not HTTP\r\n\r\n", ["dependency_unavailable"] * 2),
-        (status(429, "retry-after: 7\r\n"), ["capacity_protected", "deferred"]),
-        (status(410), ["dependency_unavailable", "deferred"]),
+        (status(429, "retry-after: 7\r\n"), ["capacity_protected"] * 2),
+        (status(410), ["dependency_unavailable"] * 2),
     ],
     ids=["cut-body", "long-body", "redirect", "422", "garbage", "retry-after", "gone"],
 )
 async def test_only_the_status_decides(answer, expected):
-    """Redirects are not followed, and nothing is sent after a request for a pause."""
+    """Redirects are not followed, and one event's refusal stops no other request."""
     async with endpoint(answer) as (url, requests):
         assert _codes(await _deliver(url, [HOOK] * 2, concurrency=1)) == expected
     assert len(requests) == 2 - expected.count("deferred")
@@ -113,7 +114,7 @@ async def test_only_the_status_decides(answer, expected):
 
 @pytest.mark.req("WHK-03", "WHK-05", "WHK-06")
 async def test_every_status_does_what_the_guide_says():
-    """Whether it uses the last attempt, counts towards the circuit breaker, and pauses the destination."""
+    """For one event: whether it uses the last attempt, counts towards the breaker, and pauses the destination."""
     settings, found = DestinationSettings(name=HOOK.destination, max_attempts=1), {}
 
     async def answer(_request):
@@ -124,8 +125,7 @@ async def test_every_status_does_what_the_guide_says():
             [outcome] = await _deliver(url)
             is_last = isinstance(policy.decide(settings, HOOK, outcome, Random(0)), policy.QuarantineDecision)
             found.setdefault((is_last, policy.is_consumer_failure(outcome), outcome.gone), set()).add(code)
-    assert found.pop((False, True, False)) == {429, 502, 504}
-    assert found.pop((False, True, True)) == {410}
+    assert found.pop((False, True, False)) == {429}
     assert found.pop((True, True, False)) == {300, 301, 302, 303, 304, 305, 307, 308, 401, 405, 407, 503}
     assert list(found) == [(True, False, False)]
 
@@ -154,10 +154,94 @@ def test_the_throttle_settles_near_the_limit_and_recovers(limit):
 @pytest.mark.req("WHK-05")
 async def test_continued_overload_holds_the_destination():
     """Short pauses pass within the call. The fourth refusal in a row ends it."""
-    async with endpoint(status(504)) as (url, requests):
-        outcomes = await _deliver(url, [HOOK] * 6, concurrency=1)
+    async with endpoint(status(429)) as (url, requests):
+        outcomes = await _deliver(url, _hooks(*"abcdef"), concurrency=1)
     assert _codes(outcomes) == ["capacity_protected"] * 4 + ["deferred"] * 2
     assert ([one.retry_after_seconds for one in outcomes[:4]], len(requests)) == ([None, None, None, 2], 4)
+
+
+@pytest.mark.req("WHK-05")
+async def test_retry_after_holds_the_destination_from_the_second_event():
+    """Nothing is sent after that."""
+    async with endpoint(status(429, "retry-after: 7\r\n")) as (url, requests):
+        first, second, third = await _deliver(url, _hooks(*"abc"), concurrency=1)
+    assert (first.retry_after_seconds, first.holds_destination, second.holds_destination) == (7, False, True)
+    assert (third.code, len(requests)) == ("deferred", 2)
+
+
+@pytest.mark.req("WHK-05")
+async def test_many_events_that_get_502_never_keep_a_good_one_from_being_tried():
+    """They neither hold the destination nor open its breaker, and use attempts again after a success."""
+
+    async def answer(request):
+        return status(204 if json.loads(request.body)["aggregate"]["id"] == "ok" else 502)
+
+    bad = _hooks(*"abcdefghij")
+    async with endpoint(answer) as (url, _), WebhookTransport(url, secrets=[NEW], policy=LOOPBACK) as transport:
+        outcomes = [one for _ in range(5) for one in await transport.deliver(bad, timeout_seconds=10)]
+        assert {(one.holds_destination, policy.is_consumer_failure(one), one.counted) for one in outcomes} == {
+            (False, False, False)
+        }
+        assert _codes(await transport.deliver(_hooks("ok"), timeout_seconds=10)) == ["ok"]
+        assert {one.counted for one in await transport.deliver(bad, timeout_seconds=10)} == {True}
+
+
+def _hooks(*keys, **changes):
+    """A new event for each key."""
+    envelopes = [EVENT | {"aggregate": {"kind": "order", "id": key, "revision": 1}} for key in keys]
+    return [
+        replace(HOOK, envelope=json.dumps(one).encode(), fence=HOOK.fence._replace(event_id=new_event_id()), **changes)
+        for one in envelopes
+    ]
+
+
+async def _effects(code, *calls, **options):
+    """What the last call does to its events, at an endpoint that answers `code` to all keys but `ok`."""
+
+    async def answer(request):
+        return status(204 if json.loads(request.body)["aggregate"]["id"] == "ok" else code)
+
+    async with (
+        endpoint(answer) as (url, _),
+        WebhookTransport(url, secrets=[NEW], policy=LOOPBACK, concurrency=1, **options) as transport,
+    ):
+        for claims in calls:
+            outcomes = await transport.deliver(claims, timeout_seconds=10)
+    failures = [one for one in outcomes if not isinstance(one, Acknowledged)]
+    return {
+        "pause" if one.gone else "attempt" if one.counted else "wait" if one.reached else "throttle" for one in failures
+    }
+
+
+@pytest.mark.req("WHK-05", "WHK-06")
+@pytest.mark.parametrize(("code", "general"), [(410, "pause"), (502, "wait"), (504, "wait")])
+async def test_a_refusal_is_the_endpoints_only_if_different_events_get_it(code, general):
+    """Events of one key, retries, and refusals with a success between them all use their own attempts."""
+    assert await _effects(code, _hooks("a", "b", "c")) == {general}
+    assert await _effects(code, _hooks("a"), _hooks("b"), _hooks("c")) == {general}
+    assert await _effects(code, _hooks("a", "b")) == {"attempt"}
+    assert await _effects(code, _hooks("a", "a", "a", "a")) == {"attempt"}
+    assert await _effects(code, _hooks("a", "b", "ok", "c", "d")) == {"attempt"}
+    assert await _effects(code, _hooks("a", "b", "c", attempt_number=2, failure_count=1)) == {"attempt"}
+
+
+@pytest.mark.req("WHK-06")
+async def test_a_410_pauses_as_the_setting_says():
+    """By default, not soon after a success, and not again for the events that caused the last pause."""
+    assert await _effects(410, _hooks("a", "b", "c", "ok")) == {"attempt"}
+    assert await _effects(410, _hooks("a", "b", "c"), _hooks("a", "b", "c", attempt_number=2)) == {"attempt"}
+    assert await _effects(410, _hooks("ok"), _hooks("a", "b", "c")) == {"wait"}
+    assert await _effects(410, _hooks("a"), on_gone="pause") == {"pause"}
+    assert await _effects(410, _hooks("a", "b", "c", "d"), on_gone="retry") == {"attempt"}
+
+
+@pytest.mark.req("WHK-05")
+async def test_one_event_that_always_gets_429_stops_throttling_the_others():
+    """It waits alone, and uses attempts once others have been accepted in between."""
+    bad, good = _hooks("a"), _hooks("ok")
+    assert await _effects(429, bad, bad, bad, bad, bad) == {"wait"}
+    assert await _effects(429, bad, *[good, bad] * 3) == {"attempt"}
+    assert await _effects(429, bad, *[good, _hooks("b"), bad] * 3) == {"wait"}
 
 
 @pytest.mark.req("WHK-03")

@@ -1,4 +1,4 @@
-"""One file for each fault; the list is the matrix."""
+"""The faults; the list is the matrix."""
 
 from __future__ import annotations
 
@@ -18,10 +18,13 @@ from tests.fault.matrix.faults.producer_killed import ProducerKilled
 from tests.fault.matrix.faults.server_restarted import ServerRestarted
 from tests.fault.matrix.faults.sessions_terminated import SessionsTerminated
 from tests.fault.matrix.faults.standby_promoted import StandbyPromoted
+from tests.fault.matrix.faults.unaided import CpuStarved, ProcessPaused
 
 FAULTS: Final[tuple[type[Fault], ...]] = (
     DispatcherKilled,
     DispatcherFrozen,
+    ProcessPaused,
+    CpuStarved,
     SessionsTerminated,
     ServerRestarted,
     HalfOpen,

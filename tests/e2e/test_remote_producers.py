@@ -1,0 +1,153 @@
+"""A read model in a database of its own equals its producers' events, or the command says why not."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+import seapost
+from tests.e2e.test_new_version import Placed, Refunded, Site, site
+from tests.kit import builders, commands
+from tests.kit.eventually import eventually
+
+__all__ = ["site"]
+
+pytestmark = [pytest.mark.req("AMB-39"), pytest.mark.parametrize("site", ["two databases"], indirect=True)]
+
+
+def lines(site: Site, version: str) -> object:
+    """A version's rows in the order in which they were written."""
+    return site.value(f"select array_agg(cents order by ctid) from public.lines_{version}")  # noqa: S608
+
+
+def test_a_followed_version_gets_undelivered_types_in_order(site: Site) -> None:
+    """After a rollback, refunds are not routed. The order that follows one must not overtake it."""
+    site.cut_over()
+    site.run("projection rollback views:first --consumer")
+    site.append(Refunded(cents=20), "a")
+    site.append(Placed(cents=7), "b")
+    with site.serving("first.inbox"):
+        eventually(lambda: site.total("1") == 507)
+    with site.views.connect(autocommit=True) as connection:
+        [(token,)] = connection.execute("select seapost.projection_claim_v1('totals', '2', 'ann')")
+        fed = "select from seapost.projection_feed_v1('totals', '2', %s, repeat('0', 32)::uuid, 9, 0, 1, false)"
+        assert connection.execute(fed, (token,)).rowcount == 0
+    with site.serving("both"):
+        eventually(lambda: site.value("select count(follower) from seapost.projection_version") == 2)
+        site.cut_over()
+    assert lines(site, "2") == [500, -20, 7]
+
+
+def test_the_follow_command_fetches_undelivered_types(site: Site) -> None:
+    """So a shadow that is built days ahead stays current, and in order."""
+    site.run("projection register views:second --consumer")
+    site.run("projection rebuild views:second --consumer", SEAPOST_CONSUMER_ROLE="seapost_consumer")
+    site.append(Refunded(cents=20), "a")
+    site.append(Placed(cents=7), "b")
+    with site.serving("first.inbox"):
+        eventually(lambda: site.total("1") == 507)
+    with commands.Running("projection", "follow", "views:second", "--consumer", folder=site.folder, env=site.env):
+        eventually(lambda: site.total("2") == 487)
+    assert lines(site, "2") == [500, -20, 7]
+
+
+def test_a_revision_whose_event_is_delayed_is_not_waived(site: Site) -> None:
+    """Only the producer knows of that event. A revision that never existed is waived beside it."""
+    waive = "projection waive views:first --consumer --case INC-1 --revision"
+    with site.shop.connect() as connection:
+        seapost.append(connection, Placed(cents=30), key="b", revision=1, not_before=datetime.now(UTC) + timedelta(1))
+        seapost.append(connection, Placed(cents=1), key="b", revision=2)
+        seapost.append(connection, Placed(cents=7), key="c", revision=2)
+    with site.serving("first.inbox"):
+        eventually(lambda: site.value("select count(*) from seapost.projection_gaps") == 2)
+    assert "the producer has the event of shop/order/b/1" in site.run(f"{waive} shop/order/b/1", 1)
+    assert "could not be read" in site.run(f"{waive} all", 1, SEAPOST_DATABASE_ROLE="seapost_producer")
+    assert "such as shop/order/b/1" in site.run(f"{waive} all")
+    assert site.value("select array_agg(subject) from seapost.projection_waiver") == ["shop/order/c/1"]
+    with site.shop.connect() as connection:
+        connection.execute("update seapost.delivery_ready set available_at = now() where not scheduled")
+    with site.serving("first.inbox"):
+        eventually(lambda: site.total("1") == 507, deadline_seconds=80)
+
+
+def test_events_that_the_producer_has_lost_are_named_and_kept_or_dropped(site: Site) -> None:
+    """The version that applied one may keep it, and a new version may go without it."""
+    site.append(Placed(cents=7), "b")
+    with site.serving("first.inbox"):
+        eventually(lambda: site.total("1") == 507)
+    waive = "projection waive views:{} --consumer --case INC-1 --lost {}".format
+    assert "has lost an event" in site.run(waive("first", "keep"), 1)
+    lost = site.value("select event_id from seapost.event where aggregate_id = 'b'", site.shop)
+    with site.shop.connect() as connection:  # what a restore leaves
+        connection.execute("set local session_replication_role = replica")
+        connection.execute("delete from seapost.event where event_id = %s", (lost,))
+    assert f"after its restore: 1, such as {lost}" in site.run("projection prove views:first --consumer", 7)
+    assert "has been applied" in site.run(waive("first", "drop"), 1)
+    site.run(waive("first", "keep"))
+    assert "lost_event" in site.run("projection prove views:first --consumer")
+    assert "--lost drop" in site.cut_over(1)
+    site.run(waive("second", "drop"))
+    site.cut_over()
+    site.run("projection prove views:second --consumer")
+    assert (site.total("1"), site.total("2")) == (507, 500)
+
+
+def test_a_cutover_names_a_producer_that_the_settings_do_not(site: Site) -> None:
+    """Its events are neither lost nor a reason to fail. A producer that is reached or named causes no warning."""
+    aggregate = {"kind": "order", "id": "t", "revision": 1}
+    envelope = builders.envelope("order.placed@1", producer="till", payload={"cents": 7}, aggregate=aggregate)
+    with site.views.connect() as connection:
+        connection.execute(
+            "select seapost.projection_accept_v1(%s, %s)", ([builders.event_id_of(envelope)], [envelope])
+        )
+    said = site.cut_over()
+    assert "The producer till has delivered events here" in said
+    assert "The producer shop" not in said
+    assert site.total("2") == 507
+    assert "has delivered" not in site.run("projection cutover views:second --consumer --producer till")
+
+
+def test_a_rollback_names_the_event_that_the_old_version_rejects(site: Site) -> None:
+    """It was delivered to that version, so only the cutover's own catching up meets it. The waiver is the way out."""
+    with site.serving("first.inbox"):
+        eventually(lambda: site.total("1") == 500)
+    site.append(Placed(cents=7), "b")
+    rejected = site.value("select event_id from seapost.event where aggregate_id = 'b'", site.shop)
+    faulty = site.env | {"FAULT": "old poison"}
+    with commands.Running("dispatch", "--app", "views:first.inbox", folder=site.folder, env=faulty):
+        eventually(lambda: site.value("select count(*) from seapost.projection_offer") == 1)
+    site.cut_over()
+    said = site.run("projection rollback views:first --consumer", 1, FAULT="old poison")
+    assert f"projection waive APP --case ID --event {rejected}" in said
+    assert "Unexpected" not in said
+    assert site.versions() == ("2", "2")
+    site.run(f"projection waive views:first --consumer --case INC-1 --event {rejected}")
+    site.run("projection rollback views:first --consumer", FAULT="old poison")
+    assert (site.versions(), site.total("1")) == (("1", "1"), 500)
+
+
+def test_legacy_rows_that_the_producer_set_aside_count_until_they_are_waived(site: Site) -> None:
+    """As they do in one database. A row of another type does not, and a later row needs another waiver."""
+
+    def set_aside(key: str, event_type: str) -> None:
+        with site.shop.connect() as connection:
+            connection.execute("set local session_replication_role = replica")
+            connection.execute(
+                "insert into seapost.bootstrap_quarantine (migration_id, quarantined_at, event_id, classification,"
+                " legacy_key, event_type, schema_version, reason, raw_bytes)"
+                " values (1, now(), gen_random_uuid(), 'payload_damaged', %s, %s, '1', 'damaged', '')",
+                (key, event_type),
+            )
+
+    waive = "projection waive views:second --consumer --case INC-1 --legacy-rows"
+    set_aside("1", "order.shipped@1")
+    set_aside("2", "order.refunded@1")
+    assert ": 1. See its seapost.outbox_bootstrap_quarantine" in site.cut_over(1)
+    site.run(waive)
+    site.cut_over()
+    assert "no legacy row counts" in site.run(waive, 1)
+    set_aside("3", "order.placed@1")
+    assert "--legacy-rows" in site.run("projection prove views:second --consumer", 7)
+    site.run(waive)
+    assert "2 rows at" in site.run("projection prove views:second --consumer --json")
