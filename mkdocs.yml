@@ -70,6 +70,7 @@ nav:
   - Home: index.md
   - Tutorials:
       - tutorials/first-delivery.md
+      - tutorials/two-services.md
       - tutorials/first-consumer-over-http.md
       - tutorials/first-projection.md
       - tutorials/bill-llm-usage.md
@@ -116,7 +117,7 @@ nav:
       - verification/testing.md
       - verification/field-cases.md
   - Orbit:
-      - orbit/overview.md
+      - Overview and tutorial: orbit/overview.md
       - orbit/running.md
       - orbit/sdk.md
       - orbit/operations.md

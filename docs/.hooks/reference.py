@@ -282,7 +282,7 @@ def _metrics() -> Iterator[str]:
     yield ""
     yield (
         "Logs are JSON Lines on standard error, without payloads or tokens. Messages of application exceptions appear "
-        "only at level `debug`. The `event` field is one of:"
+        "only at level `debug` or with `log.error_details`. The `event` field is one of:"
     )
     yield ""
     yield from (f"- `{event}`" for event in LogEvent)

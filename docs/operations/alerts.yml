@@ -77,6 +77,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A consumer has lost receipts. Run seapost destination reconcile {{ $labels.destination }}.
+      - alert: SeapostRoutesDiffer
+        expr: max by (job, destination, state) (seapost_route_differences) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The code and the routes to {{ $labels.destination }} differ. seapost status shows what to run.
       - alert: SeapostStreamGap
         expr: max by (job, stream) (seapost_stream_state{state="gap"}) == 1
         labels: {severity: critical}
