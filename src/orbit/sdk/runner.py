@@ -295,7 +295,8 @@ class TaskRunner:
                     claim, outcome="failed", effect=failed.effect, retryable=failed.retryable, result=failed.result
                 )
         except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - the user's code
-            _log.warning("the handler of task %s failed", claim.task_id, exc_info=error)
+            if not self._is_closed:
+                _log.warning("the handler of task %s failed", claim.task_id, exc_info=error)
             return unknown_failure(claim, error)
         except (SystemExit, KeyboardInterrupt) as error:
             self._stop_with(error)

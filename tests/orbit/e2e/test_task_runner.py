@@ -11,7 +11,7 @@ from contextlib import ExitStack, asynccontextmanager
 import pytest
 
 from orbit.sdk import AsyncWorker, NewTask, NotFound, TaskFailed, TaskRunner, Worker, reporting
-from tests.kit.eventually import eventually, eventually_async
+from tests.kit.eventually import eventually_async
 from tests.orbit.kit.scene import QUEUE
 
 pytestmark = pytest.mark.req("orbit:SDK-01")
@@ -134,7 +134,7 @@ def handler(item):
     os.read(0, 1) if ends else threading.Event().wait()
 if name.startswith("sub_"):
     sys.exit(EventConsumer(url, token, name, handler).run())
-runner = TaskRunner(url, token, concurrency=2, grace_seconds=600)
+runner = TaskRunner(url, token, concurrency=2, grace_seconds=600, on_receipt=lambda _: os.write(1, b"confirmed\\n"))
 runner.task(name)(handler)
 sys.exit(runner.run())
 """
@@ -159,9 +159,10 @@ def test_ctrl_c_stops_a_worker_gracefully_and_a_second_signal_at_once(start, run
     """The hung thread does not keep the process alive, and `run` counts its task as abandoned."""
     runner_for(print, [1, 0, 1])
     process = start(QUEUE)
+    assert process.stdout.readline() == b"started\n"
     process.send_signal(signal.SIGINT)
     process.stdin.close()
-    eventually(lambda: states(orbit_scene)[0] == "succeeded")
+    assert process.stdout.readline() == b"confirmed\n"
     process.terminate()
     assert process.wait(30) == 1
     assert states(orbit_scene) == ["succeeded", "running", "queued"]
