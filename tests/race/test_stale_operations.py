@@ -58,7 +58,8 @@ def test_no_stale_operation_is_accepted(each_restored_database: Restored) -> Non
 def test_without_the_token_some_are_accepted(restored_database: Restored, verb: Verb) -> None:
     """The same campaign notices when a function of the kernel stops comparing the token."""
     database, lost = restored_database
-    (function,) = [item for item in sql_objects("function") if item.expected_name == f"seapost.delivery_{verb}_v1"]
+    versions = [item for item in sql_objects("function") if item.expected_name.startswith(f"seapost.delivery_{verb}_v")]
+    function = max(versions, key=lambda item: item.expected_name)  # the earlier ones call it
     assert function.text.count(COMPARISON) == 1
     database.connect(autocommit=True).execute(function.text.replace(COMPARISON, "").encode())
     plan = Plan(operations=TWIN_OPERATIONS_MAX, batch_max=1, verbs=(verb,), stops=True)
