@@ -39,7 +39,8 @@ _CODES: Final = {
 _LABELS: Final = {
     "broker_full": "The broker has reached a storage or length limit; delivery resumes when it has space.",
     "broker_too_large": "The event exceeds the broker's message size limit.",
-    "broker_unavailable": "Check the broker's servers and the dispatcher's login.",
+    "broker_unavailable": "Check the broker's servers, their certificate and the dispatcher's login; its log has the "
+    "reason.",
     "database": "The consumer's database transaction failed with `{}`.",
     "delivery_set_requested": "The consumer asked for this route version. If that persists, the dispatcher or its "
     "transport cannot send it; register it with `seapost routes apply --consumer`.",
@@ -64,6 +65,8 @@ _LABELS: Final = {
     "stream_full": "Delivery resumes when the broker's stream has space.",
     "unknown_consumer": "The consumer's process has no inbox for this route.",
     "unreachable": "The dispatcher could not connect to the consumer; check that it runs, and the destination's `url`.",
+    "unreachable-certificate": "The consumer's TLS certificate was refused; check its expiry, its host name and the "
+    "destination's `ca_file`. The dispatcher's log has the reason.",
 }
 
 

@@ -9,6 +9,7 @@ import ssl
 from typing import Final
 
 CHAIN_MAX: Final = 10
+_UNVERIFIED: Final = "certificate verification failed"
 _EXHAUSTED: Final = frozenset(map(os.strerror, (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)))
 
 
@@ -21,7 +22,7 @@ def network_cause(error: BaseException | None) -> str | None:
             case OSError(__cause__=OSError() as cause):
                 error = cause  # a library's wrapper keeps the number, but not the kind
             case ssl.SSLCertVerificationError():
-                return f"certificate verification failed: {getattr(error, 'verify_message', 'no reason given')}"
+                return f"{_UNVERIFIED}: {getattr(error, 'verify_message', 'no reason given')}"
             case ssl.SSLWantReadError() | ssl.SSLWantWriteError():
                 break  # the ordinary wait for data, which a timeout interrupted
             case ssl.SSLError():
@@ -33,6 +34,11 @@ def network_cause(error: BaseException | None) -> str | None:
             case _:
                 error = error.__cause__ or error.__context__
     return None
+
+
+def unreachable_label(error: BaseException | None) -> str:
+    """The label of a failure to connect, for `seapost.model.causes`."""
+    return "unreachable-certificate" if (network_cause(error) or "").startswith(_UNVERIFIED) else "unreachable"
 
 
 def is_exhaustion(error: BaseException | None) -> bool:

@@ -28,7 +28,7 @@ from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport import progress_wire, token
 from seapost.transport.address import PUBLIC_ONLY, AddressPolicy
-from seapost.transport.causes import is_exhaustion, network_cause
+from seapost.transport.causes import is_exhaustion, network_cause, unreachable_label
 from seapost.transport.deadline import NOT_SENT, Deadline
 from seapost.transport.exchange import Client, Post, Response, Unreachable
 from seapost.transport.headers import (
@@ -309,7 +309,7 @@ def _failed(
     request: DeliveryRequest, event: LogEvent, meaning: Meaning, error: Exception, *, is_own: bool = False
 ) -> Retryable:
     """Log a call that got no valid response, and return an outcome that refers to the log record."""
-    label = "unreachable" if meaning.answered else "disconnected"
+    label = unreachable_label(error) if meaning.answered else "disconnected"
     label = label if meaning.code is ErrorCode.DEPENDENCY_UNAVAILABLE else ""
     is_own |= is_exhaustion(error)
     reference = new_reference(STALLED if is_own else label)

@@ -31,7 +31,7 @@ from seapost.model.outcome import Acknowledged, ErrorCode, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport.address import PUBLIC_ONLY, AddressPolicy
-from seapost.transport.causes import is_exhaustion, network_cause
+from seapost.transport.causes import is_exhaustion, network_cause, unreachable_label
 from seapost.transport.deadline import NOT_SENT, Deadline
 from seapost.transport.exchange import Post, Response, Unreachable
 from seapost.transport.progress import OnProgress, reporting
@@ -211,7 +211,7 @@ class WebhookTransport:
             reached = not isinstance(error, AddressRefused | Unreachable)
             self._interruptions += not reached
             reason = str(error) if isinstance(error, AddressRefused) else network_cause(error) or type(error).__name__
-            label = STALLED if is_exhaustion(error) else "disconnected" if reached else "unreachable"
+            label = STALLED if is_exhaustion(error) else "disconnected" if reached else unreachable_label(error)
             outcomes[position] = Retryable(
                 ErrorCode.DEPENDENCY_UNAVAILABLE,
                 _report(claim, reason, label),

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from seapost.model.causes import advice_for, cause_of
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
 from seapost.transport.address import AddressPolicy
 from seapost.transport.http import HttpTransport
@@ -90,5 +91,6 @@ async def test_wrong_certificate_ends_the_call_before_it_is_sent(
     outcome = await deliver(monkeypatch, certify(name, validity), trusted=trusted)
     assert isinstance(outcome, Retryable)
     assert (outcome.code, outcome.answered) == (ErrorCode.DEPENDENCY_UNAVAILABLE, True)
+    assert "TLS certificate" in advice_for(outcome.code, cause_of(outcome.code, outcome.reference))
     log = capsys.readouterr().err
     assert cause in log.partition("certificate verification failed: ")[2].partition('"')[0]
