@@ -20,7 +20,7 @@ pytestmark = pytest.mark.req("F84")
 
 LEFT_BEHIND = """
 select name || '=' || setting from pg_settings
-where source = 'session' and setting <> reset_val and name not in ('application_name', 'transaction_isolation')
+where source = 'session' and setting <> reset_val and name <> 'transaction_isolation'
 union all select 'role ' || current_user where current_user <> session_user
 union all select 'prepared ' || statement from pg_prepared_statements
 union all select 'listening ' || pg_listening_channels()
@@ -72,6 +72,16 @@ async def test_every_way_to_run_a_statement_has_the_session_options(pooled, data
                 seen += await call_async(ours, SEEN)
             assert seen == [WANTED] * 17
     assert left_behind(pooled) == []
+
+
+@pytest.mark.parametrize("is_declared", [False, True])
+def test_the_connection_name_ends_with_each_transaction(pooled, is_declared) -> None:
+    """The pooler would pass it on to a client that has none."""
+    with connect(pooled + " application_name=ours", SessionOptions(behind_pooler=is_declared)) as ours:
+        assert left_behind(pooled) == []
+        assert ours.execute("show application_name").fetchone() == ("ours",)
+        ours.commit()
+        assert left_behind(pooled) == []
 
 
 def test_a_statement_outside_transactions_never_escapes_its_role(pooled) -> None:

@@ -27,8 +27,10 @@ PREPARE_THRESHOLD: Final = 5
 _STRICTER: Final = {"repeatable read": IsolationLevel.REPEATABLE_READ, "serializable": IsolationLevel.SERIALIZABLE}
 _PROBE: Final = """
 set transaction isolation level read committed; set local statement_timeout = 0;
-select pg_catalog.pg_backend_pid(), pg_catalog.current_setting('default_transaction_isolation')"""
-"""Changes nothing. A pooler reveals itself by announcing another process ID than that of the server's session."""
+select pg_catalog.pg_backend_pid(), pg_catalog.current_setting('default_transaction_isolation'),
+    case when pg_catalog.pg_backend_pid() <> {} then pg_catalog.set_config('application_name', null, false) end"""
+"""A pooler reveals itself by announcing another process ID than that of the server's session. It has also passed our
+name to that session, where the next client without a name would inherit it."""
 
 
 def refuse_role(role: str | None) -> None:
@@ -175,7 +177,7 @@ def _other_hosts(connection: Session | AsyncSession, dsn: str) -> list[str]:
 def _open(dsn: str, options: SessionOptions, *, autocommit: bool) -> Session:
     session = Session.connect(dsn, autocommit=True, prepare_threshold=None, client_encoding="UTF8")
     try:
-        _probed(session, options, session.execute(_PROBE))
+        _probed(session, options, session.execute(_probe(session)))
         if session.is_pooled:
             session.isolation_level = IsolationLevel.READ_COMMITTED
             with session.transaction():
@@ -196,7 +198,7 @@ async def _open_async(dsn: str, options: SessionOptions, *, autocommit: bool) ->
     session = await AsyncSession.connect(dsn, autocommit=True, prepare_threshold=None, client_encoding="UTF8")
 
     async def configure() -> None:
-        _probed(session, options, await session.execute(_PROBE))
+        _probed(session, options, await session.execute(_probe(session)))
         if session.is_pooled:
             await session.set_isolation_level(IsolationLevel.READ_COMMITTED)
             async with session.transaction():
@@ -215,6 +217,10 @@ async def _open_async(dsn: str, options: SessionOptions, *, autocommit: bool) ->
         await session.close()
         raise
     return session
+
+
+def _probe(session: Session | AsyncSession) -> sql.Composed:
+    return sql.SQL(_PROBE).format(session.info.backend_pid)
 
 
 def _probed(
@@ -254,6 +260,8 @@ def _pooled_setup(
     values |= {"transaction_read_only": "on"} if options.read_only else {}
     values |= {} if options.role is None else {"role": options.role}
     if values:
+        if name := session.info.get_parameters().get("application_name"):
+            values |= {"application_name": name}
         session.transaction_setup = TransactionSetup.of(values)
         if options.role is not None:  # refused now, as on a direct connection
             scripts += session.transaction_setup.scripts(session)
