@@ -118,10 +118,13 @@ async def test_three_failures_can_be_told_apart(database, page):
         async with Worker(inbox, settings=settings(database)):
             for event_id, outcome in zip(ids, ("non_retryable", "retryable", "retryable"), strict=True):
                 await attempted(database, event_id, outcome)
-    with serving_in_background(create_console(database.dsn, access=Access(token=TOKEN, payloads=True))) as url:
-        await page.goto(f"{url}login?token={TOKEN}&next=/deliveries")
-        for width in (1024, 360):
+    access = Access(token=TOKEN, actor="operator", actions=True, payloads=True)
+    with serving_in_background(create_console(database.dsn, access=access)) as url:
+        await page.goto(f"{url}login?token={TOKEN}&next=/deliveries?destination=billing")
+        for width in (1280, 1024, 360):
             await page.set_viewport_size({"width": width, "height": 740})
+            if width != 1024:  # there the last columns scroll
+                assert await page.locator(".scroll").last.evaluate("table => table.scrollWidth == table.clientWidth")
             for event_id, text in zip(ids, errors, strict=True):
                 box = await page.get_by_role("row").filter(has_text=str(event_id)).get_by_text(text).bounding_box()
                 assert box["x"] + box["width"] <= width
