@@ -20,6 +20,7 @@ from seapost.model.errors import InvalidSetting, UnsupportedDatabase
 from seapost.upkeep.archive import drill
 from tests.kit.commands import orbit
 from tests.kit.database import open_directory
+from tests.kit.eventually import eventually
 
 
 @pytest.fixture
@@ -81,6 +82,23 @@ def test_a_running_server_is_adopted(directory: Path) -> None:
         second.start()
         assert second.process_id == first.process_id
         assert second.dsn("other").replace("other", "postgres") == first.dsn()
+
+
+def test_processes_that_start_together_share_a_new_database(directory: Path) -> None:
+    """A lock on the template holds each back until all have found the database missing."""
+    waiting = "select count(*) from pg_stat_activity where query like 'create database%' and wait_event_type = 'Lock'"
+    program = (
+        "import sys; from seapost.runtime import load_settings; from seapost.runtime.databases import dsn_of;"
+        " dsn_of(load_settings({'database': {'embedded': sys.argv[1], 'name': 'new'}}, environment={}).database)"
+    )
+    with EmbeddedServer(directory) as server, psycopg.connect(server.dsn(), autocommit=True) as watcher:
+        with psycopg.connect(server.dsn()) as holder:
+            holder.execute("alter database template1 rename to held")
+            starting = [subprocess.Popen([sys.executable, "-c", program, directory]) for _ in range(2)]
+            eventually(lambda: watcher.execute(waiting).fetchone() == (2,), deadline_seconds=60)
+            holder.rollback()
+        assert [process.wait(60) for process in starting] == [0, 0]
+        assert _setting(server.dsn("new"), "server_encoding") == "UTF8"
 
 
 def test_leaving_a_block_spares_a_server_that_is_in_use(directory: Path) -> None:

@@ -1,5 +1,6 @@
 """`seapost dev` through a developer's mistakes."""
 
+import shutil
 import signal
 import sys
 from pathlib import Path
@@ -8,6 +9,7 @@ import httpx
 
 from seapost.runtime.http import listen
 from tests.kit.commands import Running, finished, seapost
+from tests.kit.database import open_directory
 from tests.kit.documents import ROOT, blocks_of
 from tests.kit.eventually import eventually
 
@@ -45,6 +47,25 @@ def test_a_broken_application_recovers_with_each_edit(database, tmp_path):
     assert "SyntaxError" in done.stderr
     assert ", in bill\n" in done.stderr
     assert database.connect().execute("select * from invoices").fetchall() == [(17, 1990)]
+
+
+def test_the_console_shows_error_messages_with_the_embedded_server():
+    """Without a flag, because that database holds only the developer's own data."""
+    folder = open_directory()
+    failing = APP.replace("    transaction.execute", "    raise ValueError('no' + ' tax'); transaction.execute")
+    (folder / "app.py").write_text(failing)
+    with (
+        Running("dev", "app.py", "--console-port", "0", "--no-reload", folder=folder) as dev,
+        httpx.Client(trust_env=False, timeout=60, headers={"connection": "close"}) as browser,
+    ):
+        link = httpx.URL(dev.printed(lambda line: line.startswith("Console: ")).split()[1])
+        browser.get(link)
+        dev.printed(lambda line: line.startswith("Ready"))
+        assert finished(Path(sys.executable), ["app.py"], folder=folder, env=None).code == 0
+        eventually(lambda: "ValueError: no tax" in browser.get(link.join("/deliveries")).text, deadline_seconds=60)
+        dev.signal(signal.SIGTERM)
+        assert dev.finish().code == 0
+    shutil.rmtree(folder)
 
 
 def test_dev_runs_without_the_console_extra(database, tmp_path):
