@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import signal
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
@@ -105,9 +106,13 @@ class Site:
         """The one command."""
         return self.run("projection cutover views:second --consumer", code, **env)
 
-    def serving(self, app: str) -> commands.Running:
-        """A worker."""
-        return commands.Running("dispatch", "--app", f"views:{app}", folder=self.folder, env=self.env)
+    @contextmanager
+    def serving(self, app: str, **env: str) -> Iterator[None]:
+        """A worker. It stops gracefully: a killed one would keep its leases from the next for a minute."""
+        with commands.Running("dispatch", "--app", f"views:{app}", folder=self.folder, env=self.env | env) as worker:
+            yield
+            worker.signal(signal.SIGTERM)
+            worker.finish()
 
     def append(self, event: seapost.Event, key: str) -> None:
         """Commit an event."""
