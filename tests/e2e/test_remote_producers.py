@@ -7,8 +7,10 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 import seapost
+from seapost.database.installer import GuardLevel
 from tests.e2e.test_new_version import Placed, Refunded, Site, site
 from tests.kit import builders, commands
+from tests.kit.database import DatabaseServer
 from tests.kit.eventually import eventually
 
 __all__ = ["site"]
@@ -19,6 +21,23 @@ pytestmark = [pytest.mark.req("AMB-39"), pytest.mark.parametrize("site", ["two d
 def lines(site: Site, version: str) -> object:
     """A version's rows in the order in which they were written."""
     return site.value(f"select array_agg(cents order by ctid) from public.lines_{version}")  # noqa: S608
+
+
+def deliver(site: Site, version: str, total: int) -> None:
+    """Run a worker until a version's table has this sum."""
+    with site.serving("first.inbox" if version == "1" else "second.inbox"):
+        eventually(lambda: site.total(version) == total)
+
+
+def restore(site: Site, *keys: str) -> None:
+    """Leave the producer as a backup from before the first events of these keys would."""
+    with site.shop.connect() as connection:
+        connection.execute("set local session_replication_role = replica")
+        for table in ("delivery", "delivery_acknowledgement", "latest_receipt"):
+            lost = "select event_id from seapost.event where aggregate_id = any (%s)"
+            connection.execute(f"delete from seapost.{table} where event_id in ({lost})", (list(keys),))  # noqa: S608
+        for table in ("event", "aggregate_counter"):
+            connection.execute(f"delete from seapost.{table} where aggregate_id = any (%s)", (list(keys),))  # noqa: S608
 
 
 def test_a_followed_version_gets_undelivered_types_in_order(site: Site) -> None:
@@ -67,8 +86,7 @@ def test_a_revision_whose_event_is_delayed_is_not_waived(site: Site) -> None:
     assert site.value("select array_agg(subject) from seapost.projection_waiver") == ["shop/order/c/1"]
     with site.shop.connect() as connection:
         connection.execute("update seapost.delivery_ready set available_at = now() where not scheduled")
-    with site.serving("first.inbox"):
-        eventually(lambda: site.total("1") == 507, deadline_seconds=80)
+    deliver(site, "1", 507)
 
 
 def test_events_that_the_producer_has_lost_are_named_and_kept_or_dropped(site: Site) -> None:
@@ -79,9 +97,8 @@ def test_events_that_the_producer_has_lost_are_named_and_kept_or_dropped(site: S
     waive = "projection waive views:{} --consumer --case INC-1 --lost {}".format
     assert "has lost an event" in site.run(waive("first", "keep"), 1)
     lost = site.value("select event_id from seapost.event where aggregate_id = 'b'", site.shop)
-    with site.shop.connect() as connection:  # what a restore leaves
-        connection.execute("set local session_replication_role = replica")
-        connection.execute("delete from seapost.event where event_id = %s", (lost,))
+    site.run("projection prove views:first --consumer")  # it sees the event at the producer
+    restore(site, "b")
     assert f"after its restore: 1, such as {lost}" in site.run("projection prove views:first --consumer", 7)
     assert "has been applied" in site.run(waive("first", "drop"), 1)
     site.run(waive("first", "keep"))
@@ -91,6 +108,48 @@ def test_events_that_the_producer_has_lost_are_named_and_kept_or_dropped(site: S
     site.cut_over()
     site.run("projection prove views:second --consumer")
     assert (site.total("1"), site.total("2")) == (507, 500)
+
+
+@pytest.mark.parametrize("evidence", ["reconciled", "revision reused"])
+def test_a_producer_that_has_lost_every_event_is_doubted_and_then_fails_the_proof(site: Site, evidence: str) -> None:
+    """At first it looks like an idle producer beside an unnamed one, and the proof says so."""
+    deliver(site, "1", 500)
+    lost = site.value("select event_id from seapost.event", site.shop)
+    restore(site, "a")
+    for command in ("prove", "status"):
+        assert "Not verified" in site.run(f"projection {command} views:first --consumer")
+    if evidence == "reconciled":
+        site.run("destination reconcile views --case INC-1 --yes", 7)
+    else:
+        site.append(Placed(cents=7), "a")
+    said = site.run("projection prove views:first --consumer", 7)
+    assert f"after its restore: 1, such as {lost}" in said
+    assert "Not verified" not in said
+    site.run("projection register views:second --consumer")
+    site.run("projection waive views:second --consumer --case INC-1 --lost drop")
+    site.cut_over()
+    assert site.total("2") == (None if evidence == "reconciled" else 7)
+
+
+def test_an_unnamed_database_with_the_same_producer_name_fails_no_proof(
+    site: Site, database_server: DatabaseServer
+) -> None:
+    """Nor can its events be dropped as lost. Once it is named, no doubt is left."""
+    other = Site(site.folder, database_server.create(GuardLevel.LEAN), site.views)
+    try:
+        other.run("migrate --app views:to_first")
+        other.append(Placed(cents=7), "b")
+        deliver(site, "1", 500)
+        deliver(other, "1", 507)
+        for _ in range(2):  # the first proof is no evidence for the second
+            said = site.run("projection prove views:first --consumer")
+            assert "no database in the settings has: 1, from shop" in said
+            assert "the events that" in said
+        site.run("projection waive views:first --consumer --case INC-1 --lost keep", 1)
+        named = {"SEAPOST_MAINTENANCE_PRODUCER_DSNS": other.shop.dsn}
+        assert "Not verified" not in site.run("projection prove views:first --consumer", **named)
+    finally:
+        database_server.drop(other.shop)
 
 
 def test_a_cutover_names_a_producer_that_the_settings_do_not(site: Site) -> None:

@@ -52,13 +52,15 @@ PRODUCED = {
     "completeness_produced_v1",
     "completeness_revisions_v1",
     "completeness_known_v1",
+    "completeness_lost_v1",
     "completeness_set_aside_v1",
 }
 COMPARISON = {
     "completeness_absent_v1",
     "completeness_forgotten_v1",
     "completeness_is_archive_settled_v1",
-    "completeness_accepted_v1",
+    "completeness_accepted_v2",
+    "completeness_seen_v1",
     "completeness_legacy_waived_v1",
 }
 RECONCILIATION = {"reconcile_events_v1", "reconcile_state_v1"}

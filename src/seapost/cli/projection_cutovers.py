@@ -113,19 +113,20 @@ def cutover(
     emit(output, found, state="active")
     for name in sorted(set(_unnamed(found, database, others, output)) - set(settings.producers)):
         output.note(
-            f"The producer {name} has delivered events here, but this cutover did not reach its database. Its routes "
-            f"were not moved, and version {found.target.version} has only the events that it delivered. Add it to "
-            "`maintenance.producer_dsns` and run this again, or apply its routes yourself while both versions are "
-            "served."
+            f"The producer {name} has delivered events here that no database in the settings has. If they are from "
+            f"another database, its routes were not moved, and version {found.target.version} has only the events that "
+            "it delivered: add it to `maintenance.producer_dsns` and run this again, or apply its routes yourself "
+            "while both versions are served. If a restore lost them, this version has them all the same: run "
+            "`seapost destination reconcile`, then `seapost projection prove`."
         )
     return ExitCode.DONE
 
 
 def _unnamed(projection: Projection, database: DatabaseSettings, others: Producers, output: Output) -> list[str]:
-    """The producers of accepted events that the settings do not name. The cutover is done, so this cannot fail it."""
+    """The producers of accepted events that no named database has. The cutover is done, so this cannot fail it."""
     try:
         with connected(database) as connection:
-            return others.origins(connection, projection).unnamed
+            return list(others.origins(connection, projection).untraced)
     except (psycopg.Error, SeapostError) as error:
         output.note(f"Could not check for producers that the settings do not name ({type(error).__name__}).")
         return []

@@ -13,6 +13,7 @@ import typer
 from seapost.cli.projection_producers import LocalOption, ProjectionArgument, connected, database_of, producers_of
 from seapost.model.errors import InvalidArgument
 from seapost.projections import completeness
+from seapost.projections.problems import doubts
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, ConsumerOption, DsnOption, JsonOption, actor_name
 from seapost.runtime.cli.output import Block, Fields, Output, Table
@@ -71,7 +72,10 @@ def status(
     with connected(database_of(consumer, dsn, config)) as connection:
         covered = producers_of(consumer=consumer, dsn=dsn, config=config, local=local).consult(connection, found)
         answer = completeness.compare(connection, found, producers=covered)
-    Output(as_json=as_json).emit(asdict(answer), Fields(asdict(answer)))
+    output = Output(as_json=as_json)
+    output.emit(asdict(answer), Fields(asdict(answer)))
+    for doubt in doubts(covered):
+        output.note(doubt)
     is_verified = (answer.snapshot_currency, answer.completeness) == ("verified_current", completeness.COMPLETE)
     return ExitCode.DONE if is_verified else ExitCode.CHECK_FAILED
 
@@ -82,7 +86,11 @@ def _show(output: Output, proof: Proof) -> None:
     shown: dict[str, object] = {name: value for name, value in document.items() if isinstance(value, int | str)}
     shown["covers"] = [
         "this database",
-        *(one["name"] for one in document["producers"] if one["isCovered"]),
+        *(
+            f"the events that {one['name']} has now" if one.get("untraced") else one["name"]
+            for one in document["producers"]
+            if one["isCovered"]
+        ),
         *(f"stream {one['stream']} from {one.get('startAt', 'its beginning')}" for one in document.get("streams", ())),
     ]
     if dismissed := [text for one in document.get("streams", ()) for text in one.get("dismissed", ())]:
@@ -92,7 +100,7 @@ def _show(output: Output, proof: Proof) -> None:
         rows = [(one["kind"], one["subject"], one["case"], one["actor"]) for one in waivers]
         blocks.append(Table(("waived", "subject", "case", "by"), rows))
     output.emit(document, *blocks)
-    for problem in proof.problems:
+    for problem in (*proof.problems, *doubts(document["producers"])):
         output.note(problem)
 
 
@@ -146,7 +154,10 @@ def waive(
         if lost is not None:
             gone = [str(one) for part in producers.origins(connection, found).lost.values() for one in part]
             if not gone:
-                raise InvalidArgument("--lost: no producer that the settings name has lost an event of this version")
+                raise InvalidArgument(
+                    "--lost: nothing shows that a producer in the settings has lost an event of this version; after "
+                    "a restore, run `seapost destination reconcile` first"
+                )
             waived += waive_these(kind="lost_event" if lost is Lost.KEEP else "event", subjects=gone[:LISTED_MAX])
         for kind, subjects in chosen.items():
             if kind == "revision":

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
 _WAIVE: Final = "`seapost projection waive APP --case ID"
@@ -45,7 +45,8 @@ def producer_problems(producer: Mapping[str, Any]) -> Iterator[str]:
     if producer.get("lost"):
         yield (
             f"Events that this database accepted and the producer {name} no longer has, as after its restore: "
-            f"{producer['lost']}, such as {', '.join(producer['lostEvents'])}. To keep them, {_WAIVE} --lost keep`. "
+            f"{producer['lost']}, such as {', '.join(producer['lostEvents'])}. If you have not, run "
+            f"`seapost destination reconcile`, which finds all of them. To keep them, {_WAIVE} --lost keep`. "
             f"To go without them, register a new version, run {_WAIVE} --lost drop` for it, and cut over. If they are "
             "from another database of that producer, add it to `maintenance.producer_dsns`."
         )
@@ -54,6 +55,18 @@ def producer_problems(producer: Mapping[str, Any]) -> Iterator[str]:
             f"The archive {archive} of the producer {name} could not be read ({error}). Restore access; "
             f"if it is lost, {_WAIVE} --archive {archive}`."
         )
+
+
+def doubts(producers: Iterable[Mapping[str, Any]]) -> list[str]:
+    """What a comparison with these producers could not decide. It fails no proof."""
+    return [
+        f"Not verified: events that were accepted here and that no database in the settings has: {one['untraced']}, "
+        f"from {', '.join(one['untracedProducers'])}. Seapost cannot tell whether another database sent them or a "
+        "restore lost them. Add that database to `maintenance.producer_dsns`; after a restore, run "
+        "`seapost destination reconcile` and then this again."
+        for one in producers
+        if one.get("untraced")
+    ][:1]  # each producer reports the same events
 
 
 def _missing(manifest: Mapping[str, Any]) -> Iterator[str]:

@@ -36,8 +36,10 @@ _ABSENT: Final = "select seapost.completeness_absent_v1(%b, %b, %b, %b)"
 _IS_SETTLED: Final = "select seapost.completeness_is_archive_settled_v1(%b, %b, %b, %b)"
 _ARCHIVE_READ: Final = "select from seapost.completeness_archive_read_v1(%b, %b, %b)"
 _PURGED: Final = "select * from seapost.completeness_purged_v1(%b, %b)"
-_ACCEPTED: Final = "select * from seapost.completeness_accepted_v1(%b, %b, %b, %b::int)"
+_ACCEPTED: Final = "select * from seapost.completeness_accepted_v2(%b, %b, %b, %b::int)"
 _KNOWN: Final = "select * from seapost.completeness_known_v1(%b)"
+_LOST: Final = "select seapost.completeness_lost_v1(%b, %b, %b, %b, %b, %b, %b)"
+_SEEN: Final = "select seapost.completeness_seen_v1(%b, %b)"
 _SET_ASIDE: Final = "select seapost.completeness_set_aside_v1(%b, %b::timestamptz)"
 _LEGACY_WAIVED: Final = "select seapost.completeness_legacy_waived_v1(%b)"
 _KEPT: Final = "select seapost.completeness_kept_v1(%b)"
@@ -66,7 +68,9 @@ class Accepted(NamedTuple):
     """An event from another database."""
 
     event_id: UUID
-    producer: str
+    event_type: str
+    key: AggregateKey
+    revision: int
     is_waived: bool
 
 
@@ -135,12 +139,28 @@ def accepted(
     connection: psycopg.Connection[Any], *, target: ProjectionTarget, after: UUID, limit: int
 ) -> list[Accepted]:
     """The next events of the version's types that came from other databases, in ID order."""
-    return [Accepted(*row) for row in call(connection, _ACCEPTED, (target.name, target.version, after, limit))]
+    rows = call(connection, _ACCEPTED, (target.name, target.version, after, limit))
+    return [Accepted(id_, type_, AggregateKey(*key), revision, waived) for id_, type_, *key, revision, waived in rows]
 
 
 def known(connection: psycopg.Connection[Any], *, event_ids: Sequence[UUID]) -> dict[UUID, bool]:
     """True for those of these events that a producer has or had, and False for those beyond its horizon."""
     return {event_id: is_own for event_id, is_own in call(connection, _KNOWN, (UuidArray(event_ids),))}  # noqa: C416
+
+
+def lost(connection: psycopg.Connection[Any], *, target: ProjectionTarget, events: Sequence[Accepted]) -> set[UUID]:
+    """Of these events, which a producer does not have, those that its own records show it has lost."""
+    if not events:
+        return set()
+    ids, types = UuidArray(one.event_id for one in events), TextArray(one.event_type for one in events)
+    keys = (TextArray(column) for column in zip(*(one.key for one in events), strict=True))
+    arguments = (target.name, ids, types, *keys, Int8Array(one.revision for one in events))
+    return {event_id for (event_id,) in call(connection, _LOST, arguments)}
+
+
+def seen(connection: psycopg.Connection[Any], *, target: ProjectionTarget, producer: str) -> set[UUID]:
+    """Events that the projection's recent proofs found in the producer's database of this name."""
+    return {event_id for (event_id,) in call(connection, _SEEN, (target.name, producer))}
 
 
 def set_aside(connection: psycopg.Connection[Any], *, kinds: Sequence[str], after: datetime | None) -> int:

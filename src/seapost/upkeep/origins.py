@@ -1,13 +1,20 @@
 """Traces the events that a projection's database accepted back to the producers that the settings name.
 
-An event does not say which database it came from, only the name of its producer. That name belongs to a database which
-has one of its events. An event of that name which no database has was lost, as in a restore.
+An event does not say which database it came from, and several databases may use one producer name. So one that no named
+database has is either lost, as in a restore, or from a database that is not named. It counts as lost only on evidence:
+
+- an earlier proof saw it in that database;
+- that database has given its revision to another event;
+- `destination reconcile` has found that database's lost events, up to this one.
+
+Any other is untraced. That fails no proof, but each one says so.
 """
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from dataclasses import dataclass, field
+from functools import cache
 from typing import TYPE_CHECKING, Any, Final
 from uuid import UUID
 
@@ -28,38 +35,40 @@ LISTED_MAX: Final = 10_000
 
 @dataclass(slots=True)
 class Origins:
-    """What no named database has, apart from waived events.
+    """Where the accepted events are. Waived ones are neither lost nor untraced.
 
     Attributes:
+        newest: by the name of a database, the last accepted event that it has.
         lost_counts, lost: by the name of a database, how many events it has lost, and the first of them.
-        unnamed: the producers whose events come from none of these databases.
+        untraced: by the producer name in their envelopes, how many other events none of the databases has.
     """
 
+    newest: dict[str, UUID] = field(default_factory=dict[str, UUID])
     lost_counts: Counter[str] = field(default_factory=Counter[str])
     lost: dict[str, list[UUID]] = field(default_factory=dict[str, list[UUID]])
-    unnamed: list[str] = field(default_factory=list[str])
+    untraced: Counter[str] = field(default_factory=Counter[str])
 
 
 def trace(local: Connection[Any], databases: Mapping[str, Connection[Any]], target: ProjectionTarget) -> Origins:
     """Ask each database for every accepted event of the version's types."""
-    homes: dict[str, str] = {}
-    counts: Counter[str] = Counter()
-    strays: defaultdict[str, list[UUID]] = defaultdict(list)
-    after = FIRST
+
+    @cache
+    def seen_at(name: str) -> set[UUID]:
+        return store.seen(local, target=target, producer=name)
+
+    found, after = Origins(), FIRST
     while page := store.accepted(local, target=target, after=after, limit=PAGE):
-        after, event_ids = page[-1].event_id, [one.event_id for one in page]
-        explained: set[UUID] = set()
+        after, strays = page[-1].event_id, [one for one in page if not one.is_waived]
         for name, connection in databases.items():
-            known = store.known(connection, event_ids=event_ids)
-            homes |= {one.producer: name for one in page if known.get(one.event_id)}
-            explained.update(known)
-        for event_id, producer, is_waived in page:
-            if event_id not in explained and not is_waived:
-                counts[producer] += 1
-                if counts[producer] <= LISTED_MAX:
-                    strays[producer].append(event_id)
-    found = Origins(unnamed=sorted(strays.keys() - homes.keys()))
-    for producer in sorted(strays.keys() & homes.keys()):
-        found.lost_counts[homes[producer]] += counts[producer]
-        found.lost.setdefault(homes[producer], []).extend(strays[producer])
+            known = store.known(connection, event_ids=[one.event_id for one in page])
+            if own := [event_id for event_id, is_own in known.items() if is_own]:
+                found.newest[name] = max(own)
+            strays = [one for one in strays if one.event_id not in known]
+        for name, connection in databases.items() if strays else ():
+            evident = store.lost(connection, target=target, events=strays) | seen_at(name)
+            if lost := [one.event_id for one in strays if one.event_id in evident]:
+                found.lost_counts[name] += len(lost)
+                found.lost[name] = [*found.lost.get(name, ()), *lost][:LISTED_MAX]
+            strays = [one for one in strays if one.event_id not in evident]
+        found.untraced.update(one.key.producer for one in strays)
     return found

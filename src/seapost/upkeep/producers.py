@@ -141,11 +141,9 @@ class Producers:
             except (psycopg.Error, SeapostError) as error:
                 comparison.error = _described(error)
             found[name] = comparison
-        if found and not any(one.error for one in found.values()):
-            origins = self.origins(connection, projection)
-            for name, event_ids in origins.lost.items():
-                found[name].lost, found[name].lost_named = origins.lost_counts[name], event_ids[:NAMED_MAX]
-        return [comparison.coverage(name) for name, comparison in found.items()]
+        is_read = found and not any(one.error for one in found.values())
+        origins = self.origins(connection, projection) if is_read else Origins()
+        return [comparison.coverage(name, origins) for name, comparison in found.items()]
 
 
 @dataclass(slots=True)
@@ -159,8 +157,6 @@ class _Comparison:
     missing: int = 0
     named: list[UUID] = field(default_factory=list[UUID])
     legacy_rows: int = 0
-    lost: int = 0
-    lost_named: list[UUID] = field(default_factory=list[UUID])
     unread: dict[str, str] = field(default_factory=dict[str, str])
     error: str | None = None
 
@@ -168,18 +164,23 @@ class _Comparison:
     def kinds(self) -> list[str]:
         return [" ".join(pair) for pair in self.projection.pairs]
 
-    def coverage(self, name: str) -> Coverage:
+    def coverage(self, name: str, origins: Origins) -> Coverage:
         problems = {
             "missing": self.missing,
             "missingEvents": [str(one) for one in self.named],
             "legacyRows": self.legacy_rows,
-            "lost": self.lost,
-            "lostEvents": [str(one) for one in self.lost_named],
+            "lost": origins.lost_counts[name],
+            "lostEvents": [str(one) for one in origins.lost.get(name, [])[:NAMED_MAX]],
             "unreadArchives": self.unread,
             "error": self.error,
         }
-        found = {key: value for key, value in problems.items() if value}
-        return {"name": name, "asOf": write_timestamp(self.began), "isCovered": not found, **found}
+        remarks = {
+            "newestEvent": str(origins.newest.get(name, "")),
+            "untraced": origins.untraced.total(),
+            "untracedProducers": sorted(origins.untraced)[:NAMED_MAX],
+        }
+        found = {key: value for key, value in (problems | remarks).items() if value}
+        return {"name": name, "asOf": write_timestamp(self.began), "isCovered": not any(problems.values()), **found}
 
     def read_known(self, producer: Connection) -> None:
         """Compare the events that the producer has, or has an index of."""

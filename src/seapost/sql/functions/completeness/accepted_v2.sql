@@ -2,8 +2,8 @@
 -- order. `is_waived`: the version goes without the event, or keeps it although its producer has lost it.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
-create or replace function seapost.completeness_accepted_v1(p_name text, p_version text, p_after uuid, p_limit int)
-returns table (event_id uuid, producer text, is_waived boolean)
+create or replace function seapost.completeness_accepted_v2(p_name text, p_version text, p_after uuid, p_limit int)
+returns table (event_id uuid, event_type text, producer text, kind text, id text, revision bigint, is_waived boolean)
 language plpgsql
 stable
 security definer
@@ -20,18 +20,20 @@ begin
         raise exception using errcode = 'SP013', message = 'p_limit must be 1 to 10000, and p_after not null';
     end if;
     return query
-    select s.event_id, s.producer::text, s.event_id in (
+    select s.*, s.event_id in (
         select w.event_id from seapost.projection_waived as w
         where w.projection_name = p_name and w.projection_version = p_version
         union all
         select case w.kind when 'lost_event' then w.subject end::uuid from seapost.projection_waiver as w
         where w.projection_name = p_name and w.projection_version = p_version and w.kind = 'lost_event')
     from (
-        (select a.event_id, a.producer from seapost.accepted_event as a
+        (select a.event_id, a.event_type, a.producer, a.aggregate_kind, a.aggregate_id, a.aggregate_revision
+         from seapost.accepted_event as a
          where a.event_id > p_after and a.event_type || ' ' || a.schema_version = any (v_kinds)
          order by a.event_id limit p_limit)
         union
-        (select t.event_id, k.producer from seapost.archived_event as t
+        (select t.event_id, k.event_type, k.producer, k.aggregate_kind, t.aggregate_id, t.aggregate_revision
+         from seapost.archived_event as t
          join seapost.archived_kind as k on k.kind_id = t.kind_id
          join seapost.archive as r on r.archive_id = t.archive_id and r.source_kind = 'accepted_event'
          where t.event_id > p_after and t.event_id < v_floor and k.event_type || ' ' || k.schema_version = any (v_kinds)
