@@ -114,6 +114,7 @@ async def messages_arrive_unchanged(stream):
     assert arrived.count(sent[2]) >= 2
     assert await stream.publisher.publish([], timeout_seconds=10) == []
     assert await stream.publisher.check()
+    assert await stream.publisher.check("billing.eu")
 
 
 async def each_subscription_gets_everything_in_key_order(stream):

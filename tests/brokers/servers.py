@@ -1,5 +1,6 @@
 """A private RabbitMQ node and librdkafka's mock cluster, on loopback."""
 
+import json
 import os
 import shutil
 import signal
@@ -50,9 +51,17 @@ def rabbitmq(folder):
         "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "+S 1 -kernel inet_dist_use_interface {127,0,0,1}",
     }
     environment = {name: str(value) for name, value in environment.items()}
+    (folder / "environment.json").write_text(json.dumps(environment))
     with _running(["epmd"], folder, environment, epmd_port), _running([program], folder, environment, tls_port):
         eventually(lambda: _is_listening(port))
         yield port, tls_port, pem
+
+
+def rabbitmqctl(folder, *arguments):
+    """Control the node that runs in this folder."""
+    environment = json.loads((folder / "environment.json").read_text())
+    program = shutil.which("rabbitmqctl", path=f"/usr/lib/rabbitmq/bin{os.pathsep}{os.environ['PATH']}")
+    subprocess.run([program, *arguments], env=environment, check=True, capture_output=True, timeout=120)
 
 
 @contextmanager

@@ -111,6 +111,7 @@ async def test_a_compacted_kafka_topic_is_refused(monkeypatch):
             return {resources[0]: answer}
 
     monkeypatch.setattr(kafka, "AdminClient", Admin)
+    monkeypatch.setattr(kafka, "_check_permissions", lambda *_: None)
     broker, policy = connect("orders", f"kafka://127.0.0.1:{cluster.port}"), "delete"
     assert "4 partitions" in await broker.check()
     policy = "compact,delete"

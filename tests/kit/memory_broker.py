@@ -63,7 +63,7 @@ class MemoryBroker:
         await subscription.lag()
         return subscription
 
-    async def check(self) -> str:
+    async def check(self, subscriber: str | None = None) -> str:  # noqa: ARG002 - the interface
         """Fail while the broker is down."""
         if self.is_down:
             raise BrokerUnavailable("the broker is down")

@@ -165,14 +165,18 @@ async def check_brokers(settings: Settings) -> list[BrokerCheck]:
         elif (address.url or "").partition(":")[0].lower() in SCHEMES:
             calls[section] = _check_nats(Endpoint(name, address, settings))
     for name, subscription in settings.subscriptions.items():
-        calls[f"subscriptions.{name}"] = _check_stream(name, subscription.url, subscription, subscription.ca_file)
+        calls[f"subscriptions.{name}"] = _check_stream(
+            name, subscription.url, subscription, subscription.ca_file, subscription.subscriber
+        )
     return await asyncio.gather(*(check(section, call) for section, call in calls.items()))
 
 
-async def _check_stream(stream: str, url: str, settings: BrokerSettings, ca_file: Path | None) -> str:
+async def _check_stream(
+    stream: str, url: str, settings: BrokerSettings, ca_file: Path | None, subscriber: str | None = None
+) -> str:
     broker = broker_of(stream, url, settings, ca_file)
     try:
-        return await broker.check()
+        return await broker.check(subscriber)
     finally:
         await broker.close()
 

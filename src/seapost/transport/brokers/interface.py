@@ -126,11 +126,11 @@ class Broker(Protocol):
         """
         ...
 
-    async def check(self) -> str:
-        """Connect and describe the broker and the stream in one line, without creating anything.
+    async def check(self, subscriber: str | None = None) -> str:
+        """Try what this subscriber, or else a publisher, will do, without changing anything. Describe it in one line.
 
         Raises:
-            BrokerUnavailable: publishing would fail.
+            BrokerUnavailable: it would fail.
         """
         ...
 

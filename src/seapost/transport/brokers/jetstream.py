@@ -32,6 +32,7 @@ from seapost.transport.brokers.interface import (
     Unconfirmed,
     start_time,
 )
+from seapost.transport.brokers.jetstream_check import try_role
 from seapost.transport.brokers.publishing import publish_by_key
 from seapost.transport.brokers.settings import BrokerSettings
 from seapost.transport.nats.address import Address
@@ -99,7 +100,7 @@ class JetStreamBroker:
         """Create the durable consumer, or do so as soon as the stream exists."""
         since = start_time(start)
         config = ConsumerConfig(
-            durable_name=name.replace(".", "~"),
+            durable_name=_durable(name),
             deliver_policy=DeliverPolicy.BY_START_TIME if since else DeliverPolicy.ALL,
             opt_start_time=since,
             ack_wait=ACK_WAIT_SECONDS,
@@ -110,9 +111,11 @@ class JetStreamBroker:
             await subscription.verify()
         return subscription
 
-    async def check(self) -> str:
-        """Describe the server and the stream."""
-        return await self._stream.check()
+    async def check(self, subscriber: str | None = None) -> str:
+        """Try the role's subjects and limits, and describe the server and the stream."""
+        description = await self._stream.check()
+        await try_role(self._connection, subscriber and _durable(subscriber))
+        return description
 
     async def close(self) -> None:
         """Disconnect."""
@@ -214,6 +217,10 @@ class _Subscription:
         finally:
             with suppress(errors.Error):
                 await inbox.unsubscribe()
+
+
+def _durable(subscriber: str) -> str:
+    return subscriber.replace(".", "~")
 
 
 def _escaped(name: str, value: str) -> str:

@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import Any, Final
 
 import confluent_kafka
-from confluent_kafka import KafkaError, KafkaException, Producer
-from confluent_kafka.admin import AdminClient, ConfigResource  # pyright: ignore[reportPrivateImportUsage]
+from confluent_kafka import KafkaError, KafkaException, Producer, TopicCollection
+from confluent_kafka.admin import AclOperation, AdminClient, ConfigResource  # pyright: ignore[reportPrivateImportUsage]
 from confluent_kafka.cimpl import NewTopic
 
 from seapost.transport.brokers.interface import (
@@ -94,9 +94,9 @@ class KafkaBroker:
             raise
         return subscription
 
-    async def check(self) -> str:
-        """Describe the cluster and the topic."""
-        partitions = await asyncio.to_thread(self._ensure_topic, may_create=False)
+    async def check(self, subscriber: str | None = None) -> str:
+        """Ask for the role's permissions, and describe the topic."""
+        partitions = await asyncio.to_thread(self._ensure_topic, is_trial=True, subscriber=subscriber)
         state = f"has {partitions} partitions" if partitions else "does not exist yet"
         return f"Kafka; the topic {self._topic} {state}"
 
@@ -110,32 +110,35 @@ class KafkaBroker:
     def _start(self) -> Producer | Unconfirmed:
         limit = self._settings.kafka_message_bytes_max
         try:
-            self._ensure_topic(may_create=True)
+            self._ensure_topic()
             return Producer({**_PRODUCER, **self._options, "message.max.bytes": limit})
         except BrokerUnavailable as error:
             return Unconfirmed("unavailable", str(error))
         except KafkaException as error:
             return Unconfirmed("unavailable", describe(error.args[0]))
 
-    def _ensure_topic(self, *, may_create: bool) -> int:
-        """The number of partitions that the topic had before."""
+    def _ensure_topic(self, *, is_trial: bool = False, subscriber: str | None = None) -> int:
+        """The number of partitions that the topic had before. A trial creates nothing."""
         settings, admin = self._settings, None
         try:
             admin = AdminClient(self._options)
             partitions, cluster = partitions_of(admin, self._topic)
-            if partitions and cluster.controller_id in cluster.brokers and _is_compacted(admin, self._topic):
+            has_controller = cluster.controller_id in cluster.brokers
+            if partitions and has_controller and is_trial:
+                _check_permissions(admin, self._topic, subscriber)
+            if partitions and has_controller and _is_compacted(admin, self._topic):
                 raise BrokerUnavailable(
                     f"the topic {self._topic} is compacted, which would drop events; set its cleanup.policy to delete"
                 )
             if not partitions and not settings.kafka_provision:
                 raise BrokerUnavailable(f"the topic {self._topic} is missing, and kafka_provision is off")
-            if not partitions and may_create:
+            if not partitions and subscriber is None and (has_controller or not is_trial):
                 replicas = settings.kafka_replicas or min(REPLICAS, len(cluster.brokers))
                 in_sync = 1 if replicas == 2 else replicas // 2 + 1  # noqa: PLR2004 - one of two may restart
                 config = {"min.insync.replicas": in_sync, "max.message.bytes": _topic_limit(settings)}
                 texts = {name: str(value) for name, value in config.items()}
                 topic = NewTopic(self._topic, settings.kafka_partitions, replicas, config=texts)
-                admin.create_topics([topic], request_timeout=CALL_SECONDS)[self._topic].result()
+                admin.create_topics([topic], request_timeout=CALL_SECONDS, validate_only=is_trial)[self._topic].result()
             return len(partitions)
         except KafkaException as error:
             if error.args[0].code() == KafkaError.TOPIC_ALREADY_EXISTS:
@@ -167,6 +170,25 @@ class KafkaBroker:
         except (KafkaException, SystemError):  # the client raises a fatal error from within its callback
             self._problems.is_down = True
         return [result or Unconfirmed("unavailable", self._problems.explain()) for result in results]
+
+
+def _check_permissions(admin: AdminClient, topic: str, subscriber: str | None) -> None:
+    """A cluster that does not list the authorized operations passes."""
+    options: dict[str, Any] = {"include_authorized_operations": True, "request_timeout": CALL_SECONDS}
+    answers = {f"topic {topic}": admin.describe_topics(TopicCollection([topic]), **options)[topic]}
+    if subscriber is not None:
+        group = f"{topic}:{subscriber}"
+        answers[f"group {group}"] = admin.describe_consumer_groups([group], **options)[group]
+    needed = AclOperation.WRITE if subscriber is None else AclOperation.READ
+    for name, answer in answers.items():
+        try:
+            allowed = answer.result().authorized_operations
+        except KafkaException as error:
+            if "AUTHORIZATION" in error.args[0].name():
+                raise
+            continue
+        if allowed and needed not in allowed and AclOperation.ALL not in allowed:
+            raise BrokerUnavailable(f"the login may not {needed.name.lower()} the {name}")
 
 
 def _is_compacted(admin: AdminClient, topic: str) -> bool:

@@ -33,6 +33,7 @@ from seapost.transport.brokers.interface import (
     Unconfirmed,
 )
 from seapost.transport.brokers.publishing import publish_by_key
+from seapost.transport.brokers.rabbitmq_check import try_exchange, try_publishing, try_queue
 from seapost.transport.brokers.settings import BrokerSettings
 from seapost.transport.causes import network_cause
 from seapost.transport.tls import tls_context
@@ -46,6 +47,7 @@ LIMIT_SECONDS: Final = 60.0
 """How long the server's `max_message_size` is remembered. It tells it only by closing the channel."""
 
 _URL_RULE: Final = "url: must be amqp://HOST[:PORT][/VHOST] or amqps://…, or several of these separated by commas."
+_ALARM: Final = "the server has a memory or disk alarm, and blocks publishers"
 _TOO_LARGE: Final = re.compile(r"larger than (?:configured )?max size (\d+)")
 # RabbitMQ 4 drops a message after 20 deliveries by default, and RabbitMQ 3 has no value for "never".
 _QUEUE: Final = {"x-queue-type": "quorum", "x-delivery-limit": 2**31 - 1}
@@ -124,6 +126,11 @@ class _Link:
                     return await self.channel()
         return await self.channel()
 
+    async def connection(self) -> AbstractConnection:
+        await self.reach()
+        assert self._connection is not None  # noqa: S101 - it has a channel
+        return await self._connection
+
     async def is_blocked(self) -> bool:
         """Whether the server has sent `connection.blocked`, after which the client is not ready."""
         if self._channel is None or self._connection is None or not (link := self._connection.result().transport):
@@ -195,16 +202,20 @@ class RabbitBroker:
             raise
         return subscription
 
-    async def check(self) -> str:
-        """Log in and look for the exchange."""
+    async def check(self, subscriber: str | None = None) -> str:
+        """Log in, try the role's calls, and describe the exchange and the queue."""
         link, name = _Link(self._address), self._address.exchange
         async with aclosing(link), link.calling():
-            try:
-                await (await link.reach()).get_exchange(name, ensure=True)
-                state = "exists"
-            except exceptions.ChannelNotFoundEntity:
-                state = "does not exist yet"
-        return f"RabbitMQ; the exchange {name} {state}"
+            connection = await link.connection()
+            found = f"the exchange {name} {'exists' if await try_exchange(connection, name) else 'does not exist yet'}"
+            if subscriber is not None:
+                return f"RabbitMQ; {found}; {await try_queue(connection, name, f'{name}:{subscriber}', _QUEUE)}"
+            with suppress(TimeoutError):
+                async with asyncio.timeout(CALL_SECONDS / 2):
+                    await try_publishing(connection, name)
+                return f"RabbitMQ; {found}"
+            reason = _ALARM if await link.is_blocked() else _describe(TimeoutError())
+        raise BrokerUnavailable(reason)
 
     async def close(self) -> None:
         """Disconnect."""
@@ -244,7 +255,7 @@ class RabbitBroker:
 
     async def _after_failure(self, results: list[Confirmed | Unconfirmed]) -> list[Confirmed | Unconfirmed]:
         if await self._link.is_blocked():
-            alarm = Unconfirmed("full", "the server has a memory or disk alarm, and blocks publishers")
+            alarm = Unconfirmed("full", _ALARM)
             results = [one if isinstance(one, Confirmed) or one.kind != "unavailable" else alarm for one in results]
         await self._link.aclose()
         return results

@@ -52,6 +52,7 @@ class Connection:
 
     Attributes:
         interruptions: how often the server was lost or did not answer.
+        refusals: how often the server reported a missing permission.
         problem: the latest failure, safe to show.
         is_limit_stale: set it to have the account's `max_payload` read again soon.
     """
@@ -59,7 +60,7 @@ class Connection:
     def __init__(self, address: Address, on_open: Callable[[Client], Awaitable[None]] | None = None) -> None:
         self.address = address
         self.client = Client()
-        self.interruptions = 0
+        self.interruptions = self.refusals = 0
         self.problem = "not connected"
         self.is_limit_stale = False
         self._account_limit: int | None = None
@@ -201,6 +202,7 @@ class Connection:
 
     async def _failed(self, error: Exception) -> None:
         self._idle_seconds = 0.0
+        self.refusals += describe(error) == _REFUSED
         self.report(describe(error))
 
     async def _interrupted(self) -> None:

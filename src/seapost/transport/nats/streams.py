@@ -134,7 +134,7 @@ class Stream:
         except NotFoundError:
             if not (may_create and settings.nats_provision):
                 raise
-        config = _config(self._address)
+        config = stream_config(self._address)
         try:
             return await jetstream.add_stream(config)
         except APIError as error:
@@ -143,7 +143,8 @@ class Stream:
         return await jetstream.add_stream(replace(config, num_replicas=1))
 
 
-def _config(address: Address) -> StreamConfig:
+def stream_config(address: Address) -> StreamConfig:
+    """The stream that Seapost creates for this address."""
     settings, is_queue = address.settings, address.kind == "requests"
     return StreamConfig(
         name=address.stream,
