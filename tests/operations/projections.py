@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import time
+from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import patch
 from uuid import UUID
@@ -17,7 +18,7 @@ from seapost.runtime import Worker, load_settings
 from tests.kit.commands import Finished
 from tests.operations import fold, shop, views
 from tests.operations.fold import Fact
-from tests.operations.model import BUSY, JOB, KEYS, PICKS, Model, Sale, action
+from tests.operations.model import BUSY, JOB, KEYS, PICKS, TRAFFIC, Model, Sale, action
 from tests.operations.processes import DESTINATION, SECONDS_MAX
 from tests.operations.retention import text_of
 from tests.operations.routes import APPLICATION
@@ -126,6 +127,19 @@ class Projections(Model):
             assert self._run("register", self._version).code == 0
             self._repair_view(self._version)
         self._cut_over(self._version)
+
+    @action(6, when=_has_view, meanwhile=TRAFFIC)
+    def cut_over_in_steps(self, meanwhile=()):
+        """Register, rebuild, register the routes and switch, with traffic after the rebuild."""
+        self._version += 1
+        version, label = self._version, f"view-{self._version}"
+        assert self._run("register", version).code == 0
+        self._rebuild(version)
+        self.trade(meanwhile)
+        application, _ = replace(self.release, view=version).build()
+        shop.deployed = shop.subscriber(version) if self.place == "subscriber" else application
+        self.site.succeed(f"routes apply {APPLICATION} --version {label} --register-only {self._flag()}")
+        self._cut_over(version, f"--delivery-set {label}")
 
     @action(3, when=lambda self: _has_view(self) and self._version > 1)
     def roll_back(self):
@@ -239,9 +253,9 @@ class Projections(Model):
             shop.deployed, options = shop.subscriber(self.release.view), f"{options} {self._flag()}"
         self.site.succeed(f"routes apply {APPLICATION} --exclusive {options}")
 
-    def _cut_over(self, version: int) -> Finished:
+    def _cut_over(self, version: int, options: str = "") -> Finished:
         self._await_stream()
-        done = self._run("cutover", version)
+        done = self._run(f"cutover {options}", version)
         if done.code == 0:
             self._verify(version)
         self._route(self._current())

@@ -56,6 +56,15 @@ HISTORIES = {
             ("prove", {}),
         ],
     ),
+    "separate steps, with events after the rebuild": (
+        "consumer",
+        [
+            ("add_projection", {}),
+            ("repair_view", {}),
+            ("note", {"key": "a", "then": [A, DELIVER]}),
+            ("cut_over_in_steps", {"meanwhile": [A, DELIVER, A], "then": [A, DELIVER]}),
+        ],
+    ),
     "a stream loses the last event": (
         "subscriber",
         [("add_projection", {}), ("repair_view", {}), ("lose_events", {"meanwhile": [A]}), ("prove", {})],
