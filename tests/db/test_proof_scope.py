@@ -5,24 +5,19 @@ from __future__ import annotations
 import asyncio
 import json
 import shutil
-import time
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
-from uuid import UUID
 
 import psycopg
 import pytest
 
 from seapost.database.installer import GuardLevel
-from seapost.database.pool import open_sync_pool
 from seapost.model.errors import InvalidArgument, NotReady, Reject
 from seapost.model.outcome import NonRetryable, Retryable
 from seapost.projections.completeness import Proof, compare, prove
-from seapost.projections.feed import Feed
 from seapost.projections.projection import Projection
 from seapost.store import completeness as store
-from seapost.store import projection_feed
 from seapost.upkeep import Producers
 from tests.kit import accounts as kit
 from tests.kit import archives, builders, cutovers
@@ -109,6 +104,19 @@ def test_a_rejected_event_is_kept_for_the_next_version(database: TestDatabase, k
     assert prove(kernel.connection, kit.accounts("2")).is_complete
 
 
+def test_a_rebuild_is_not_complete_while_events_await_the_versions_deliveries(
+    database: TestDatabase, kernel: Kernel
+) -> None:
+    """It leaves them to the dispatcher, whether they are from this database or were offered by another."""
+    queued, rejected = kit.moved("a", 1), kit.moved("b", 1, word="bad")
+    kernel.append(queued)
+    asyncio.run(kit.deliver(database, rejecting("1"), kit.delivery(rejected)))
+    report = kit.rebuild(database, kit.accounts("1"))
+    assert (report.is_complete, report.left_over) == (False, 2)
+    asyncio.run(kit.deliver(database, kit.accounts("1"), kit.delivery(queued), kit.delivery(rejected)))
+    assert kit.rebuild(database, kit.accounts("1")).is_complete
+
+
 def test_a_rejection_is_not_final_until_the_event_is_kept(database: TestDatabase, kernel: Kernel) -> None:
     """The producer tries again."""
     kernel.run("revoke execute on function seapost.projection_offer_v1 from seapost_consumer")
@@ -142,28 +150,6 @@ def test_a_producers_live_purged_and_forgotten_events_are_required_and_fetched(
     shutil.rmtree(tmp_path)  # each archive is read once
     proof = proved(database, producers)
     assert (proof.is_complete, [one["name"] for one in proof.document["producers"]]) == (True, ["shop"])
-
-
-def test_a_follower_applies_a_fetched_backlog_from_its_beginning(
-    database: TestDatabase, kernel: Kernel, shop: TestDatabase
-) -> None:
-    """Between its full passes it reads only recent events, which would overtake the older ones."""
-    with kernel.connection.transaction():  # so that only version 2 handles them
-        kernel.run("set local session_replication_role = replica")
-        kernel.run("delete from seapost.projection_support where projection_version = '1'")
-    producer, second = Kernel(shop.connect(autocommit=True)), kit.accounts("2")
-    old = f"{int((time.time() - 600) * 1000):012x}70008000000000000000"
-    events = [kit.moved("a", 1), kit.moved("b", 1, eventId=str(UUID(old))), kit.moved("c", 1)]
-    producer.append(events[0])
-    rebuilt(database, producers_of(shop))
-    second.inbox.close()
-    with open_sync_pool(database.dsn, part="test", size_max=1, role=kit.ROLE) as pool:
-        feed = Feed(second, pool, projection_feed.claim(kernel.connection, target=second.target, actor="ada"))
-        assert feed.once() == 0
-        producer.append(*events[1:])
-        producers_of(shop).gather(kernel.connection, second)
-        assert feed.once() == 2
-    assert kit.balances(kernel, "2") == kit.fold_of(events)
 
 
 def named(account: str, revision: int) -> bytes:

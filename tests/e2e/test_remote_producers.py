@@ -131,6 +131,45 @@ def test_a_producer_that_has_lost_every_event_is_doubted_and_then_fails_the_proo
     assert site.total("2") == (None if evidence == "reconciled" else 7)
 
 
+def test_a_projection_passes_over_the_revisions_that_a_restored_producer_skips(site: Site) -> None:
+    """Only the types that it does not get jump ahead, in old and new aggregates. A missing revision stays a gap."""
+    deliver(site, "1", 500)
+    site.append(Placed(cents=7), "b")
+    deliver(site, "1", 507)
+    restore(site, "b")
+    site.run("destination reconcile views --case INC-1 --yes", 7)
+    site.run("projection waive views:first --consumer --case INC-1 --lost keep")
+    for key in "abc":
+        site.append(Refunded(cents=1), key)
+        site.append(Placed(cents=10), key)
+    assert site.value("select max(aggregate_revision) from seapost.event", site.shop) == 1003
+    deliver(site, "1", 537)
+    site.run("projection prove views:first --consumer")
+    site.run("projection register views:second --consumer")
+    site.run("projection waive views:second --consumer --case INC-1 --lost keep")
+    site.cut_over()
+    assert site.total("2") == 534
+    assert site.value("select count(*) from seapost.remote_revision") <= 6
+    with site.shop.connect() as connection:
+        seapost.append(connection, Placed(cents=1), key="a", revision=1005)
+    site.run("projection rebuild views:second --consumer", 8, SEAPOST_CONSUMER_ROLE="seapost_consumer")
+    assert "shop/order/a/1004" in site.run("projection prove views:second --consumer", 7)
+
+
+def test_a_revision_that_a_restored_producer_gave_to_another_type_can_be_waived(site: Site) -> None:
+    """The projection was told of a refund there, which is lost. No rebuild would ever fetch the other event."""
+    site.append(Refunded(cents=20), "a")
+    site.append(Placed(cents=7), "a")
+    deliver(site, "1", 507)
+    with site.shop.connect() as connection:
+        connection.execute("set local session_replication_role = replica")
+        connection.execute("update seapost.event set event_type = 'order.shipped@1' where aggregate_revision = 2")
+    site.cut_over(1)
+    site.run("projection waive views:second --consumer --case INC-1 --revision shop/order/a/2")
+    site.cut_over()
+    assert site.total("2") == 507
+
+
 def test_an_unnamed_database_with_the_same_producer_name_fails_no_proof(
     site: Site, database_server: DatabaseServer
 ) -> None:

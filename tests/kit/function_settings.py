@@ -141,6 +141,7 @@ INVOKER_FUNCTIONS = {
     "projection_not_due",
     "projection_open_gaps",
     "projection_revision_types",
+    "projection_skipped",
     "projection_slot",
     "projection_source",
     "projection_within_candidate",

@@ -140,7 +140,7 @@ EXECUTE: dict[str, set[str]] = {
     "consumer": {
         *COMPARISON,
         *("completeness_archive_read_v1", "completeness_holes_v1", "completeness_purged_v1", "projection_offer_v1"),
-        *("projection_fetched_v1", "projection_held_after_v1"),
+        *("projection_fetched_v1", "projection_held_after_v1", "projection_newest_v1", "projection_left_over_v1"),
         "delivery_set_accept_v1",
         "delivery_set_differences_v1",
         "delivery_set_report_v1",
@@ -226,6 +226,7 @@ EXECUTE: dict[str, set[str]] = {
         "projection_cutover_abandon_v1",
         "projection_cutover_activated_v1",
         "projection_cutover_begin_v1",
+        "projection_cutover_extend_v1",
         "projection_cutover_finish_v1",
         "projection_cutover_freeze_v1",
         "projection_cutover_stop_active_v1",

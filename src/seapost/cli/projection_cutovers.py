@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import timedelta
 from functools import partial
 from typing import Annotated, Final
@@ -111,25 +112,33 @@ def cutover(
             emit(output, found, state="interrupted")
             return ExitCode.INTERRUPTED
     emit(output, found, state="active")
-    for name in sorted(set(_unnamed(found, database, others, output)) - set(settings.producers)):
+    if delivery_set is not None and others.databases:
+        output.note(
+            f"The routes of {', '.join(others.databases)} were not changed. Apply them, and then run `seapost "
+            "projection rebuild`: until then, events of a type that only this version handles are not delivered."
+        )
+    _warn_of_untraced(found, database, others, settings.producers, output)
+    return ExitCode.DONE
+
+
+def _warn_of_untraced(
+    projection: Projection, database: DatabaseSettings, others: Producers, announced: Sequence[str], output: Output
+) -> None:
+    """Name the producers of accepted events that no named database has. The cutover is done, so this cannot fail it."""
+    try:
+        with connected(database) as connection:
+            untraced = others.origins(connection, projection).untraced
+    except (psycopg.Error, SeapostError) as error:
+        output.note(f"Could not check for producers that the settings do not name ({type(error).__name__}).")
+        return
+    for name in sorted(set(untraced) - set(announced)):
         output.note(
             f"The producer {name} has delivered events here that no database in the settings has. If they are from "
-            f"another database, its routes were not moved, and version {found.target.version} has only the events that "
+            "another database, its routes were not moved, and this version has only the events that "
             "it delivered: add it to `maintenance.producer_dsns` and run this again, or apply its routes yourself "
             "while both versions are served. If a restore lost them, this version has them all the same: run "
             "`seapost destination reconcile`, then `seapost projection prove`."
         )
-    return ExitCode.DONE
-
-
-def _unnamed(projection: Projection, database: DatabaseSettings, others: Producers, output: Output) -> list[str]:
-    """The producers of accepted events that no named database has. The cutover is done, so this cannot fail it."""
-    try:
-        with connected(database) as connection:
-            return list(others.origins(connection, projection).untraced)
-    except (psycopg.Error, SeapostError) as error:
-        output.note(f"Could not check for producers that the settings do not name ({type(error).__name__}).")
-        return []
 
 
 def rollback(

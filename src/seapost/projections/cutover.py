@@ -263,15 +263,24 @@ class Cutover:
         """Apply the events of the frozen snapshot until the active version can be stopped."""
         name = self._projection.target.name
         feed = Feed(self._projection, consumer, frozen.claim_token, is_bounded=True)
+        may_grow = True
         for _ in range(CATCH_UP_PASSES_MAX):
             _ = feed.catch_up()
             try:
                 run_step(operator.connection, partial(store.stop_active, name=name, token=token))
             except NotReady:
+                may_grow = may_grow and self._extend(consumer, operator, token)
                 time.sleep(PAUSE_SECONDS)  # a delivery applies the rest, or a handler returned `Retry`
             else:
                 return
         raise NotReady("The version could not catch up to the cutover snapshot.")
+
+    def _extend(self, consumer: SyncPool, operator: SyncPool, token: UUID) -> bool:
+        """Whether the snapshot gained earlier events. Their deliveries are blocked, or their type is not delivered."""
+        if self._settings.gather is not None:
+            with consumer.connection() as connection:
+                _ = self._settings.gather(connection, self._projection)
+        return run_step(operator.connection, partial(store.extend, name=self._projection.target.name, token=token)) > 0
 
     def _prove(self, covered: Sequence[Coverage]) -> Proof:
         role = self._settings.verifier_role

@@ -66,6 +66,6 @@ def advances(met: Mapping[AggregateKey, int], applied: Iterable[tuple[AggregateK
         before = last[key][0] if key in last else met[key]
         if between := range(before + 1, revision):
             count, total = passed.get(key, (0, 0))
-            passed[key] = (count + len(between), total + sum(between))
+            passed[key] = (count + len(between), total + (before + revision) * len(between) // 2)
         last[key] = (revision, event_id)
     return [Advance(key, met[key], *moved, *passed.get(key, (0, 0))) for key, moved in last.items()]

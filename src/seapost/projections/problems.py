@@ -80,7 +80,9 @@ def _missing(manifest: Mapping[str, Any]) -> Iterator[str]:
     if manifest["openGaps"]:
         yield (
             f"Awaited revisions: {manifest['openGaps']}, such as {', '.join(manifest['awaitedRevisions'])}. "
-            f"Supply their events; if one does not exist, {_WAIVE} --revision PRODUCER/KIND/ID/N`, or `all`."
+            f"Supply their events; if one does not exist, {_WAIVE} --revision PRODUCER/KIND/ID/N`, or `all`. If one "
+            "is of a type that this version does not handle, name its producer in `maintenance.producer_dsns` and run "
+            "`seapost projection rebuild`."
         )
     if quarantined := manifest["affectingQuarantine"] - legacy_rows:
         yield (

@@ -17,6 +17,7 @@ able to append events (F39).
 from __future__ import annotations
 
 import heapq
+import math
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
@@ -52,6 +53,7 @@ PROGRESS_SECONDS: Final = 0.5
 ATTEMPTS_MAX: Final = 6
 BACKOFF_SECONDS: Final = 0.2
 RATE_SLICE_SECONDS: Final = 0.25
+DELIVERY_SECONDS: Final = 1.0
 
 ResultT = TypeVar("ResultT")
 
@@ -132,8 +134,9 @@ class RebuildReport:
         waiting: events that still wait for a revision that is missing from the source, or after a `Retry`.
         skipped: poison events that were skipped.
         state: the version's state afterwards.
-        is_complete: whether the last pass left no due event unapplied; a feed applies later events.
+        is_complete: whether no due event is left unapplied; a feed or a delivery applies later events.
         unread_archives: the names of the archives with events that the version still needs.
+        left_over: events that a rebuild does not apply: they await a delivery to the version, or a fetch.
     """
 
     applied: int
@@ -144,6 +147,7 @@ class RebuildReport:
     state: str
     is_complete: bool
     unread_archives: tuple[str, ...] = ()
+    left_over: int = 0
 
 
 @dataclass(slots=True)
@@ -181,6 +185,7 @@ class Rebuild:
         dsn: the consumer's database, with a consumer role that may change the view's tables.
         actor: recorded in the audit log.
         sources: additional sources, merged with the live tables.
+        is_fetched: `Producers.gather` has just run, so the events that await the next fetch are new.
     """
 
     def __init__(
@@ -192,6 +197,7 @@ class Rebuild:
         sources: Sequence[Source] = (),
         settings: RebuildSettings | None = None,
         stop: Event | None = None,
+        is_fetched: bool = False,
     ) -> None:
         self._projection = projection
         self._dsn = dsn
@@ -199,6 +205,7 @@ class Rebuild:
         self._sources = sources
         self._settings = RebuildSettings() if settings is None else settings
         self._stop = Event() if stop is None else stop
+        self._left_over = partial(store.left_over, target=projection.target, is_fetched=is_fetched)
         self._counts = _Counts()
         self._started = 0.0
 
@@ -256,7 +263,9 @@ class Rebuild:
             )
             for number in range(settings.workers)
         ]
-        first = self._applied_before(pool)
+        with pool.connection() as connection:
+            first = store.applied(connection, target=self._projection.target)
+            _, last_left = self._left_over(connection, through=None)
         unsharded = Feeder(self._projection, pool, token, batch=settings.batch, on_poison=settings.on_poison)
         passes, ended, additional = 0, _Pass(settings.batch, 0), _Pass(0, len(self._sources))
         with ThreadPoolExecutor(settings.workers, "seapost-rebuild") as threads:
@@ -272,7 +281,8 @@ class Rebuild:
                 passes += 1
         with pool.connection() as connection:
             unread = self._unread_archives(connection)
-            is_complete = not (ended.waiting or self._counts.skipped or unread or self._stop.is_set())
+            left = 0 if last_left is None else self._still_left(connection, last_left)
+            is_caught_up = not (ended.waiting or self._counts.skipped or unread or self._stop.is_set())
             state = store.progress(
                 connection,
                 target=self._projection.target,
@@ -280,11 +290,11 @@ class Rebuild:
                 cursor=None,
                 applied=self._counts.applied,
                 expected=expected,
-                is_caught_up=is_complete,
+                is_caught_up=is_caught_up,
             )
-        seconds = time.monotonic() - self._started
+        seconds, is_complete = time.monotonic() - self._started, is_caught_up and not left
         return RebuildReport(
-            self._counts.applied, ended.waiting, self._counts.skipped, passes, seconds, state, is_complete, unread
+            self._counts.applied, ended.waiting, self._counts.skipped, passes, seconds, state, is_complete, unread, left
         )
 
     def _unread_archives(self, connection: Connection[Any]) -> tuple[str, ...]:
@@ -300,10 +310,12 @@ class Rebuild:
         purged = [one.name for one in completeness.purged(connection, target=target)]
         return tuple(dict.fromkeys(forgotten + purged))
 
-    def _applied_before(self, pool: SyncPool) -> int:
-        """How many events had been applied before this run."""
-        with pool.connection() as connection:
-            return store.applied(connection, target=self._projection.target)
+    def _still_left(self, connection: Connection[Any], through: UUID) -> int:
+        """How many of the events that were left out at the start remain once their deliveries make no progress."""
+        before = math.inf
+        while 0 < (count := self._left_over(connection, through=through)[0]) < before:
+            before, _ = count, self._stop.wait(DELIVERY_SECONDS)
+        return count
 
     def _additional_pass(self, unsharded: Feeder, on_progress: Callable[[], None]) -> _Pass:
         """Read the additional sources, repeating only while some of their events wait for an earlier revision."""

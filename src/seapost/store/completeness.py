@@ -24,7 +24,7 @@ _PROVE: Final = "select seapost.completeness_prove_v2(%b, %b, %t, %b, %t)"
 _QUERY: Final = "select seapost.completeness_query_v1(%b, %b, %t)"
 _WATCH: Final = "select seapost.completeness_watch_v1(%b, %b)"
 _WAIVE: Final = "select seapost.completeness_waive_v1(%b, %b, %b, %b, %b, %b, %b)"
-_REVISIONS: Final = "select * from seapost.completeness_revisions_v1(%b, %b, %b, %b, %b)"
+_REVISIONS: Final = "select * from seapost.completeness_revisions_v1(%b, %b, %b, %b, %b, %b)"
 _GAPS: Final = (
     "select producer, aggregate_kind, aggregate_id, expected_revision, seen_revision from seapost.projection_gaps"
     " where projection_name = %b and projection_version = %b and resolved_at is null"
@@ -192,9 +192,12 @@ def open_gaps(connection: psycopg.Connection[Any], *, target: ProjectionTarget) 
     return [Gap(AggregateKey(producer, kind, id_), low, high) for producer, kind, id_, low, high in rows]
 
 
-def revisions(connection: psycopg.Connection[Any], *, gaps: Sequence[Gap]) -> list[tuple[str, Produced]]:
-    """A producer's events in these gaps, due or not, each after its PRODUCER/KIND/ID/REVISION."""
-    return [(subject, _produced(*rest)) for subject, *rest in call(connection, _REVISIONS, _columns(gaps))]
+def revisions(
+    connection: psycopg.Connection[Any], *, gaps: Sequence[Gap], types: Sequence[str]
+) -> list[tuple[str, Produced]]:
+    """A producer's events of any version of these types in the gaps, due or not, after their PRODUCER/KIND/ID/N."""
+    rows = call(connection, _REVISIONS, (*_columns(gaps), TextArray(one.partition("@")[0] for one in types)))
+    return [(subject, _produced(*rest)) for subject, *rest in rows]
 
 
 def _produced(event_id: UUID, digest: bytes, name: str | None, location: str, manifest: bytes) -> Produced:

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 _BEGIN: Final = "select seapost.projection_cutover_begin_v1(%b, %b, %b, %b, %b, %b)"
 _FREEZE: Final = "select * from seapost.projection_cutover_freeze_v1(%b, %b, %b::int)"
+_EXTEND: Final = "select seapost.projection_cutover_extend_v1(%b, %b)"
 _STOP_ACTIVE: Final = "select seapost.projection_cutover_stop_active_v1(%b, %b)"
 _SWITCH: Final = "select seapost.projection_cutover_switch_v1(%b, %b, %b, %b, %b)"
 _ACTIVATED: Final = "select seapost.projection_cutover_activated_v1(%b, %b, %b)"
@@ -96,6 +97,12 @@ def freeze(connection: psycopg.Connection[Any], *, name: str, token: UUID, rest_
     """Fix the set of events that the new version must apply, in one snapshot, and bind a new claim to it (ORD-16)."""
     [row] = call(connection, _FREEZE, (name, token, rest_max))
     return Frozen(*row)
+
+
+def extend(connection: psycopg.Connection[Any], *, name: str, token: UUID) -> int:
+    """Add the earlier events that those of the frozen set may wait for; return how many."""
+    [(added,)] = call(connection, _EXTEND, (name, token))
+    return added
 
 
 def stop_active(connection: psycopg.Connection[Any], *, name: str, token: UUID) -> None:

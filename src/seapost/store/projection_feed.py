@@ -23,7 +23,9 @@ _CLAIM: Final = "select seapost.projection_claim_v1(%b, %b, %b)"
 _FOLLOW: Final = "select seapost.projection_follow_v1(%b, %b, %b, %b)"
 _PAUSE: Final = "select seapost.projection_pause_v1(%b, %b, %b)"
 _FEED: Final = "select * from seapost.projection_feed_v1(%b, %b, %b, %b, %b::int, %b::int, %b::int, %b)"
-_FETCHED: Final = "select from seapost.projection_fetched_v1(%b, %b, %b::boolean)"
+_FETCHED: Final = "select from seapost.projection_fetched_v1(%b, %b, %b::boolean, %b)"
+_NEWEST: Final = "select seapost.projection_newest_v1()"
+_LEFT_OVER: Final = "select * from seapost.projection_left_over_v1(%b, %b, %b::uuid, %b)"
 _HELD_AFTER: Final = "select seapost.projection_held_after_v1(%b, %b)"
 _MISSING: Final = "select seapost.projection_missing_v1(%b, %b, %b, %b)"
 _PROGRESS: Final = "select seapost.projection_progress_v1(%b, %b, %b, %b, %b::bigint, %b::bigint, %b)"
@@ -102,9 +104,25 @@ def feed(
     return [SourceEvent(*row) for row in call(connection, _FEED, arguments)]
 
 
-def fetched(connection: psycopg.Connection[Any], *, target: ProjectionTarget, is_whole: bool | None) -> None:
+def newest(connection: psycopg.Connection[Any]) -> UUID:
+    """The highest ID among this database's events, accepted ones included."""
+    [(found,)] = call(connection, _NEWEST, ())
+    return found
+
+
+def left_over(
+    connection: psycopg.Connection[Any], *, target: ProjectionTarget, through: UUID | None, is_fetched: bool
+) -> tuple[int, UUID | None]:
+    """How many due events the version lacks that its feed leaves out, and the last of them."""
+    [(count, last)] = call(connection, _LEFT_OVER, (target.name, target.version, through, is_fetched))
+    return count, last
+
+
+def fetched(
+    connection: psycopg.Connection[Any], *, target: ProjectionTarget, is_whole: bool | None, through: UUID
+) -> None:
     """Record a fetch from the version's producers in other databases; None if it goes without any."""
-    _ = call(connection, _FETCHED, (target.name, target.version, is_whole))
+    _ = call(connection, _FETCHED, (target.name, target.version, is_whole, through))
 
 
 def held_after(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> UUID | None:

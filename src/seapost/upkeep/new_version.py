@@ -109,8 +109,10 @@ class NewVersion:
             )
         for attempt in range(1, REBUILDS_MAX + 1):
             report = self._catch_up(connection, is_needed=state == "building")
-            # A former version may wait for deliveries of its own, which the cutover applies.
-            if report is None or report.is_complete or state == "draining" or self.stop.is_set():
+            # The cutover applies the events that await deliveries to the version. A former one may wait for them.
+            if report is None or state == "draining" or self.stop.is_set():
+                break
+            if not (report.waiting or report.skipped or report.unread_archives):
                 break
             if attempt == REBUILDS_MAX:
                 raise NotReady(
@@ -169,7 +171,9 @@ class NewVersion:
             dsn, settings = self.direct_dsn or dsn, replace(settings, role=CONSUMER_ROLE, behind_pooler=False)
         archives = needed_archives(connection, self.projection.target)
         sources = [ArchiveSource(archives)] if archives else []
-        rebuild = Rebuild(self.projection, dsn, actor=self.actor, sources=sources, settings=settings, stop=self.stop)
+        rebuild = Rebuild(
+            self.projection, dsn, actor=self.actor, sources=sources, settings=settings, stop=self.stop, is_fetched=True
+        )
         with refusing_poison(self.projection):
             report = rebuild.run(self.progress)
         if report.applied:

@@ -64,14 +64,17 @@ class Producers:
 
     def consult(self, connection: Connection, projection: Projection) -> list[Coverage]:
         """Compare without changing anything. A producer that cannot be read is reported as not covered."""
-        return self._each(connection, projection, copies=False)
+        return self._coverage(connection, projection, self._each(connection, projection, copies=False))
 
     def gather(self, connection: Connection, projection: Projection) -> list[Coverage]:
         """Copy the missing events into the source, and report what is still missing. Requires the consumer role."""
         _Comparison(connection, projection, copies=True).read_forgotten(connection)  # a proof names what remains
-        covered = self._each(connection, projection, copies=True)
+        before = projection_feed.newest(connection)  # one delivered from now on may follow an event that is not fetched
+        found = self._each(connection, projection, copies=True)
+        covered = self._coverage(connection, projection, found)
         is_whole = all(one["isCovered"] for one in covered) if covered else None
-        projection_feed.fetched(connection, target=projection.target, is_whole=is_whole)
+        through = max([before, *(one.newest for one in found.values())])
+        projection_feed.fetched(connection, target=projection.target, is_whole=is_whole, through=through)
         fill_holes(connection, connection, projection.target)
         return covered
 
@@ -112,11 +115,13 @@ class Producers:
             NotReady: a producer cannot be read.
         """
         target, found = projection.target, list[str]()
-        gaps = store.open_gaps(connection, target=target)
+        gaps, types = store.open_gaps(connection, target=target), [event_type for event_type, _ in projection.pairs]
         for name, connect in self.databases.items():
             events: list[tuple[str, Produced]] = []
             with _reading(name), connect() as producer:
-                events = [one for part in _batches(gaps, PAGE) for one in store.revisions(producer, gaps=part)]
+                events = [
+                    one for part in _batches(gaps, PAGE) for one in store.revisions(producer, gaps=part, types=types)
+                ]
             archives = {event.archive for _, event in events if event.archive is not None}
             settled = {one for one in archives if store.is_archive_settled(connection, target=target, archive=one)}
             for part in _batches(events, PAGE):
@@ -125,7 +130,7 @@ class Producers:
                 found += [subject for subject, event in part if event.event_id in absent]
         return found
 
-    def _each(self, connection: Connection, projection: Projection, *, copies: bool) -> list[Coverage]:
+    def _each(self, connection: Connection, projection: Projection, *, copies: bool) -> dict[str, _Comparison]:
         found: dict[str, _Comparison] = {}
         for name, connect in self.databases.items():
             comparison = _Comparison(connection, projection, copies)
@@ -141,6 +146,11 @@ class Producers:
             except (psycopg.Error, SeapostError) as error:
                 comparison.error = _described(error)
             found[name] = comparison
+        return found
+
+    def _coverage(
+        self, connection: Connection, projection: Projection, found: Mapping[str, _Comparison]
+    ) -> list[Coverage]:
         is_read = found and not any(one.error for one in found.values())
         origins = self.origins(connection, projection) if is_read else Origins()
         return [comparison.coverage(name, origins) for name, comparison in found.items()]
@@ -154,6 +164,7 @@ class _Comparison:
     projection: Projection
     copies: bool
     began: datetime = field(default_factory=lambda: datetime.now(UTC))
+    newest: UUID = FIRST
     missing: int = 0
     named: list[UUID] = field(default_factory=list[UUID])
     legacy_rows: int = 0
@@ -248,6 +259,7 @@ class _Comparison:
                 yield UUID(opened.event_id), envelope
 
     def _absent(self, digests: Mapping[UUID, bytes]) -> Sequence[UUID]:
+        self.newest = max([self.newest, *digests])
         return store.absent(self.local, target=self.projection.target, digests=digests) if digests else ()
 
     def _count(self, digests: Mapping[UUID, bytes]) -> None:

@@ -129,13 +129,26 @@ def rebuild(
     output = Output(as_json=as_json)
     with stopping() as stop, output.progress(f"building {found.target.name} {found.target.version}", 0) as advance:
         display = ProgressDisplay(advance)
-        run = Rebuild(found, dsn_of(database), actor=actor_name(actor), sources=sources, settings=settings, stop=stop)
+        run = Rebuild(
+            found,
+            dsn_of(database),
+            actor=actor_name(actor),
+            sources=sources,
+            settings=settings,
+            stop=stop,
+            is_fetched=True,
+        )
         with refusing_poison(found):
             report = run.run(display)
         interrupted = stop.is_set()
     for problem in (problem for producer in covered for problem in producer_problems(producer)):
         output.note(problem)
         report = replace(report, is_complete=False)
+    if report.left_over:
+        output.note(
+            f"Events that await their delivery to this version, which a rebuild does not replace: {report.left_over}. "
+            "Let a dispatcher finish them, and run `seapost quarantine redeliver` for quarantined ones."
+        )
     emit(output, found, **asdict(report))
     if interrupted:
         return ExitCode.INTERRUPTED

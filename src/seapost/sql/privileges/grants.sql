@@ -62,7 +62,7 @@ grant execute on function seapost.projection_count_gaps_v1, seapost.projection_f
 
 -- Projection versions. The role that registers a version owns its tables, so it also creates their checksum triggers.
 grant execute on function
-    seapost.projection_cutover_begin_v1, seapost.projection_cutover_freeze_v1,
+    seapost.projection_cutover_begin_v1, seapost.projection_cutover_freeze_v1, seapost.projection_cutover_extend_v1,
     seapost.projection_cutover_stop_active_v1, seapost.projection_cutover_switch_v1,
     seapost.projection_cutover_activated_v1, seapost.projection_cutover_finish_v1,
     seapost.projection_cutover_abandon_v1, seapost.projection_retire_v1,

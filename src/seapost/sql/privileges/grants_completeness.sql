@@ -16,4 +16,5 @@ grant execute on function seapost.completeness_archive_read_v1, seapost.complete
     seapost.completeness_holes_v1, seapost.projection_offer_v1 to seapost_consumer;
 grant execute on function seapost.completeness_prove_v2 to seapost_verifier;
 grant execute on function seapost.completeness_waive_v1 to seapost_operator;
-grant execute on function seapost.projection_fetched_v1, seapost.projection_held_after_v1 to seapost_consumer;
+grant execute on function seapost.projection_fetched_v1, seapost.projection_held_after_v1,
+    seapost.projection_newest_v1, seapost.projection_left_over_v1 to seapost_consumer;

@@ -29,7 +29,7 @@ as $$
         select n.*, coalesce(lag(n.aggregate_revision) over (
             partition by n.producer, n.aggregate_kind, n.aggregate_id order by n.aggregate_revision), 0) as previous
         from unapplied as n)
-    select r.producer, r.aggregate_kind, r.aggregate_id, f.revision, r.aggregate_revision
+    select r.producer, r.aggregate_kind, r.aggregate_id, coalesce(k.revision, f.revision), r.aggregate_revision
     from ranges as r
     left join seapost.projection_aggregate as a
         on (a.projection_name, a.projection_version, a.producer, a.aggregate_kind, a.aggregate_id)
@@ -41,6 +41,11 @@ as $$
             select from seapost.projection_revision_types(r.producer, r.aggregate_kind, r.aggregate_id, g.revision)
             offset 0)
         limit 1) as f
-    where r.aggregate_revision > r.previous + 1
+    left join lateral (  -- past a range that the producer is known to have skipped
+        select w.revision from seapost.projection_skipped(r.producer, r.aggregate_kind, r.aggregate_id, f.revision) as s
+        cross join lateral seapost.projection_awaited_v1(p_name, p_version, array[r.producer], array[r.aggregate_kind],
+            array[r.aggregate_id], array[least(s.revision + 1, r.aggregate_revision)], array[r.aggregate_revision]) as w
+        ) as k on true
+    where r.aggregate_revision > r.previous + 1 and k.revision is distinct from r.aggregate_revision
     limit p_limit
 $$;

@@ -25,7 +25,7 @@ declare
         join seapost.delivery_set_version as v on v.definition_id = e.definition_id where v.status <> 'registered');
     v_taken constant text[] := array(
         select r.subject from seapost.completeness_revisions_v1(p_producers, p_kinds, p_ids, p_revisions,
-            array(select u.revision + 1 from unnest(p_revisions) as u (revision))) as r);
+            array(select u.revision + 1 from unnest(p_revisions) as u (revision)), null) as r);
 begin
     if cardinality(p_revisions) <> any (array[cardinality(p_event_ids), cardinality(p_event_types)]) then
         raise exception using errcode = 'SP013', message = 'array arguments must have the same length, at most 10000';

@@ -1,9 +1,10 @@
 -- Purpose: in a producer's database, returns its events, due or not, in ranges of revisions from `p_from` and below
--- `p_to`. `subject` is PRODUCER/KIND/ID/REVISION. A purged event has its archive's coordinates.
+-- `p_to`. `p_types` are event types without their versions; null means any. `subject` is PRODUCER/KIND/ID/REVISION. A
+-- purged event has its archive's coordinates.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.completeness_revisions_v1(
-    p_producers text[], p_kinds text[], p_ids text[], p_from bigint[], p_to bigint[]
+    p_producers text[], p_kinds text[], p_ids text[], p_from bigint[], p_to bigint[], p_types text[]
 )
 returns table (
     subject text, event_id uuid, digest bytea, archive_name text, archive_location text, archive_digest bytea
@@ -28,6 +29,7 @@ begin
         select e.aggregate_revision, e.event_id, e.digest, null::text, null::text, null::bytea from seapost.event as e
         where e.aggregate_id = u.id and e.aggregate_revision >= u.low and e.aggregate_revision < u.high
           and e.aggregate_kind = u.kind and convert_from(e.envelope, 'UTF8')::jsonb ->> 'producer' = u.producer
+          and (split_part(e.event_type, '@', 1) = any (p_types)) is not false
         union all
         select t.aggregate_revision, t.event_id, t.digest, r.source_id::text, r.location::text, r.manifest_digest
         from seapost.archived_event as t
@@ -35,6 +37,7 @@ begin
         join seapost.archive as r on r.archive_id = t.archive_id and r.source_kind = 'event'
         where t.aggregate_id = u.id and t.aggregate_revision >= u.low and t.aggregate_revision < u.high
           and k.aggregate_kind = u.kind and k.producer = u.producer
+          and (split_part(k.event_type, '@', 1) = any (p_types)) is not false
           and not exists (select from seapost.event as e where e.event_id = t.event_id offset 0))
         as f (revision, event_id, digest, name, location, manifest);
 end $$;

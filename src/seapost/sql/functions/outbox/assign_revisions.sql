@@ -1,7 +1,7 @@
 -- Purpose: writes the aggregate's next revision into each envelope that has bit 4 in `p_generated`; the revision
 -- already in the envelope is the minimum. A repeated event ID gets its stored revision and consumes no new one
--- (KEY-07). Revisions start above revision_floor, except for events routed to a projection, which would wait for the
--- skipped revisions.
+-- (KEY-07). Revisions start above revision_floor, except for events routed to a projection, which an earlier
+-- release would make wait. The skipped range is recorded for projection_skipped.
 -- Locks: the aggregate_counter rows in key order, so revisions commit in order and a rollback leaves no gap.
 -- Errors: SP006 invalid envelope; 40001 above READ COMMITTED when another transaction assigned a revision of the
 -- aggregate.
@@ -52,6 +52,12 @@ begin
         v_revision := coalesce(v_revisions[v_event.first_ordinal],
             (select k.revision from seapost.ordering_key_of(v_event.event_id) as k),
             greatest(v_last + 1, v_skipped + 1, v_event.minimum));
+        if v_revision = v_skipped + 1 and v_skipped >= v_event.minimum then
+            insert into seapost.remote_revision (revision, producer, aggregate_kind, aggregate_id, event_type)
+            values (v_skipped, v_event.producer, v_event.kind, v_event.id,
+                'seapost.skipped@' || greatest(v_last + 1, v_event.minimum))
+            on conflict do nothing;
+        end if;
         v_revisions[v_event.ordinal] := v_revision;
         v_last := greatest(v_last, v_revision);
         -- `aggregate` is the first member of a canonical envelope, and no string can contain these unescaped quotes.

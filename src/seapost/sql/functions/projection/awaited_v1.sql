@@ -1,7 +1,7 @@
 -- Purpose: for each range of an aggregate's revisions, from `p_from` and below `p_to`, the first one that a projection
 -- version must wait for, or `p_to`. It passes over a revision only if an event with it is known and none is of a type
--- that the version needs, or if the version waives that event or the revision. `is_delayed`: the awaited event is not
--- due yet. `place` is the 1-based index into the arguments (OPS-11).
+-- that the version needs, if the version waives that event or the revision, or if a restored producer skipped it.
+-- `is_delayed`: the awaited event is not due yet. `place` is the 1-based index into the arguments (OPS-11).
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.projection_awaited_v1(
@@ -24,6 +24,7 @@ declare
     v_is_needed boolean;
     v_is_held boolean;
     v_event_ids uuid[];
+    v_skipped bigint;
 begin
     if cardinality(p_producers) > 20000 or cardinality(p_producers) <> any (
         array[cardinality(p_kinds), cardinality(p_ids), cardinality(p_from), cardinality(p_to)]) then
@@ -44,6 +45,15 @@ begin
             from seapost.projection_revision_types(v_range.producer, v_range.kind, v_range.id, revision) as t;
             exit when v_is_held;  -- no waiver passes over an event that the version can still apply
             if v_is_needed is not false and (v_event_ids && v_waived) is not true then
+                select s.revision into v_skipped
+                from seapost.projection_skipped(v_range.producer, v_range.kind, v_range.id, revision) as s;
+                if found then  -- but this database may hold lost events in that range
+                    revision := least(v_skipped + 1, v_range.high, (
+                        select min(e.aggregate_revision) from seapost.source_events as e
+                        where e.aggregate_id = v_range.id and e.aggregate_kind = v_range.kind
+                          and e.aggregate_revision between revision + 1 and v_skipped));
+                    continue;
+                end if;
                 exit when not exists (
                     select from seapost.projection_waiver as w
                     where (w.projection_name, w.projection_version, w.kind) = (p_name, p_version, 'revision')

@@ -1,6 +1,7 @@
 -- Purpose: in a producer's database, for a projection version that waits for revisions from `p_from` and below `p_to`:
 -- the events in each range that are of no type routed to it, up to the first revision that is missing. A range whose
--- first revision is routed returns nothing. Returns about `p_limit` rows at most (OPS-11).
+-- first revision is routed returns nothing. Revisions that were skipped after a restore take one row, as in
+-- projection_skipped. Returns about `p_limit` rows at most (OPS-11).
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.projection_unrouted_v1(
@@ -21,6 +22,7 @@ declare
     v_range record;
     v_is_routed boolean;
     v_types text[];
+    v_steps int;
 begin
     if (p_limit between 1 and 10000) is not true or cardinality(p_producers) > 10000
        or cardinality(p_producers) <> any (
@@ -34,16 +36,23 @@ begin
     loop
         place := v_range.ordinal;
         revision := v_range.low;
-        while revision < least(v_range.high, v_range.low + 10 * p_limit) and v_left > 0 loop
+        v_steps := 0;
+        while revision < v_range.high and v_steps < 10 * p_limit and v_left > 0 loop
             select bool_or(split_part(t.event_type, '@', 1) = any (v_routed)), array_agg(distinct t.event_type)
             into v_is_routed, v_types
             from seapost.projection_revision_types(v_range.producer, v_range.kind, v_range.id, revision) as t;
-            exit when v_is_routed is null or v_is_routed and revision = v_range.low;
-            if not v_is_routed then
+            if v_is_routed is null then
+                select s.revision, array[s.event_type] into revision, v_types
+                from seapost.projection_skipped(v_range.producer, v_range.kind, v_range.id, revision) as s;
+                exit when not found;
+            end if;
+            exit when v_is_routed and revision = v_range.low;
+            if v_is_routed is not true then
                 return query select place, revision, unnest(v_types);
                 v_left := v_left - cardinality(v_types);
             end if;
             revision := revision + 1;
+            v_steps := v_steps + 1;
         end loop;
     end loop;
 end $$;
