@@ -282,6 +282,10 @@ class _Installation:
             execute_text(self._connection, one.text, one.label)
         self._replace_views(todo.created_views, todo.dropped_views)
         self._validate((*self._plan.first_functions, *todo.functions))
+        schema, deleted = self._tree.schema, {one.oid for one in self._plan.obsolete}
+        ours = {one.oid for one in obsolete.created_by_installer(initial.installed, initial.recorded)}
+        # Before the privileges, which rewrite every function's row, so that an old overload would look replaced.
+        superseded = obsolete.update_marks(self._connection, schema, state.installed, {one.key for one in todo}, ours)
         privileges = todo.privileges or self._plan.objects.privileges
         for one in privileges:
             execute_text(self._connection, one.text, one.label)
@@ -289,12 +293,10 @@ class _Installation:
         records.forget_objects(self._connection, self._tree, state.recorded.keys() - self._bundle.object_keys)
         if self._plan.guards is not None:
             self._set_guards(self._plan.guards)
-        schema, deleted = self._tree.schema, {one.oid for one in self._plan.obsolete}
         obsolete.comment(
             self._connection, schema, [one for one in state.installed if one.oid in deleted], obsolete.MARK
         )
-        ours = {one.oid for one in obsolete.created_by_installer(initial.installed, initial.recorded)}
-        return obsolete.update_marks(self._connection, schema, state.installed, {one.key for one in todo}, ours)
+        return superseded
 
     def _replace_views(self, views: Sequence[SqlObject], existing: Sequence[str]) -> None:
         """Replace in place, which keeps the application's dependent views and grants; drop only if columns changed."""
