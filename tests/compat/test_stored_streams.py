@@ -15,12 +15,14 @@ FACTS = ("seapost.outbox_events", "seapost.inbox_receipts", "seapost.stream_reje
 
 @pytest.mark.parametrize("release", since("0.3.0"))
 async def test_a_subscriber_applies_each_event_once_and_its_gap_can_be_repaired(release):
-    """The held key waits for its lost event. The rejected message and the ingested ID are remembered."""
+    """The held key waits for its lost event. The rejected message, the ingested ID and the keys are remembered."""
     with restored("streams", release) as site:
         with unchanged(site, ("outbox", "consumer"), FACTS):
             site.run("seapost migrate --post")
             site.run("seapost migrate --post --consumer")
         with services(site) as (stream, shop, books):
+            keys = dict(books.rows("select order_key, revision from seapost.stream_key"))
+            assert keys == {"order/applied": 1, "order/held": 2, "order/ingested": 9}
             saved = [Message(name, key, body.encode(), headers) for name, key, body, headers in site.client["messages"]]
             await stream.broker.publish(saved, timeout_seconds=1)
             await stream.route(books, Changed)

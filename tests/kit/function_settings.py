@@ -185,6 +185,8 @@ INVOKER_FUNCTIONS = {
     "stream_prune",
     "stream_release",
     "stream_stage",
+    *(f"stream_{name}" for name in ("addressee", "chains", "dismiss_hold", "hold", "is_welcome", "note_fork")),
+    *(f"stream_{name}" for name in ("positions", "remember", "room", "scope", "unblock")),
 }
 # Inlined by the planner only without settings; every name inside is qualified.
 UNPINNED_FUNCTIONS = {

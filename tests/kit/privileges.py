@@ -7,6 +7,7 @@ ROLES = ("producer", "dispatcher", "consumer", "operator", "auditor", "verifier"
 READS_FOR_ALL = {"schema_versions"}
 DEFINITIONS = {"delivery_set_versions", "delivery_set_members", "delivery_set_copies", "route_declarations"}
 OPERATIONS = {
+    "stream_held_keys",
     "stream_missing_events",
     "stream_rejections",
     "stream_subscriptions",
@@ -93,7 +94,9 @@ EXECUTE: dict[str, set[str]] = {
         "outbox_ingest_v1",
         "outbox_ingest_v2",
         "stream_subscribe_v1",
+        "stream_configure_v1",
         "stream_take_v1",
+        "stream_take_v2",
         "stream_unverified_v1",
         "outbox_append_v1",
         "outbox_append_v2",
@@ -134,7 +137,10 @@ EXECUTE: dict[str, set[str]] = {
         "reconcile_latest_receipts_v1",
         "reconcile_require_v1",
         "stream_outgoing_v1",
+        "stream_open_v1",
+        "stream_purposes_v1",
         "stream_record_v1",
+        "stream_record_v2",
         "retention_status_v1",
     },
     "consumer": {
@@ -181,7 +187,9 @@ EXECUTE: dict[str, set[str]] = {
         "reconcile_waive_v1",
         "stream_dismiss_v1",
         "stream_listed_v1",
+        "stream_listed_v2",
         "stream_resend_v1",
+        "stream_resend_v2",
         *HORIZONS,
         "delivery_list_v1",
         "delivery_list_v2",

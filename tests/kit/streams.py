@@ -7,6 +7,7 @@ import io
 import json
 import os
 import shlex
+from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
@@ -90,8 +91,8 @@ class Service:
         return [step for its, step in rows if key in {None, its}]
 
     def status(self) -> dict[str, Any]:
-        """The subscription's row; empty before it has started."""
-        rows = self.rows("select to_jsonb(s) from seapost.stream_subscriptions as s")
+        """The first subscription's row; empty before it has started."""
+        rows = self.rows("select to_jsonb(s) from seapost.stream_subscriptions as s order by s.stream")
         return rows[0][0] if rows else {}
 
     async def reaches(self, **expected: object) -> None:
@@ -107,6 +108,12 @@ class Service:
             await eventually_async(lambda: len(self.applied()) >= count, deadline_seconds=15)
         except AssertionError:
             raise AssertionError(f"expected {count}, but applied {self.applied()}; {self.status()}") from None
+
+    async def catches_up(self, broker: MemoryBroker) -> None:
+        """Wait until intake has acknowledged what the broker has now, and the handlers have finished."""
+        name, positions = self.values["subscriptions"]["orders"]["subscriber"], set(broker.log)
+        await eventually_async(lambda: name in broker.groups and positions <= broker.groups[name].done, what="intake")
+        await self.publishes()
 
     async def publishes(self) -> None:
         """Wait until the broker has confirmed every event and manifest."""
@@ -148,6 +155,8 @@ class Stream:
     def __init__(self, server: DatabaseServer, folder: Path, url: str = "nats://unused") -> None:
         self.url = url
         self.server, self.folder, self.broker = server, folder, MemoryBroker()
+        self.brokers = defaultdict(MemoryBroker, orders=self.broker)
+        """By stream."""
         self.private, self.public = folder / "private.pem", folder / "public.pem"
         self.services: list[Service] = []
         ensure_pair(self.private, self.public)
@@ -171,6 +180,16 @@ class Stream:
         await self.route(service, Changed, ordered=ordered)
         return service
 
+    async def publish(self, service: Service, **streams: str) -> None:
+        """Make a service publish `Changed` to these streams only, by destination."""
+        application = seapost.Application("shop")
+        for name, stream in streams.items():
+            application.route(Changed, seapost.Destination(name, publish_only=True, ordered=True))
+            settings = {"url": self.url, "stream": stream, "stream_heartbeat_seconds": 0.05}
+            service.values["destinations"][name] = FAST | settings
+        service.values["workload"] = {"private_key_file": self.private}
+        await asyncio.to_thread(apply_routes, application, service.database.dsn)
+
     async def route(self, service: Service, *events: type[seapost.Event], ordered: bool = True) -> None:
         """Deploy a subscriber's routes and handlers."""
         application, inbox = seapost.Application("books"), seapost.Inbox("books")
@@ -192,9 +211,9 @@ class Stream:
 
 @pytest.fixture
 def stream(database_server: DatabaseServer, tmp_path: Path) -> Iterator[Stream]:
-    """Every broker URL leads to the stream's in-memory broker."""
+    """Every broker URL leads to its stream's in-memory broker."""
     made = Stream(database_server, tmp_path)
-    with patch("seapost.runtime.streaming.open_broker", lambda *_, **__: made.broker):
+    with patch("seapost.runtime.streaming.open_broker", lambda name, *_, **__: made.brokers[name]):
         yield made
     for service in made.services:
         service.close()

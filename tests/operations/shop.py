@@ -35,6 +35,8 @@ class Release:
     destinations: dict[str, str] = field(default_factory=lambda: {role: role for role in ORDERED})
     consumers: dict[str, str] = field(default_factory=lambda: {role: role for role in ORDERED})
     has_stream: bool = False
+    feeds: dict[str, str] = field(default_factory=lambda: {"orders": FEED})
+    """The destination of each stream."""
     names_producer: bool = False
     """The event class names it, as it must before a projection is added."""
     has_notes: bool = False
@@ -50,8 +52,8 @@ class Release:
             application.route(
                 event, seapost.Destination(self.destinations[role], self.consumers[role], ordered=ORDERED[role])
             )
-        if self.has_stream:
-            application.route(event, seapost.Destination(FEED, publish_only=True, ordered=True))
+        for feed in self.feeds.values() if self.has_stream else ():
+            application.route(event, seapost.Destination(feed, publish_only=True, ordered=True))
         if self.has_notes:
             application.route(OrderNoted, NOTES)
         if self.view and self.routes_view:
@@ -70,10 +72,12 @@ def takes_notes(version: int) -> bool:
     return version % 2 == 0
 
 
-def subscriber(view: int | None = None) -> seapost.Application:
+def subscriber(view: int | None = None, *, publishes: bool = False) -> seapost.Application:
     """The routes in the database of the stream's subscriber."""
     application = seapost.Application("subscriber")
     application.route(OrderChanged, seapost.Destination("search", ordered=True))
+    if publishes:
+        application.route(OrderChanged, seapost.Destination(FEED, publish_only=True, ordered=True))
     if view:
         _route_view(application, OrderChanged, view)
     return application

@@ -55,6 +55,26 @@ HISTORIES = {
         ("wipe_broker", {"meanwhile": [A, A]}),
         ("pass_days", {"days": 40, "then": [A]}),
     ],
+    "a late subscriber gives up history that is republished after a rename": [
+        ("add_stream", {"then": [A, A, DELIVER]}),
+        ("rename_feed", {"then": [Sale("b")]}),
+        ("join_late", {}),
+        ("give_up_gaps", {"then": [A]}),
+        ("publish_too", {"then": [A]}),
+        ("republish_history", {"option": "", "then": [A]}),
+    ],
+    "a producer of two streams is restored": [
+        ("add_stream", {"then": [A, DELIVER]}),
+        ("add_second_stream", {"then": [A, DELIVER]}),
+        ("restore_producer", {"lost": [A, A, DELIVER], "at_once": False, "then": [A, DELIVER]}),
+        ("lose_events", {"meanwhile": [A]}),
+    ],
+    "a second stream overtakes a gap that hides a fork": [
+        ("add_stream", {"then": [A, DELIVER]}),
+        ("join_late", {}),
+        ("restore_producer", {"lost": [A, DELIVER], "then": [A, DELIVER]}),
+        ("add_second_stream", {"then": [A, DELIVER]}),
+    ],
     "slow calls and new transports meet a restore": [
         ("slow_down", {"backlog": [A, Sale("b"), A, Sale("c", "search:reject"), Sale("b")]}),
         ("replace_transports", {"backlog": [A, Sale("b"), A]}),

@@ -13,7 +13,7 @@ from seapost.runtime.keys import signing_key, trusted_keys
 from seapost.runtime.settings import AddressSettings, Settings
 from seapost.runtime.transports import open_broker
 from seapost.streams.intake import Intake, IntakeOptions
-from seapost.streams.publisher import Publisher
+from seapost.streams.publisher import Publisher, PublisherOptions
 
 
 async def publisher_opener(
@@ -29,7 +29,8 @@ async def publisher_opener(
 
     def open_publisher() -> Publisher:
         broker = open_broker(stream, address.url or "", address, ca_file=address.ca_file, section=section)
-        return Publisher(pool, broker, key, destination=name, stream=stream, heartbeat=address.stream_heartbeat_seconds)
+        options = PublisherOptions(name, stream, address.stream_producer, address.stream_heartbeat_seconds)
+        return Publisher(pool, broker, key, options)
 
     return open_publisher
 
@@ -43,6 +44,9 @@ async def start_intake(stack: AsyncExitStack, settings: Settings) -> None:
             stream=stream,
             subscriber=given.subscriber,
             start=given.start,
+            event_types=given.event_types,
+            destinations=given.destinations,
+            producers=given.producers,
             batch_size=given.batch_size,
             backlog_max=given.backlog_max,
             gap_seconds=given.gap_seconds,

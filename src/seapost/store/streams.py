@@ -24,6 +24,7 @@ class Batch:
 
     Attributes:
         rejected: the body, the reason and the headers as JSON.
+        offered: the events that were republished for all subscribers.
     """
 
     event_ids: list[UUID] = field(default_factory=list[UUID])
@@ -31,10 +32,28 @@ class Batch:
     envelopes: list[bytes] = field(default_factory=list[bytes])
     manifests: list[bytes] = field(default_factory=list[bytes])
     rejected: list[tuple[bytes, str, str]] = field(default_factory=list[tuple[bytes, str, str]])
+    offered: list[UUID] = field(default_factory=list[UUID])
+
+
+class Purpose(NamedTuple):
+    """Why an event is published; see `stream_purposes_v1`."""
+
+    is_replay: bool = False
+    is_echo: bool = False
+    subscriber: str | None = None
+
+
+class HeldKey(NamedTuple):
+    """A row of `stream_held_keys`."""
+
+    key: str
+    reason: str
+    released_revision: int
+    held: int
 
 
 class Listed(NamedTuple):
-    """A page of `stream_listed_v1`."""
+    """A page of `stream_listed_v2`."""
 
     began_at: datetime
     first_at: datetime | None
@@ -55,10 +74,23 @@ class Rejection:
     size: int
 
 
-async def record(connection: Connection, destination: str, manifests: Sequence[str]) -> None:
+async def open_chain(connection: Connection, destination: str, stream: str, producer: str | None) -> None:
+    """Record a destination's stream, and the name in its heartbeats."""
+    _ = await call_async(connection, "select seapost.stream_open_v1(%s, %s, %s)", (destination, stream, producer))
+
+
+async def purposes(connection: Connection, destination: str, stream: str, event_ids: Sequence[UUID]) -> list[Purpose]:
+    """The purpose of each leased event."""
+    query = "select * from seapost.stream_purposes_v1(%s, %s, %b)"
+    rows = await call_async(connection, query, (destination, stream, UuidArray(event_ids)))
+    found = {event_id: Purpose(not is_echo, is_echo, subscriber) for event_id, is_echo, subscriber in rows}
+    return [found.get(event_id, Purpose()) for event_id in event_ids]
+
+
+async def record(connection: Connection, destination: str, manifests: Sequence[str], purpose: Purpose) -> None:
     """Add manifests, each a JSON array of events, to the destination's chain."""
-    query = "select seapost.stream_record_v1(%s, %b::text[]::json[])"
-    _ = await call_async(connection, query, (destination, TextArray(manifests)))
+    query = "select seapost.stream_record_v2(%s, %b::text[]::json[], %s, %s)"
+    _ = await call_async(connection, query, (destination, TextArray(manifests), purpose.is_replay, purpose.subscriber))
 
 
 async def outgoing(
@@ -79,6 +111,15 @@ async def subscribe(
     return start_at
 
 
+async def configure(
+    connection: Connection, stream: str, types: Sequence[str], destinations: Sequence[str], producers: Sequence[str]
+) -> list[str]:
+    """Store what the subscription takes and whom it expects, and return its ambiguous event types."""
+    arguments = (stream, TextArray(types), TextArray(destinations), TextArray(producers))
+    [(ambiguous,)] = await call_async(connection, "select seapost.stream_configure_v1(%s, %b, %b, %b)", arguments)
+    return ambiguous
+
+
 async def take(connection: Connection, stream: str, batch: Batch, *, lag: int | None, backlog_max: int) -> Progress:
     """Store a batch, and append the releasable events to the outbox."""
     arguments = (
@@ -92,8 +133,9 @@ async def take(connection: Connection, stream: str, batch: Batch, *, lag: int | 
         TextArray(headers for _, _, headers in batch.rejected),
         lag,
         backlog_max,
+        UuidArray(batch.offered),
     )
-    query = "select seapost.stream_take_v1(%s, %b, %b, %b, %b, %b, %b, %b, %s, %s)"
+    query = "select seapost.stream_take_v2(%s, %b, %b, %b, %b, %b, %b, %b, %s, %s, %b)"
     [(progress,)] = await call_async(connection, query, arguments)
     return progress
 
@@ -104,23 +146,28 @@ async def unverified(connection: Connection, stream: str, after: bytes) -> list[
 
 
 async def listed(
-    connection: Connection, destination: str, since: datetime | None, until: datetime | None, began_at: datetime | None
+    connection: Connection,
+    destination: str,
+    since: datetime | None,
+    until: datetime | None,
+    began_at: datetime | None,
+    subscriber: str | None,
 ) -> Listed:
     """The next manifests of a republication, and their events."""
-    query = "select * from seapost.stream_listed_v1(%s, %s, %s, %s)"
-    [row] = await call_async(connection, query, (destination, since, until, began_at))
+    query = "select * from seapost.stream_listed_v2(%s, %s, %s, %s, %s)"
+    [row] = await call_async(connection, query, (destination, since, until, began_at, subscriber))
     return Listed(*row)
 
 
-async def resend(connection: Connection, destination: str, page: Listed, actor: str) -> int:
+async def resend(connection: Connection, destination: str, page: Listed, actor: str, subscriber: str | None) -> int:
     """Queue a page's manifests for the broker again, and return their number."""
-    query = "select seapost.stream_resend_v1(%s, %s, %s, %s)"
-    [(count,)] = await call_async(connection, query, (destination, page.first_at, page.last_at, actor))
+    query = "select seapost.stream_resend_v2(%s, %s, %s, %s, %s)"
+    [(count,)] = await call_async(connection, query, (destination, page.first_at, page.last_at, actor, subscriber))
     return count
 
 
 async def dismiss(connection: Connection, stream: str, what: str, *, case: str, actor: str) -> int:
-    """Clear `gaps`, `rejected` messages or `silent` producers, and return their number."""
+    """Clear one kind of problem, and return how many there were."""
     query = "select seapost.stream_dismiss_v1(%s, %s, %s, %s)"
     [(count,)] = await call_async(connection, query, (stream, what, case, actor))
     return count
@@ -130,7 +177,8 @@ async def subscriptions(connection: Connection) -> list[SubscriptionStatus]:
     """The state of every subscription of this database."""
     query = """
         select stream, subscriber, state, start_at, checked_at, lag, producers, silent_producers, missing_events,
-            missing_manifests, awaited, held, unlisted, unrouted_versions, rejected, republish_since
+            missing_manifests, awaited, held, unlisted, unrouted_versions, rejected, republish_since, late,
+            forked_keys, unheard_producers, ambiguous_types
         from seapost.stream_subscriptions order by stream"""
     return await records_async(connection, SubscriptionStatus, query)
 
@@ -139,6 +187,14 @@ async def missing_events(connection: Connection, stream: str, limit: int) -> lis
     """The first overdue events, with their types."""
     query = "select event_id, event_type from seapost.stream_missing_events where stream = %s order by 1 limit %s"
     return await call_async(connection, query, (stream, limit))
+
+
+async def held_keys(connection: Connection, stream: str, limit: int) -> list[HeldKey]:
+    """The first keys that are late or forked."""
+    query = """
+        select key, reason, released_revision, held from seapost.stream_held_keys
+        where stream = %s order by key, reason limit %s"""
+    return [HeldKey(*row) for row in await call_async(connection, query, (stream, limit))]
 
 
 async def rejections(connection: Connection, stream: str, limit: int) -> list[Rejection]:

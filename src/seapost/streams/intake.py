@@ -15,6 +15,7 @@ from typing import Final
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from seapost.dispatcher.session import Pool
+from seapost.model.streams import ambiguity
 from seapost.store import streams as store
 from seapost.store.streams import Batch, Progress
 from seapost.streams.messages import Reader
@@ -41,6 +42,9 @@ class IntakeOptions:
     stream: str
     subscriber: str
     start: str
+    event_types: tuple[str, ...]
+    destinations: tuple[str, ...]
+    producers: tuple[str, ...]
     batch_size: int
     backlog_max: int
     gap_seconds: float
@@ -51,7 +55,7 @@ class Intake:
 
     def __init__(self, pool: Pool, broker: Broker, keys: Iterable[Ed25519PublicKey], options: IntakeOptions) -> None:
         self._broker, self._options = broker, options
-        self._reader = Reader(options.stream, keys)
+        self._reader = Reader(options.stream, keys, options.subscriber)
         self._runner = Runner(pool, options.stream)
         self._subscription: Subscription | None = None
         self._is_registered = self._is_stopping = False
@@ -114,6 +118,7 @@ class Intake:
             self._subscription = await self._broker.subscribe(self._options.subscriber, at)
         if not self._is_registered:
             _ = await self._start(is_joined=True)
+            await self._configure()
             await self._verify_again()
             self._is_registered = True
         return self._subscription
@@ -124,6 +129,15 @@ class Intake:
             return await store.subscribe(
                 connection, given.stream, given.subscriber, given.start, given.gap_seconds, is_joined=is_joined
             )
+
+    async def _configure(self) -> None:
+        given = self._options
+        async with self._runner.session() as connection:
+            types = await store.configure(
+                connection, given.stream, given.event_types, given.destinations, given.producers
+            )
+        if types:
+            _LOG.warning(LogEvent.SUBSCRIPTION_AMBIGUOUS, stream=given.stream, reason=ambiguity(given.stream, types))
 
     async def _verify_again(self) -> None:
         """This process may trust keys that the one which rejected a message did not."""

@@ -1,7 +1,8 @@
 """The messages of a stream: signed CloudEvents in binary mode, whose bodies are envelopes or manifests.
 
 A signature covers the stream's name, the kind of message and the body. It does not expire, because a subscriber may
-read a message years later. The other headers are for other readers, and intake ignores them.
+read a message years later. Intake reads only one other header, which says for whom an event was republished. It needs
+no signature, because changing it can do no more than losing or repeating the message.
 """
 
 from __future__ import annotations
@@ -28,6 +29,8 @@ from seapost.transport.token import key_id
 
 KIND: Final = "ce-seapostkind"
 SIGNATURE: Final = "ce-seapostsignature"
+FOR: Final = "ce-seapostfor"
+EVERYONE: Final = "*"
 MANIFEST_TYPE: Final = "seapost.manifest"
 
 _COMMON: Final = {"ce-specversion": "1.0", CONTENT_TYPE: "application/json"}
@@ -39,13 +42,14 @@ Entry = tuple[str, str, str, str]
 
 
 class _Manifest(BaseModel):
-    """What SQL may assume of a manifest. A heartbeat has only the first three fields."""
+    """What SQL may assume of a manifest. A heartbeat has only the first four fields."""
 
     model_config = ConfigDict(strict=True)
 
     chain: _Id
     previous: _Id | None
     previous_at: str | None = Field(alias="previousAt")
+    producers: list[str] | None = None
     id: _Id | None = None
     at: str | None = None
     ordered: bool | None = None
@@ -68,8 +72,8 @@ class Writer:
     def __init__(self, stream: str, key: Ed25519PrivateKey) -> None:
         self._stream, self._key, self._key_id = stream, key, key_id(key.public_key())
 
-    def event(self, claim: Claim) -> tuple[Message, Entry]:
-        """The message of a claim, and its entry for a manifest."""
+    def event(self, claim: Claim, subscriber: str | None = None) -> tuple[Message, Entry]:
+        """The message of a claim, and its entry for a manifest. A republished one names a subscriber, or `EVERYONE`."""
         event, member = orjson.loads(claim.envelope), claim.member
         aggregate, event_id = event["aggregate"], str(claim.fence.event_id)
         key = f"{aggregate['kind']}/{aggregate['id']}"
@@ -84,6 +88,8 @@ class Writer:
         }
         if traceparent := event["correlation"].get("traceparent"):
             headers["ce-traceparent"] = traceparent
+        if subscriber:
+            headers[FOR] = subscriber
         entry = (event_id, member.event_type, member.schema_version, sha256(key.encode()).hexdigest()[:16])
         return self._signed("event", event_id, key, claim.envelope, headers), entry
 
@@ -102,14 +108,15 @@ class Writer:
 class Reader:
     """Verifies and sorts the messages of one stream. No message makes it raise."""
 
-    def __init__(self, stream: str, keys: Iterable[Ed25519PublicKey]) -> None:
+    def __init__(self, stream: str, keys: Iterable[Ed25519PublicKey], subscriber: str) -> None:
+        self._addressees = {None, EVERYONE, subscriber}
         self._stream, self._keys = stream, {key_id(key): key for key in keys}
 
     def read(self, messages: Iterable[Message]) -> Batch:
-        """Sort messages into events, manifests and rejections."""
+        """Sort messages into events, manifests and rejections. Drop what was republished for another subscriber."""
         batch = Batch()
         for message in messages:
-            if reason := self._add(batch, message):
+            if message.headers.get(FOR) in self._addressees and (reason := self._add(batch, message)):
                 batch.rejected.append((message.body, reason, json.dumps(message.all_headers())))
         return batch
 
@@ -126,6 +133,8 @@ class Reader:
                 batch.event_ids.append(UUID(opened.event_id))
                 batch.kinds.append(f"{opened.event_type} {opened.event_schema_version}")
                 batch.envelopes.append(body)
+                if message.headers.get(FOR) == EVERYONE:
+                    batch.offered.append(batch.event_ids[-1])
             elif kind == "manifest" and b"\\u" not in body:  # an unknown field could hold what jsonb refuses
                 _ = _Manifest.model_validate_json(body)
                 batch.manifests.append(body)

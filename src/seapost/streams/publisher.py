@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Sequence
+import time
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
-from typing import Final
+from typing import Final, NamedTuple
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
@@ -16,6 +18,7 @@ from seapost.dispatcher.session import Pool
 from seapost.model.delivery import Claim
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
 from seapost.store import streams as store
+from seapost.store.streams import Purpose
 from seapost.streams.messages import Entry, Writer
 from seapost.streams.session import Runner
 from seapost.telemetry.catalog import LogEvent
@@ -32,21 +35,29 @@ _MISROUTED: Final = "the event was appended for a route without publish_only=Tru
 _LOG: Final = get_logger("seapost.streams")
 
 
+class PublisherOptions(NamedTuple):
+    """The fields of a `[destinations.NAME]` section that no broker needs."""
+
+    destination: str
+    stream: str
+    producer: str | None
+    heartbeat_seconds: float
+
+
 class Publisher:
     """Completes a delivery once the broker has confirmed its event and the database has recorded a manifest with it.
 
     A background task sends the manifests and heartbeats. Create it in a running event loop. It closes the broker.
     """
 
-    def __init__(
-        self, pool: Pool, broker: Broker, key: Ed25519PrivateKey, *, destination: str, stream: str, heartbeat: float
-    ) -> None:
-        self._broker, self._destination, self._heartbeat_seconds = broker, destination, heartbeat
-        self._writer = Writer(stream, key)
-        self._runner = Runner(pool, stream)
+    def __init__(self, pool: Pool, broker: Broker, key: Ed25519PrivateKey, options: PublisherOptions) -> None:
+        self._broker = broker
+        self._destination, self._stream, self._producer, self._heartbeat_seconds = options
+        self._writer = Writer(options.stream, key)
+        self._runner = Runner(pool, options.stream)
         self._recorded = asyncio.Event()
-        self._is_closing = False
-        self._task = asyncio.create_task(self._send_manifests(), name=f"seapost-manifests-{destination}")
+        self._is_open = self._is_closing = False
+        self._task = asyncio.create_task(self._send_manifests(), name=f"seapost-manifests-{options.destination}")
 
     async def aclose(self) -> None:
         """Send the last manifests if that is quick, and disconnect. Another dispatcher sends any that are left."""
@@ -60,15 +71,7 @@ class Publisher:
     async def deliver(self, claims: Sequence[Claim], *, timeout_seconds: float) -> Sequence[Outcome]:
         """Return one outcome per claim. An outage backs off without counting towards `max_attempts`."""
         routed = [claim for claim in claims if claim.member.receipt_type == PUBLISH_RECEIPT.name]
-        written = [self._writer.event(claim) for claim in routed]
-        results = await self._broker.publish([one for one, _ in written], timeout_seconds=timeout_seconds * 0.75)
-        entries = [entry for (_, entry), result in zip(written, results, strict=True) if isinstance(result, Confirmed)]
-        try:
-            await self._record(entries, timeout_seconds * 0.25)
-        except Exception as error:  # noqa: BLE001 - becomes the outcome; a repeated publication is harmless
-            results = [Unconfirmed("unavailable", f"the manifest was not recorded: {type(error).__name__}")] * len(
-                routed
-            )
+        results = await self._publish(routed, timeout_seconds)
         failures = {one: self._failure(one) for one in set(results) if isinstance(one, Unconfirmed)}
         outcomes: dict[object, Outcome] = {
             claim.fence: failures[result]
@@ -81,13 +84,47 @@ class Publisher:
             return [outcomes.get(claim.fence, misrouted) for claim in claims]
         return list(outcomes.values())
 
-    async def _record(self, entries: Sequence[Entry], seconds_max: float) -> None:
-        parts = [entries[at : at + MANIFEST_EVENTS_MAX] for at in range(0, len(entries), MANIFEST_EVENTS_MAX)]
-        if parts:
-            async with self._runner.session(seconds_max) as connection:
+    async def _publish(self, claims: Sequence[Claim], seconds_max: float) -> Sequence[Confirmed | Unconfirmed]:
+        """An event that came from the stream is already there, so it counts as confirmed."""
+        event_ids, deadline = [claim.fence.event_id for claim in claims], time.monotonic() + seconds_max * 0.75
+        try:
+            async with self._runner.session(seconds_max * 0.25) as connection:
+                await self._open(connection)
+                purposes = await store.purposes(connection, self._destination, self._stream, event_ids)
+        except Exception as error:  # noqa: BLE001 - becomes the outcome
+            return [Unconfirmed("unavailable", f"the database was not read: {type(error).__name__}")] * len(claims)
+        written = {
+            at: self._writer.event(claim, purpose.subscriber)
+            for at, (claim, purpose) in enumerate(zip(claims, purposes, strict=True))
+            if not purpose.is_echo
+        }
+        messages, left = [one for one, _ in written.values()], max(deadline - time.monotonic(), seconds_max * 0.25)
+        answers = await self._broker.publish(messages, timeout_seconds=left) if messages else []
+        results = dict(zip(written, answers, strict=True))
+        entries: defaultdict[Purpose, list[Entry]] = defaultdict(list)
+        for at, result in results.items():
+            if isinstance(result, Confirmed):
+                entries[purposes[at]].append(written[at][1])
+        try:
+            await self._record(entries, seconds_max * 0.25)
+        except Exception as error:  # noqa: BLE001 - becomes the outcome; a repeated publication is harmless
+            return [Unconfirmed("unavailable", f"the manifest was not recorded: {type(error).__name__}")] * len(claims)
+        return [results.get(at, Confirmed("origin")) for at in range(len(claims))]
+
+    async def _open(self, connection: store.Connection) -> None:
+        if not self._is_open:
+            await store.open_chain(connection, self._destination, self._stream, self._producer)
+            self._is_open = True
+
+    async def _record(self, entries: Mapping[Purpose, Sequence[Entry]], seconds_max: float) -> None:
+        if not entries:
+            return
+        async with self._runner.session(seconds_max) as connection:
+            for purpose, own in entries.items():
+                parts = [own[at : at + MANIFEST_EVENTS_MAX] for at in range(0, len(own), MANIFEST_EVENTS_MAX)]
                 manifests = [json.dumps(part, separators=(",", ":")) for part in parts]
-                await store.record(connection, self._destination, manifests)
-            self._recorded.set()
+                await store.record(connection, self._destination, manifests, purpose)
+        self._recorded.set()
 
     def _failure(self, result: Unconfirmed) -> Retryable:
         reference = self._reference(f"broker_{result.kind}", result.reason)
@@ -107,6 +144,7 @@ class Publisher:
             is_last = self._is_closing
             try:
                 async with self._runner.session() as connection:
+                    await self._open(connection)
                     due = await store.outgoing(connection, self._destination, sent, self._heartbeat_seconds)
                 sent = []
                 if due:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -9,6 +10,7 @@ from uuid import UUID, uuid4
 
 from seapost.model.errors import InvalidArgument
 from seapost.model.redelivery import Selection
+from seapost.model.streams import NAME
 from seapost.store import streams as store
 from seapost.upkeep import redelivery as jobs
 
@@ -44,16 +46,20 @@ async def republish(
     case: str | None,
     actor: str,
     authorization: UUID | None = None,
+    subscriber: str | None = None,
 ) -> Republished:
     """Queue what was published from `since` on and before `until`. Without a `case`, only count the events.
 
-    Repeating it is harmless, also after an interruption.
+    With a `subscriber`, the others ignore it. Repeating it is harmless, also after an interruption.
     """
     if since and until and since >= until:
         raise InvalidArgument("since must be before until.")
+    if subscriber is not None and not re.fullmatch(NAME, subscriber):
+        raise InvalidArgument("subscriber must be a subscription's lower-case name of 1 to 100 characters.")
+    suffix = f"-for-{subscriber}" if subscriber else ""  # stream_addressee reads it
     done, began_at, run = Republished(), None, uuid4().hex[:12]
     while True:
-        page = await store.listed(connection, destination, since, until, began_at)
+        page = await store.listed(connection, destination, since, until, began_at, subscriber)
         began_at, done.expired_at = page.began_at, done.expired_at or page.expired_at
         if page.last_at is None:
             return done
@@ -65,12 +71,12 @@ async def republish(
         if case is None:
             done.events += preview.total
             continue
-        done.jobs.append(key := f"republish-{run}-{len(done.jobs) + 1}")
+        done.jobs.append(key := f"republish-{run}-{len(done.jobs) + 1}{suffix}")
         job = await jobs.run_redelivery(
             connection, preview, key=key, case=case, actor=actor, authorization=authorization
         )
         done.events += job.processed
-        done.manifests += await store.resend(connection, destination, page, actor)
+        done.manifests += await store.resend(connection, destination, page, actor, subscriber)
         if job.state != "finished":
             done.left_out["unfinished"] += max(1, preview.total - job.processed)
             return done

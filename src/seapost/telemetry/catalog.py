@@ -297,6 +297,7 @@ class LogEvent(StrEnum):
     ROUTE_REMOVED = "routes.removed"
     ROUTES_MAY_STALL = "routes.may_stall"
     BREAKING_CHANGE = "routes.breaking_change"
+    SUBSCRIPTION_AMBIGUOUS = "stream.subscription_ambiguous"
     MAINTENANCE_FINISHED = "maintenance.finished"
     MAINTENANCE_FAILED = "maintenance.failed"
     REFRESH_FAILED = "metrics.refresh_failed"

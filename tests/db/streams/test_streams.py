@@ -260,7 +260,7 @@ async def test_bad_messages_are_kept_and_shown_without_stopping_the_others(strea
 async def test_purged_events_are_republished_from_archives_and_recognized(stream, monkeypatch):
     """Both sides have purged an event, and its ID is older than their partitions. Nothing is applied twice.
 
-    Past the horizons, manifests and ingested IDs are deleted, and a repeat is shown instead of applied.
+    Past the horizons, manifests and ingested IDs are deleted, a republication is ignored, and another repeat is shown.
     """
     shop, books = await stream.producer(), await stream.subscriber()
     async with shop.worker(), books.worker():
@@ -290,12 +290,16 @@ async def test_purged_events_are_republished_from_archives_and_recognized(stream
         await _maintain(service, days=600)
     assert not shop.rows("select from seapost.stream_manifest union all select from seapost.ingested_message")
     assert (await shop.run(REPUBLISH))[0] == 8
-    await stream.broker.publish([*filter(has_step(1), stream.broker.messages)], timeout_seconds=1)
+    original, republished = filter(has_step(1), stream.broker.messages)
+    await stream.broker.publish([republished], timeout_seconds=1)
     async with shop.worker(), books.worker():
         shop.append("a", 4, event_id=_id_in(days=600))
         await books.applies(3)
         first = next(one for one in stream.broker.messages if b'"events"' in one.body)
         await stream.broker.publish([first], timeout_seconds=1)
+        await books.catches_up(stream.broker)
+        await books.reaches(state="ok", awaited=0, held=0)
+        await stream.broker.publish([original], timeout_seconds=1)
         await books.reaches(state="rejected", lag=0, awaited=0, held=0)
     assert books.applied() == [1, 2, 4]
     assert books.rows("select reason from seapost.stream_rejections") == [("expired",)]
@@ -329,6 +333,7 @@ def _drill_database(server):
     ("values", "message"),
     [
         ({"start": "yesterday"}, "subscriptions.orders.start: .*must be beginning, now"),
+        ({"event_types": ["order.changed@1"]}, "subscriptions.orders.event_types: .*no versions"),
         ({"subscriber": "Billing"}, "subscriptions.orders.subscriber"),
         ({"public_key_files": []}, "subscriptions.orders.public_key_files"),
     ],

@@ -37,6 +37,9 @@ class Problem(StrEnum):
     """What an operator can dismiss."""
 
     GAPS = "gaps"
+    LATE = "late"
+    ORDER = "order"
+    FORKED = "forked"
     REJECTED = "rejected"
     SILENT = "silent"
     STOPPED = "stopped"
@@ -45,7 +48,8 @@ class Problem(StrEnum):
 @app.command()
 def status(
     stream: Annotated[
-        str | None, typer.Argument(metavar="[STREAM]", help="Also list its first missing and rejected messages.")
+        str | None,
+        typer.Argument(metavar="[STREAM]", help="Also list its first problems, and their keys."),
     ] = None,
     dsn: DsnOption = None,
     config: ConfigOption = None,
@@ -90,18 +94,27 @@ async def _details(connection: Session, stream: str) -> tuple[dict[str, object],
         (one.reason, one.event_id, one.received_at, one.size, one.digest)
         for one in await store.rejections(connection, stream, LISTED_MAX)
     ]
+    held = await store.held_keys(connection, stream, LISTED_MAX)
     keys = ("reason", "eventId", "receivedAt", "bytes", "sha256")
     document: dict[str, object] = {
         "missing": [{"eventId": event_id, "eventType": event_type} for event_id, event_type in missing],
         "rejected": [dict(zip(keys, row, strict=True)) for row in rejected],
+        "keys": [dict(zip(("key", "reason", "releasedRevision", "held"), row, strict=True)) for row in held],
     }
-    tables = (("missing event", "type"), missing), (("rejected as", "event", "received", "bytes", "sha256"), rejected)
+    tables = (
+        (("missing event", "type"), missing),
+        (("key", "state", "released revision", "held"), held),
+        (("rejected as", "event", "received", "bytes", "sha256"), rejected),
+    )
     return document, [Table(headings, rows) for headings, rows in tables if rows]
 
 
 @app.command()
 def republish(
     destination: DestinationArgument,
+    subscriber: Annotated[
+        str | None, typer.Option("--subscriber", metavar="NAME", help="The one that needs them; all if omitted.")
+    ] = None,
     since: SinceOption = None,
     until: UntilOption = None,
     case: CaseOption = None,
@@ -132,10 +145,12 @@ def republish(
                 case=case,
                 actor=actor_name(actor),
                 authorization=authorization,
+                subscriber=subscriber,
             )
 
     if not (yes or dry_run):
-        _confirm(output, f"Up to {asyncio.run(run(None)).events} events will be published again.")
+        audience = subscriber or "every subscriber, because --subscriber names none"
+        _confirm(output, f"Up to {asyncio.run(run(None)).events} events will be published again for {audience}.")
     with output.progress("republishing"):
         done = asyncio.run(run(None if dry_run else case))
     document = {"events": done.events, "manifests": done.manifests, "leftOut": dict(done.left_out)}
@@ -153,7 +168,7 @@ def republish(
 @app.command()
 def dismiss(
     stream: Annotated[str, typer.Argument(metavar="STREAM", help="The stream's name.")],
-    what: Annotated[Problem, typer.Argument(metavar="WHAT", help="gaps, rejected, silent or stopped.")],
+    what: Annotated[Problem, typer.Argument(metavar="WHAT", help="The problem to clear.")],
     case: Annotated[str, typer.Option("--case", metavar="ID", help="The incident or ticket.")],
     yes: YesOption = False,
     actor: ActorOption = None,
@@ -163,7 +178,8 @@ def dismiss(
 ) -> ExitCode:
     """At a subscriber, clear a problem that cannot be repaired. Recorded in the audit log.
 
-    gaps gives up the missing events, and lets their keys continue without them. rejected deletes the rejected messages.
+    gaps gives up the missing events, and lets their keys continue without them. late skips the late events, and order
+    delivers them out of order. forked lets a restored producer's keys continue. rejected deletes the rejected messages.
     silent stops expecting heartbeats from producers that are gone. stopped removes a subscription that has ended.
     """
     settings, output = load_settings(file=config, flags={("database", "dsn"): dsn}), Output(as_json=as_json)
@@ -173,7 +189,8 @@ def dismiss(
             return await store.dismiss(connection, stream, what.value, case=case, actor=actor_name(actor))
 
     if not yes:
-        _confirm(output, f"This dismisses all that `seapost stream status {stream}` reports as {what.value}.")
+        verb, state = ("delivers", "late") if what is Problem.ORDER else ("dismisses", what.value)
+        _confirm(output, f"This {verb} all that `seapost stream status {stream}` reports as {state}.")
     count = asyncio.run(run())
     output.emit({"stream": stream, "what": what.value, "dismissed": count}, f"{count} dismissed.")
     return ExitCode.DONE

@@ -19,11 +19,12 @@ from pydantic import BaseModel, ConfigDict, Field, SecretStr
 from seapost.database.pool import RoleTimeouts
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
 from seapost.model.errors import InvalidSetting
+from seapost.model.streams import NAME
 from seapost.runtime.settings.databases import choose_databases
 from seapost.runtime.settings.layers import MANY, Layer, Place, SettingField, fields_of
 from seapost.runtime.settings.loader import find_file, read_layers, validate_section
 from seapost.runtime.settings.maintenance import MaintenanceSettings
-from seapost.runtime.settings.streams import NAME, SubscriptionSettings
+from seapost.runtime.settings.streams import SubscriptionSettings
 from seapost.transport.brokers.settings import BrokerSettings
 
 DEFAULT_FILE: Final = Path("seapost.toml")
@@ -104,6 +105,9 @@ class AddressSettings(_Section, BrokerSettings):
     url: str | None = Field(default=None, repr=False, description="HTTP or broker URL; omit for in-process delivery.")
     stream: str | None = Field(
         default=None, pattern=NAME, description="Name of the stream to publish to, for any number of subscribers."
+    )
+    stream_producer: str | None = Field(
+        default=None, pattern=NAME, description="Name that subscribers expect this database by; or its applications'."
     )
     stream_heartbeat_seconds: float = Field(
         default=10.0, ge=0.01, le=3_600, description="Interval between the heartbeats that reveal a lost tail."

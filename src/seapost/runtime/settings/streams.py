@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Final
+from typing import Annotated
 
 from pydantic import Field, field_validator
 
+from seapost.model.streams import NAME
 from seapost.transport.brokers.settings import BrokerSettings
-
-NAME: Final = r"^[a-z][a-z0-9_.-]{0,99}$"
 
 
 class SubscriptionSettings(BrokerSettings):
@@ -24,6 +23,15 @@ class SubscriptionSettings(BrokerSettings):
         default=(), description="Ed25519 public keys (PEM) of the producers, including former ones."
     )
     public_keys: tuple[str, ...] = Field(default=(), description="More such keys, as text. One key is required.")
+    event_types: tuple[Annotated[str, Field(min_length=1)], ...] = Field(
+        default=(), description="Event types to take, without versions; if empty, every type with a route."
+    )
+    destinations: tuple[Annotated[str, Field(min_length=1)], ...] = Field(
+        default=(), description="Take only the types routed to these destinations, and refuse to feed any other."
+    )
+    producers: tuple[Annotated[str, Field(min_length=1)], ...] = Field(
+        default=(), description="Names of the producers to expect; the state is `silent` while one is unheard."
+    )
     start: str = Field(
         default="beginning", description="`beginning`, `now` or an ISO 8601 time. Only the first start applies it."
     )
@@ -38,6 +46,13 @@ class SubscriptionSettings(BrokerSettings):
     gap_seconds: float = Field(
         default=30.0, ge=0.05, le=86_400, description="How long a listed message may take before it counts as missing."
     )
+
+    @field_validator("event_types")
+    @classmethod
+    def _check_types(cls, given: tuple[str, ...]) -> tuple[str, ...]:
+        if any("@" in one for one in given):
+            raise ValueError("must have no versions, as in order.changed; the routes select those")
+        return given
 
     @field_validator("start", mode="before")
     @classmethod

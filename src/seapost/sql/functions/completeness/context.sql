@@ -30,7 +30,7 @@ as $$
                 'dismissed', (select jsonb_agg(a.subject_ref) from (
                     select a.subject_ref from seapost.audit_record as a
                     where a.action = 'stream.dismiss' and starts_with(a.subject_ref, s.stream || ': ')
-                      and a.subject_ref ~ ': [1-9][0-9]* (gaps|rejected), case '
+                      and a.subject_ref ~ ': [1-9][0-9]* (gaps|late|rejected), case '
                     order by a.occurred_at desc limit 20) as a)) order by s.stream)
             from seapost.stream_subscription as s)))
 $$;

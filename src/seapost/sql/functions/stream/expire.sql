@@ -1,4 +1,5 @@
--- Purpose: deletes up to 5,000 manifests from before the outbox horizon, whose events cannot be republished any more.
+-- Purpose: deletes up to 5,000 manifests from before the outbox horizon, whose events cannot be republished any more,
+-- and as many of a subscriber's keys and marks, whose events the outbox now refuses.
 -- Locks: the rows deleted; their stream_chain rows.
 -- Errors: none.
 create or replace function seapost.stream_expire()
@@ -6,6 +7,13 @@ returns void
 language sql
 set search_path = pg_catalog, pg_temp
 as $$
+    delete from seapost.stream_key as k where k.ctid = any (array(
+        select o.ctid from seapost.stream_key as o
+        where exists (select from seapost.outbox_horizon)
+          and o.event_id <= (select h.event_id from seapost.outbox_horizon as h) limit 5000));
+    delete from seapost.stream_mark as m where m.ctid = any (array(
+        select o.ctid from seapost.stream_mark as o
+        where o.event_id <= (select h.event_id from seapost.outbox_horizon as h) limit 5000));
     with expired as (
         delete from seapost.stream_manifest as m
         where m.ctid = any (array(

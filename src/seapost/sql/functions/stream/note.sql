@@ -1,6 +1,8 @@
 -- Purpose: stores a manifest or a heartbeat, and records its predecessor as missing if that is owed and unknown.
 -- Manifests are matched by ID, never by position, so a restored producer's new ones cannot stand in for lost ones.
--- Locks: the caller holds the subscription's row.
+-- One that was sent again for another subscriber, or has been pruned, is ignored. No heartbeats are expected from the
+-- chain of a renamed destination.
+-- Locks: the caller holds the advisory lock "intake".
 -- Errors: none.
 create or replace function seapost.stream_note(p_subscription seapost.stream_subscription, p_document jsonb)
 returns void
@@ -19,11 +21,18 @@ declare
     v_own seapost.stream_link;
     v_before text;
 begin
-    insert into seapost.stream_source as c (stream, chain_id, floor_at, heard_at)
-    values (v_stream, v_chain, p_subscription.start_at, v_now)
-    on conflict (stream, chain_id) do update set heard_at = v_now returning c.floor_at into v_floor;
+    if p_document ->> 'resentFor' <> p_subscription.subscriber then
+        return;
+    end if;
+    insert into seapost.stream_source as c (stream, chain_id, floor_at, heard_at, names)
+    values (v_stream, v_chain, p_subscription.start_at, case when not p_document @> '{"former": true}' then v_now end,
+        array(select jsonb_array_elements_text(nullif(p_document -> 'producers', 'null'))))
+    on conflict (stream, chain_id) do update
+    set heard_at = excluded.heard_at, names = coalesce(nullif(excluded.names, '{}'), c.names)
+    returning c.floor_at into v_floor;
     select l.* into v_own from seapost.stream_link as l where l.manifest_id = v_id and l.stream = v_stream;
-    if v_own.state <> 'missing' then
+    if v_own.state <> 'missing' or v_own.state is null and v_floor > p_subscription.start_at
+        and (p_document ->> 'at')::timestamptz < v_floor then
         return;
     end if;
     select l.state into v_before from seapost.stream_link as l where l.manifest_id = v_previous and l.stream = v_stream;
@@ -41,5 +50,6 @@ begin
     values (v_id, v_chain, v_previous, (p_document ->> 'at')::timestamptz, v_now, v_stream,
         case when v_before <> 'linked' then 'waiting' else 'ready' end, p_document)
     on conflict (manifest_id, stream) do update
-    set previous_id = excluded.previous_id, state = excluded.state, document = excluded.document;
+    set chain_id = excluded.chain_id, previous_id = excluded.previous_id, state = excluded.state,
+        document = excluded.document;
 end $$;

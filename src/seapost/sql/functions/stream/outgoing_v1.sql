@@ -1,6 +1,6 @@
 -- Purpose: removes the manifests in `p_sent` from the queue, and leases up to 100 others for five seconds. If no
 -- process has done so within `p_heartbeat`, it also returns a heartbeat, which has no `recorded_at` and names the head
--- of the chain.
+-- of the chain. It does the same for the chains of the destination's former names.
 -- Locks: the stream_unsent rows; the stream_chain row, for a heartbeat.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.stream_outgoing_v1(p_destination text, p_sent timestamptz[], p_heartbeat interval)
@@ -13,29 +13,41 @@ as $$
 #variable_conflict use_column
 declare
     v_now constant timestamptz := seapost.clock_now();
+    v_chains constant text[] := seapost.stream_chains(p_destination);
 begin
     if p_destination is null or p_heartbeat is null then
         raise exception using errcode = 'SP013', message = 'p_destination and p_heartbeat must not be null';
     end if;
-    -- A row that stream_resend_v1 has queued again since it was leased stays.
+    -- A row that stream_resend_v2 has queued again since it was leased stays.
     delete from seapost.stream_unsent as u
-    where u.destination = p_destination and u.recorded_at = any (p_sent) and u.due_at > '-infinity';
+    where u.destination = any (v_chains) and u.recorded_at = any (p_sent) and u.due_at > '-infinity';
     return query
     with leased as (
         update seapost.stream_unsent as u set due_at = v_now + interval '5 seconds'
-        where u.destination = p_destination and u.recorded_at = any (array(
-            select d.recorded_at from seapost.stream_unsent as d
-            where d.destination = p_destination and d.due_at <= v_now
-            order by d.recorded_at limit 100 for update skip locked))
-        returning u.recorded_at)
-    select m.recorded_at, m.body from seapost.stream_manifest as m
-    where m.destination = p_destination and m.recorded_at = any (array(select l.recorded_at from leased as l))
-    order by m.recorded_at;
+        where u.ctid = any (array(
+            select d.ctid from unnest(v_chains) as c (destination)
+            cross join lateral (
+                select d.ctid, d.recorded_at from seapost.stream_unsent as d
+                where d.destination = c.destination and d.due_at <= v_now
+                order by d.recorded_at limit 100 for update skip locked) as d
+            order by d.recorded_at limit 100))
+        returning u.destination, u.recorded_at, u.subscriber)
+    select l.recorded_at, coalesce(left(m.body, -1) || ', "resentFor" : ' || to_json(l.subscriber) || '}', m.body)
+    from leased as l
+    cross join lateral (select m.body from seapost.stream_manifest as m
+                        where m.destination = l.destination and m.recorded_at = l.recorded_at offset 0) as m
+    order by l.recorded_at;
     insert into seapost.stream_chain (destination, chain_id) values (p_destination, gen_random_uuid())
     on conflict do nothing;
     return query
     update seapost.stream_chain as c set heartbeat_at = v_now
-    where c.destination = p_destination and c.heartbeat_at not between v_now - p_heartbeat and v_now + p_heartbeat
+    where c.destination = any (v_chains) and c.heartbeat_at not between v_now - p_heartbeat and v_now + p_heartbeat
     returning null::timestamptz, json_build_object(
-        'chain', c.chain_id, 'previous', c.head_id, 'previousAt', seapost.archive_moment(c.head_at))::text;
+        'chain', c.chain_id, 'previous', c.head_id, 'previousAt', seapost.archive_moment(c.head_at),
+        'former', c.destination <> p_destination, 'producers', case when c.producer is not null then array[c.producer]
+            else array(select distinct d.application  -- as text, because jsonb cannot hold every schema
+                       from seapost.route_declaration as d
+                       cross join regexp_matches(d.declaration, '"destinations": [[]([^]]*)', 'g') as m (parts)
+                       where strpos(m.parts[1], to_json(c.destination)::text) > 0) end
+        )::text;
 end $$;

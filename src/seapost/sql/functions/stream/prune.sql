@@ -1,6 +1,6 @@
 -- Purpose: deletes up to 10,000 of a chain's manifests that were linked over a day ago, and raises its floor, so that
 -- they are not owed again. The last of them stays. A chain with a gap is left alone.
--- Locks: the caller holds the subscription's row.
+-- Locks: the caller holds the advisory lock "intake".
 -- Errors: none.
 create or replace function seapost.stream_prune(p_stream text, p_chain_id uuid)
 returns void

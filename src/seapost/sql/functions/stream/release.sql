@@ -1,10 +1,11 @@
 -- Purpose: appends stored events to the outbox, in the order of their places. An ordered event stays while an earlier
--- one of its key is missing or has no route. Returns `full` if a destination's backlog stopped it, `more` if another
--- call would append more, and otherwise `idle`. An event that the outbox refuses becomes a rejection.
--- Locks: those of outbox_append_prepared_v1; the caller holds the subscription's row.
+-- one of its key is missing, has no route, or waits in another stream, and if stream_hold takes it. Returns `full` if a
+-- destination's backlog stopped it, `more` if another call would append more, and otherwise `idle`. An event that the
+-- outbox refuses becomes a rejection.
+-- Locks: those of stream_positions and outbox_append_prepared_v1; the caller holds the advisory lock "intake".
 -- Errors: SP001 no active delivery set.
 create or replace function seapost.stream_release(
-    p_stream text, p_routed text[], p_ordered text[], p_backlog_max int
+    p_stream text, p_horizon uuid, p_routed text[], p_ordered text[], p_backlog_max int
 )
 returns text
 language plpgsql
@@ -16,7 +17,12 @@ set plan_cache_mode = force_generic_plan
 as $$
 declare
     c_batch constant int := 1000;
+    v_others constant text[] := array(
+        select s.stream from seapost.stream_subscription as s where s.stream <> p_stream);
     v_ids uuid[];
+    v_refused uuid[];
+    v_keys text[];
+    v_positions jsonb;
     v_blocked uuid[];
     v_is_more boolean;
     v_kinds text[];
@@ -30,11 +36,17 @@ begin
     into v_ids, v_blocked, v_kinds, v_count, v_is_more
     from (select e.event_id, e.place, e.kind,
               sum(octet_length(e.envelope)) over (order by e.place rows unbounded preceding) as bytes,
-              e.kind = any (p_ordered) and exists (
+              e.kind = any (p_ordered) and (exists (
                   select from seapost.stream_event as b
                   where b.key_hash = e.key_hash and b.place < e.place and (b.envelope is null or b.is_blocked)
                     and b.stream || '' = p_stream  -- not indexable, so that the index of keys is used
-                    and (b.is_blocked or b.kind = any (p_ordered) or b.kind <> all (p_routed)) offset 0) as is_blocked
+                    and (b.is_blocked or b.kind = any (p_ordered) or b.kind <> all (p_routed)) offset 0)
+              or exists (
+                  select from unnest(v_others) as o (stream) cross join lateral (
+                      select from seapost.stream_event as b
+                      where b.stream = o.stream and b.key_hash = e.key_hash and b.place < e.place
+                        and b.event_id <> e.event_id and (b.kind = any (p_ordered) or b.kind <> all (p_routed))
+                      order by b.place limit 1) as b offset 0)) as is_blocked
           from seapost.stream_event as e
           where e.stream = p_stream and e.envelope is not null and not e.is_blocked and e.place is not null
           order by e.place limit c_batch) as c;
@@ -43,17 +55,28 @@ begin
     if v_ids is null then
         return case when v_is_more or v_count > 0 then 'more' else 'idle' end;
     end if;
-    select greatest(0, min(d.most - seapost.destination_backlog(d.destination, d.most))) into v_room
-    from (select distinct n.destination, least(p_backlog_max, b.watermark)::int as most
-          from seapost.stream_kinds as k
-          cross join unnest(k.destinations) as n (destination)
-          left join seapost.backpressure_limit as b on b.destination = n.destination and b.action <> 'off'
-          where k.kind = any (v_kinds)) as d;
-    select array_agg(e.event_id order by e.place), array_agg(e.envelope order by e.place) into v_ids, v_envelopes
-    from seapost.stream_event as e where e.event_id = any (v_ids[:v_room]) and e.stream || '' = p_stream;
-    if v_ids is null then
+    v_room := seapost.stream_room(p_stream, v_kinds, v_count, p_backlog_max);
+    if v_room = 0 then
         return 'full';
     end if;
+    v_is_more := v_is_more or cardinality(v_ids) < v_count;
+    v_ids := v_ids[:v_room];
+    if v_kinds && p_ordered then
+        v_positions := (select jsonb_agg(p) from seapost.stream_positions(p_stream, v_ids) as p);
+        perform seapost.stream_hold(p_stream, v_positions, p_horizon);
+    end if;
+    select array_agg(e.event_id order by e.place) filter (where e.place is not null),
+        coalesce(array_agg(e.envelope order by e.place) filter (where e.place is not null), '{}'),
+        array_agg(distinct e.key_hash)
+    into v_ids, v_envelopes, v_keys
+    from seapost.stream_event as e where e.event_id = any (v_ids) and e.stream || '' = p_stream;
+    insert into seapost.stream_mark (event_id, stream, mark)
+    select e.event_id, p_stream, 'origin' from seapost.stream_event as e
+    where exists (select from seapost.stream_kinds as k where k.is_published)
+      and e.event_id = any (v_ids) and e.stream || '' = p_stream
+      and e.kind = any (array(select k.kind from seapost.stream_kinds as k where k.is_published))
+      and not seapost.outbox_is_known(e.event_id)
+    on conflict do nothing;
     begin
         perform seapost.outbox_append_prepared_v1(v_envelopes);
     exception when sqlstate 'SP002' or sqlstate 'SP006' then
@@ -68,12 +91,22 @@ begin
                       or exists (select from seapost.consumer_horizon as h where v_ids[v_index] <= h.event_id)
                     then 'expired' else 'refused' end, v_envelopes[v_index], sha256(v_envelopes[v_index]))
                 on conflict do nothing;
+                v_refused := v_refused || v_ids[v_index];
             end;
         end loop;
     end;
     delete from seapost.stream_event as e where e.event_id = any (v_ids) and e.stream || '' = p_stream;
-    return case when v_room < v_count then 'full'
-        when v_is_more or cardinality(v_ids) < v_count then 'more' else 'idle' end;
+    v_ids := array(select unnest(v_ids) except select unnest(v_refused));
+    if v_positions is not null then
+        perform seapost.stream_remember(v_positions, v_ids);
+    end if;
+    if v_others <> '{}' then
+        delete from seapost.stream_event as e
+        where e.event_id = any (v_ids) and (e.envelope is null or sha256(e.envelope) = (
+            select s.digest from seapost.event as s where s.event_id = e.event_id));
+        perform seapost.stream_unblock(v_keys, p_routed, p_ordered);
+    end if;
+    return case when v_room < v_count then 'full' when v_is_more then 'more' else 'idle' end;
 exception when sqlstate 'SP024' then
     return 'full';
 end $$;

@@ -1,0 +1,26 @@
+-- Purpose: advances the keys of released events to their positions. A key keeps its highest revision.
+-- Locks: the caller holds the advisory lock "intake".
+-- Errors: none.
+create or replace function seapost.stream_remember(p_positions jsonb, p_event_ids uuid[])
+returns void
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+    insert into seapost.stream_key as k (
+        event_id, revision, paused_at, listed_at, chain_id, key_hash, producer, consumer, order_key)
+    select distinct on (p.key_hash, p.producer, p.consumer) p.event_id, p.revision, p.paused_at,
+        max(p.listed_at) over (partition by p.key_hash, p.producer, p.consumer), p.chain_id, p.key_hash, p.producer,
+        p.consumer, p.order_key
+    from jsonb_populate_recordset(null::seapost.stream_key, p_positions) as p
+    where (p.event_id in (select unnest(p_event_ids))) is true  -- IS TRUE forces a hashed subplan
+    order by p.key_hash, p.producer, p.consumer, p.revision desc, p.event_id desc
+    on conflict (key_hash, producer, consumer) do update
+    set event_id = case when (excluded.revision, excluded.event_id) > (k.revision, k.event_id)
+            then excluded.event_id else k.event_id end,
+        revision = greatest(k.revision, excluded.revision),
+        revision_before_pause = case when k.paused_at = excluded.paused_at
+            then k.revision_before_pause else k.revision end,
+        paused_at = excluded.paused_at, listed_at = coalesce(excluded.listed_at, k.listed_at),
+        chain_id = coalesce(excluded.chain_id, k.chain_id);
+end $$;

@@ -1,0 +1,178 @@
+"""A subscriber keeps each key's order through history, other streams and a producer's restore."""
+
+from __future__ import annotations
+
+import json
+from datetime import timedelta
+from hashlib import sha256
+from uuid import uuid4
+
+import pytest
+
+from tests.kit.streams import Changed, Noted, has_step, stream
+
+__all__ = ["stream"]
+
+pytestmark = pytest.mark.req("STR-07")
+
+REPUBLISH = "stream republish out --case OPS-1 --yes"
+
+
+async def _dismiss(service, what):
+    code, shown = await service.run(f"stream dismiss orders {what} --case OPS-2 --yes")
+    assert code == 0, shown
+    return shown["dismissed"]
+
+
+async def test_history_that_a_key_has_passed_waits_for_an_operator(stream):
+    """Skipped events stay skipped in a republication for all. One for the subscriber brings them back."""
+    shop, books = await stream.producer(), await stream.subscriber()
+    async with shop.worker():
+        shop.append("a", 1, 2)
+        await shop.publishes()
+        stream.broker.wipe()
+        async with books.worker():
+            await books.reaches(state="gap")
+            await _dismiss(books, "gaps")
+            shop.append("a", 3)
+            await books.applies(1)
+            await shop.run(REPUBLISH)
+            await books.reaches(state="late", late=2)
+            code, shown = await books.run("stream status orders")
+            assert (code, shown["keys"]) == (
+                7,
+                [{"key": "order/a", "reason": "late", "releasedRevision": 3, "held": 2}],
+            )
+            shop.append("a", 4)
+            await books.applies(2)
+            assert await _dismiss(books, "late") == 2
+            await shop.run(REPUBLISH)
+            await shop.publishes()
+            await books.catches_up(stream.broker)
+            await books.reaches(state="ok", held=0, awaited=0)
+            assert books.applied() == [3, 4]
+            await shop.run(f"{REPUBLISH} --subscriber {books.status()['subscriber']}")
+            await books.reaches(late=2)
+            assert await _dismiss(books, "order") == 2
+            await books.applies(4)
+            await books.reaches(state="ok", held=0, awaited=0)
+    assert books.applied() == [3, 4, 1, 2]
+
+
+async def test_a_paused_destination_gets_a_new_route_s_history_in_order(stream):
+    """Only a key that it had passed before the pause is late. A producer's own order of revisions is kept."""
+    shop, books = await stream.producer(), await stream.subscriber()
+    async with shop.worker():
+        async with books.worker():
+            shop.append("new", 1, 2, kind=Noted)
+            shop.append("old", 4, kind=Noted)
+            for count, step in enumerate((6, 5), 1):
+                shop.append("old", step)
+                await books.applies(count)
+        await books.run("destination pause books")
+        await stream.route(books, Changed, Noted)
+        async with books.worker():
+            shop.append("new", 3, kind=Noted)
+            shop.append("old", 7)
+            await shop.publishes()
+            await books.reaches(lag=0, held=0)
+            await shop.run(f"{REPUBLISH} --subscriber {books.status()['subscriber']}")
+            await shop.publishes()
+            await books.reaches(state="late", late=1, lag=0, held=1, awaited=0)
+            await books.run("destination resume books")
+            await books.applies(6)
+    assert (books.applied("new"), books.applied("old")) == ([1, 2, 3], [6, 5, 7])
+
+
+async def test_a_second_stream_does_not_overtake_a_gap(stream):
+    """An event that both streams carry is applied once."""
+    shop, books = await stream.producer(), await stream.subscriber()
+    books.values["subscriptions"]["shipments"] = books.values["subscriptions"]["orders"]
+    stream.broker.drops = has_step(2)
+    async with books.worker():
+        async with shop.worker():
+            shop.append("a", 1, 2)
+            await books.reaches(state="gap", missing_events=1)
+        await stream.publish(shop, out="orders", more="shipments")
+        async with shop.worker():
+            shop.append("a", 3)
+            shop.append("b", 9)
+            await shop.publishes()
+            for broker in stream.brokers.values():
+                await books.catches_up(broker)
+            assert books.applied("a") == [1]
+            stream.broker.drops = lambda _: False
+            await shop.run(REPUBLISH)
+            await books.applies(4)
+            await shop.publishes()
+            await books.catches_up(stream.broker)
+    assert books.applied("a") == [1, 2, 3]
+    assert not books.rows("select from seapost.stream_event")
+
+
+@pytest.mark.parametrize("is_lost_branch_last", [False, True])
+async def test_a_restored_producer_s_keys_wait_for_an_operator(stream, is_lost_branch_last):
+    """Keys without lost events go on. The new events follow the lost ones, although they reuse their revisions."""
+    shop, books = await stream.producer(), await stream.subscriber()
+
+    async def publish(*events):
+        async with shop.worker():
+            for key, step in events:
+                shop.append(key, step)
+            await shop.publishes()
+        return stream.broker.messages
+
+    before = await publish(("a", 1), ("b", 1))
+    backup = shop.back_up()
+    lost = (await publish(("a", 3), ("a", 4)))[len(before) :]
+    stream.broker.lose(lambda one: is_lost_branch_last and one in lost)
+    shop.restore(backup)
+    await publish(("a", 2), ("b", 2))
+    async with shop.worker(), books.worker():
+        if is_lost_branch_last:
+            await books.applies(4)
+            await stream.broker.publish(lost, timeout_seconds=1)
+        await books.reaches(state="forked", forked_keys=1, held=1 + is_lost_branch_last)
+        await books.catches_up(stream.broker)
+        assert (books.applied("a"), books.applied("b")) == ([1, 2] if is_lost_branch_last else [1, 3, 4], [1, 2])
+        assert {one["key"] for one in (await books.run("stream status orders"))[1]["keys"]} == {"order/a"}
+        assert await _dismiss(books, "forked") == 1
+        await books.reaches(state="late" if is_lost_branch_last else "ok", held=2 * is_lost_branch_last)
+        await books.publishes()
+    assert books.applied("a") == ([1, 2] if is_lost_branch_last else [1, 3, 4, 2])
+
+
+@pytest.mark.req("STR-02")
+async def test_repairing_a_hot_key_behind_a_backlog_reads_rows_linearly(stream):
+    """All manifests arrive first, then the events, ten at a time. Nothing delivers them."""
+    read = [await _rows_per_event(stream, count) for count in (500, 2_000)]
+    assert read[1] < 1.5 * read[0], read
+
+
+async def _rows_per_event(stream, count):
+    shop, books = await stream.producer(), await stream.subscriber()
+    shop.append("a", *range(1, count + 1))
+    events = shop.rows("select event_id, schema_version, envelope from seapost.event order by aggregate_revision")
+    [(start,)] = books.rows("select now() from seapost.stream_subscribe_v1('orders', 's', 'beginning', '1 h', true)")
+    take = "select seapost.stream_take_v1('orders', %s::uuid[], %s::text[], %s::bytea[], %s::bytea[], '{}', '{}', '{}', 0, 99999)"  # noqa: E501
+    manifest = {"chain": str(uuid4()), "id": None, "at": None, "ordered": True}
+    for at, (event_id, version, _) in enumerate(events):
+        manifest |= {"previous": manifest["id"], "previousAt": manifest["at"], "id": str(uuid4())}
+        manifest["at"] = (start + timedelta(microseconds=at)).isoformat()
+        manifest["events"] = [[str(event_id), "order.changed@1", version, sha256(b"order/a").hexdigest()[:16]]]
+        books.rows(take, [], [], [], [json.dumps(manifest).encode()])
+
+    def rows_read():
+        books.rows("select pg_stat_force_next_flush()")
+        query = (
+            "select (select sum(idx_tup_read) from pg_stat_user_indexes) + sum(seq_tup_read) from pg_stat_user_tables"
+        )
+        return float(books.rows(query)[0][0])
+
+    before = rows_read()
+    for at in range(0, count, 10):
+        ids, versions, envelopes = zip(*events[at : at + 10], strict=True)
+        books.rows(take, list(ids), [f"order.changed@1 {one}" for one in versions], list(envelopes), [])
+    read = rows_read() - before
+    assert books.rows("select count(*) from seapost.event") == [(count,)]
+    return read / count
