@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from datetime import timedelta
 from hashlib import sha256
@@ -9,7 +10,10 @@ from uuid import uuid4
 
 import pytest
 
-from tests.kit.streams import Changed, Noted, has_step, stream
+import seapost
+from seapost.runtime import apply_routes
+from tests.kit.eventually import eventually_async
+from tests.kit.streams import FAST, Changed, Noted, has_step, stream
 
 __all__ = ["stream"]
 
@@ -82,6 +86,43 @@ async def test_a_paused_destination_gets_a_new_route_s_history_in_order(stream):
             await books.run("destination resume books")
             await books.applies(6)
     assert (books.applied("new"), books.applied("old")) == ([1, 2, 3], [6, 5, 7])
+
+
+async def test_two_producers_count_the_revisions_of_a_key_separately(stream):
+    """Each one's events arrive in its own order, and none is late."""
+    east, west, books = await stream.producer(), await stream.producer(), await stream.subscriber()
+    async with east.worker(), west.worker(), books.worker():
+        for count, (shop, step) in enumerate([(east, 5), (west, 1), (west, 2), (east, 6), (west, 3)], 1):
+            shop.append("a", step)
+            await books.applies(count)
+    assert books.applied() == [5, 1, 2, 6, 3]
+
+
+async def test_a_projection_passes_over_what_its_subscriber_does_not_take(stream):
+    """A revision that the stream never carried remains a gap."""
+    shop, books = await stream.producer(), await stream.subscriber()
+    steps = seapost.Projection(
+        "steps", "1", consumer="view", tables=("public.steps",), migration="create table public.steps (step int)"
+    )
+
+    @steps.on(Changed)
+    def apply(transaction, event, _context):
+        transaction.execute("insert into public.steps values (%s)", (event.step,))
+
+    with books.database.connect() as connection:
+        steps.register(connection, actor="operator")
+        connection.execute("grant all on public.steps to public")
+    application = seapost.Application("books")
+    application.route(Changed, seapost.Destination("view", projection=seapost.ProjectionTarget("steps", "1")))
+    await asyncio.to_thread(apply_routes, application, books.database.dsn)
+    books.inboxes, books.values["destinations"] = [steps.inbox], {"view": FAST}
+    books.values["consumer"] = {"dsn": books.database.dsn}
+    shop.append("a", 1)
+    shop.append("a", 2, kind=Noted)
+    shop.append("a", 3, 5)
+    async with shop.worker(), books.worker():
+        await eventually_async(lambda: books.rows("select from seapost.projection_gaps where expected_revision = 4"))
+    assert books.rows("select step from public.steps order by 1") == [(1,), (3,)]
 
 
 async def test_a_second_stream_does_not_overtake_a_gap(stream):

@@ -37,7 +37,8 @@ begin
         if not exists (select from seapost.stream_subscriptions as s
                        where s.stream = p_stream and s.state = 'stopped' and s.held = 0) then
             raise exception using errcode = 'SP013',
-                message = 'only a subscription in the state stopped that holds no events can be removed';
+                message = 'only a subscription in the state stopped that holds no events can be removed. To release '
+                    'them, run a dispatcher with the subscription in its settings, and dismiss what the status names';
         end if;
         delete from seapost.stream_event as e where e.stream = p_stream;
         delete from seapost.stream_fork as f where f.stream = p_stream;

@@ -1,7 +1,8 @@
 -- Purpose: takes out of the order of release those events that would break a key's order.
 -- `forked`: a restored producer has published it after events of its key that it has lost. `late`: an ordered
--- destination has been given a later revision, unless the same chain first published the two in that order. What a
--- destination was given during its present pause does not count, because it sorts its backlog by revision.
+-- destination has been given a later revision, unless the same chain first published the two in that order, or that
+-- revision is from another producer of the stream, which counts for itself. What a destination was given during its
+-- present pause does not count, because it sorts its backlog by revision.
 -- Locks: the caller holds the advisory lock "intake".
 -- Errors: none.
 create or replace function seapost.stream_hold(p_stream text, p_positions jsonb, p_horizon uuid)
@@ -33,8 +34,11 @@ begin
                 when o.is_older and not e.is_first then 'late'
                 when k.listed_at >= f.forked_at and p.listed_at < k.listed_at then 'late'  -- already on the new branch
                 when coalesce(p.listed_at, 'infinity') >= f.forked_at then 'forked'
-                when o.is_older and (coalesce(k.chain_id = p.chain_id, true) and p.listed_at >= k.listed_at) is not true
-                then 'late' end
+                when o.is_older is not true then null
+                when k.chain_id <> p.chain_id then (
+                    select 'late' from seapost.stream_source as c
+                    where c.chain_id = k.chain_id and c.stream <> p_stream limit 1)
+                when (p.listed_at >= k.listed_at) is not true then 'late' end
             from seapost.stream_event as e
             where (o.is_older or f.forked_at is not null) and e.event_id = p.event_id and e.stream || '' = p_stream
               and e.hold is null

@@ -70,6 +70,7 @@ begin
     on conflict do nothing;
     perform seapost.stream_stage(p_stream, v_first, v_horizon, v_kinds.names, v_kinds.ignored, v_kinds.routed,
         v_kinds.ordered, p_event_ids, p_kinds, p_envelopes, p_offered);
+    perform seapost.stream_note_skipped(v_kinds.names, v_kinds.ignored, p_kinds, p_envelopes);
     foreach v_manifest in array p_manifests loop
         perform seapost.stream_note(v_subscription, convert_from(v_manifest, 'UTF8')::jsonb);
     end loop;
