@@ -186,7 +186,7 @@ INVOKER_FUNCTIONS = {
     "stream_release",
     "stream_stage",
     *(f"stream_{name}" for name in ("addressee", "chains", "dismiss_hold", "hold", "is_welcome", "note_fork")),
-    *(f"stream_{name}" for name in ("positions", "remember", "room", "scope", "unblock")),
+    *(f"stream_{name}" for name in ("note_skipped", "positions", "remember", "room", "scope", "unblock")),
 }
 # Inlined by the planner only without settings; every name inside is qualified.
 UNPINNED_FUNCTIONS = {
