@@ -179,7 +179,7 @@ async def opened_dispatcher(
                 settings=settings.dispatcher,
                 database=settings.database,
                 receivings=receivings,
-                code=Code(work.inboxes, work.applications, work.destinations),
+                code=Code(work.inboxes, work.applications, work.destinations, bool(settings.subscriptions)),
                 sample_seconds=None if settings.monitor.port is None else settings.monitor.backlog_seconds,
             )
         )

@@ -38,6 +38,7 @@ class Code:
     inboxes: Sequence[Inbox] = ()
     applications: Sequence[Application] = ()
     destinations: Collection[str] = ()
+    subscribes: bool = False
 
 
 def route_watch(pool: AsyncPool, code: Code) -> Sampler:
@@ -87,8 +88,8 @@ class _Watch:
         declared = {member.key()[:3] for application in code.applications for member in application}
         listed = {event.key() for one in current for event in one.applicable_events}
         for inbox in code.inboxes:
-            # Appending a type that is not listed fails, so a handler that is early for it misses nothing.
-            handled = {(*pair, inbox.destination) for pair in inbox.handlers if pair in listed}
+            # Appending a type that is not listed fails, so an early handler misses nothing. But intake skips the type.
+            handled = {(*pair, inbox.destination) for pair in inbox.handlers if code.subscribes or pair in listed}
             found.update(_difference("unrouted", route) for route in handled - routed - declared)
         if is_outbox:
             found.update(_unhandled(code.inboxes, members))

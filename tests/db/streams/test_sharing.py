@@ -118,3 +118,12 @@ async def test_a_republication_for_one_subscriber_leaves_the_others_alone(stream
             for service in (books, search):
                 await service.reaches(state="ok", awaited=0, held=0)
     assert (books.applied(), search.applied()) == ([], [1, 2])
+
+
+async def test_a_handler_without_a_route_is_reported(stream):
+    """Intake skips the events of its type, although the database has never heard of it."""
+    books = await stream.subscriber()
+    books.inboxes[0].consumer(Noted)(lambda _transaction, _event: None)
+    query = "select kind, event_type from seapost.delivery_set_differences_v1()"
+    async with books.worker():
+        assert await eventually_async(lambda: books.rows(query)) == [("unrouted", "order.noted@1")]
