@@ -1,6 +1,6 @@
 """From an append to a handler, through each broker at its shipped settings."""
 
-from contextlib import contextmanager
+from contextlib import AsyncExitStack, contextmanager
 
 import pytest
 
@@ -63,12 +63,14 @@ async def test_a_kafka_subscriber_outlasts_a_long_rebalance(database_server, tmp
     with kafka(tmp_path) as url:
         stream = Stream(database_server, tmp_path, url)
         shop, books = await stream.producer(), await stream.subscriber(gap_seconds=30)
-        async with shop.worker(), books.worker():
+        async with books.worker(), AsyncExitStack() as publishing:
+            await publishing.enter_async_context(shop.worker())
             await eventually_async(lambda: books.status().get("producers"), deadline_seconds=60)
             async with books.worker():
                 for number in range(20):
                     shop.append(f"key-{number}", 1)
                 await eventually_async(lambda: all(books.applied(f"key-{n}") for n in range(20)), deadline_seconds=60)
+                await publishing.aclose()  # its heartbeats come faster than a measurement
                 await eventually_async(lambda: books.status()["lag"] == 0, deadline_seconds=60)
         for service in stream.services:
             service.close()
