@@ -13,6 +13,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from multiprocessing import forkserver
 from multiprocessing.connection import Connection, wait
@@ -65,7 +66,13 @@ class ForkedProcess:
             self._process = _CONTEXT.Process(
                 name=_NAME, target=_run, args=(self.args, dict(environment), carriers, folder)
             )
-            self._process.start()
+            try:
+                with ThreadPoolExecutor(1) as starter:  # Ctrl-C here would leave the child half of its arguments
+                    starter.submit(self._process.start).result()
+            except KeyboardInterrupt:
+                if self._process.pid is not None:
+                    self._process.kill()
+                raise
         assert self._process.pid is not None  # noqa: S101 - it has started
         self.pid = self._process.pid
 
