@@ -9,7 +9,9 @@ alter table seapost.stream_subscription
     add column producers text[] collate "C",
     add column room int not null default 0,  -- events that can be released before the backlogs are counted again
     add column room_destinations text[] collate "C" not null default '{}';
-alter table seapost.stream_source add column names text[] collate "C" not null default '{}';
+alter table seapost.stream_source
+    add column names text[] collate "C" not null default '{}',
+    add column is_former boolean not null default false;  -- its destination was renamed, and another chain continues it
 alter table seapost.stream_link add column previous_at timestamptz;  -- set on linking, unless it was dismissed
 
 alter table seapost.stream_event

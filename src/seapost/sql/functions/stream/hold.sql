@@ -35,9 +35,13 @@ begin
                 when k.listed_at >= f.forked_at and p.listed_at < k.listed_at then 'late'  -- already on the new branch
                 when coalesce(p.listed_at, 'infinity') >= f.forked_at then 'forked'
                 when o.is_older is not true then null
-                when k.chain_id <> p.chain_id then (
-                    select 'late' from seapost.stream_source as c
-                    where c.chain_id = k.chain_id and c.stream <> p_stream limit 1)
+                when k.chain_id <> p.chain_id and exists (
+                    select from seapost.stream_source as c where c.chain_id = k.chain_id and c.stream <> p_stream)
+                then 'late'
+                when k.chain_id <> p.chain_id and not exists (
+                    select from seapost.stream_source as c
+                    where c.stream = p_stream and c.chain_id = p.chain_id and c.is_former)
+                then null
                 when (p.listed_at >= k.listed_at) is not true then 'late' end
             from seapost.stream_event as e
             where (o.is_older or f.forked_at is not null) and e.event_id = p.event_id and e.stream || '' = p_stream

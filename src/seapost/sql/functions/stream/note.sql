@@ -24,11 +24,13 @@ begin
     if p_document ->> 'resentFor' <> p_subscription.subscriber then
         return;
     end if;
-    insert into seapost.stream_source as c (stream, chain_id, floor_at, heard_at, names)
+    insert into seapost.stream_source as c (stream, chain_id, floor_at, heard_at, names, is_former)
     values (v_stream, v_chain, p_subscription.start_at, case when not p_document @> '{"former": true}' then v_now end,
-        array(select jsonb_array_elements_text(nullif(p_document -> 'producers', 'null'))))
+        array(select jsonb_array_elements_text(nullif(p_document -> 'producers', 'null'))),
+        p_document @> '{"former": true}')
     on conflict (stream, chain_id) do update
-    set heard_at = excluded.heard_at, names = coalesce(nullif(excluded.names, '{}'), c.names)
+    set heard_at = excluded.heard_at, names = coalesce(nullif(excluded.names, '{}'), c.names),
+        is_former = case when p_document ? 'former' then excluded.is_former else c.is_former end  -- only heartbeats say
     returning c.floor_at into v_floor;
     select l.* into v_own from seapost.stream_link as l where l.manifest_id = v_id and l.stream = v_stream;
     if v_own.state <> 'missing' or v_own.state is null and v_floor > p_subscription.start_at
