@@ -1,6 +1,6 @@
 """Finds what `==` overlooks between an event and its decoded copy: another type, or a field that is no longer set.
 
-Only fields whose annotation leaves room for such a difference are visited, so most events cost nothing.
+Only fields whose annotation allows such a difference are visited, so most events cost nothing.
 """
 
 from __future__ import annotations

@@ -155,7 +155,7 @@ class Receiving:
         return outcomes
 
     async def _keep_offered(self, call: Call, request: DeliveryRequest, offered: set[int]) -> None:
-        """Store what a projection failed to apply. An event is not rejected for good until it is stored."""
+        """Store what a projection failed to apply. An event is rejected permanently only once it is stored."""
         if self.inbox.projection is None:
             return
         failed = {at: request.deliveries[at] for at in offered if offers.is_failure(call.outcomes.get(at, DEFERRED))}

@@ -1,4 +1,4 @@
--- Purpose: the backoff of a queue's tasks (TSK-21). The defaults are the values that used to be fixed.
+-- Purpose: the backoff of a queue's tasks (TSK-21).
 
 alter table orbit.queues
     add column backoff_seconds integer not null default 1,
