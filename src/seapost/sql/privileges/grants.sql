@@ -22,7 +22,7 @@ grant select on seapost.delivery_set_versions, seapost.delivery_set_members, sea
 grant execute on function
     seapost.delivery_claim_v1, seapost.delivery_claim_v2, seapost.delivery_renew_v1, seapost.delivery_acknowledge_v1,
     seapost.delivery_retry_v1, seapost.delivery_quarantine_v1, seapost.delivery_recover_v1,
-    seapost.delivery_retry_v2, seapost.delivery_quarantine_v2,
+    seapost.delivery_retry_v2, seapost.delivery_quarantine_v2, seapost.delivery_claim_v3,
     seapost.dispatcher_sleep_v1, seapost.dispatcher_wake_v1, seapost.dispatcher_due_v1
     to seapost_dispatcher;
 grant select on seapost.delivery_set_versions, seapost.delivery_set_members, seapost.destination_status,
@@ -36,7 +36,8 @@ grant select on seapost.delivery_set_versions, seapost.delivery_set_members, sea
     to seapost_consumer;
 
 grant execute on function seapost.delivery_set_register_v1, seapost.delivery_set_activate_v1,
-    seapost.destination_set_fair_lanes_v1, seapost.backpressure_set_v1, seapost.quarantine_acknowledge_v1
+    seapost.destination_set_fair_lanes_v1, seapost.backpressure_set_v1, seapost.quarantine_acknowledge_v1,
+    seapost.destination_set_tenant_concurrency_v1
     to seapost_operator;
 grant execute on function seapost.projection_meet_v2, seapost.projection_feed_v1, seapost.projection_missing_v1,
     seapost.projection_accept_v1, seapost.projection_progress_v1, seapost.projection_stall_v1,

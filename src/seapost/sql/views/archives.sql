@@ -10,4 +10,4 @@ left join lateral (
     select r.approved_at, r.approved_by from seapost.recovery_baseline as r
     where r.archive_id = a.archive_id and r.manifest_digest = a.manifest_digest
     order by r.baseline_id desc limit 1) as b on true
-where a.sealed_at is not null or a.registered_count > 0;
+where a.archive_id <> 0 and (a.sealed_at is not null or a.registered_count > 0);  -- 0: see retention_erase

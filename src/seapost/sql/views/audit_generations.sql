@@ -1,6 +1,6 @@
 -- Purpose: integrity violations of redelivered, replayed and retired deliveries; part of audit_places. Internal.
 create view seapost.audit_generations as
-select c.defect, g.event_id, g.destination
+select k.defect, g.event_id, g.destination
 from (select g.*, row_number() over w as place, lead(g.generation) over w is null as is_latest
       from seapost.delivery_generation as g
       window w as (partition by g.event_id, g.destination order by g.generation)) as g
@@ -16,9 +16,12 @@ left join seapost.delivery_acknowledgement as a on a.event_id = g.event_id and a
 left join seapost.delivery_attempt_finish as f
     on f.event_id = g.event_id and f.attempt_id = g.attempt_id and f.outcome = 1
 left join seapost.redelivery_authorization as u on u.authorization_id = g.authorization_id
+left join seapost.cancelled_events as c on c.event_id = g.event_id
 cross join lateral (values
     ('generations not 2 to n', g.generation <> g.place + 1),
-    ('generation without authorization', u.authorization_id is null),
+    ('generation without authorization', u.authorization_id is null and c.event_id is null),
+    ('cancelled event was attempted', c.event_id is not null and (g.outcome is distinct from 'retired' or exists (
+        select from seapost.delivery_attempt_start as s where s.event_id = g.event_id))),
     ('generation differs from the queue',
         case when g.is_latest then coalesce(w.n, 0) <> (g.outcome is null)::int else g.outcome is null end),
     ('generation differs from its quarantine',
@@ -26,5 +29,5 @@ cross join lateral (values
     ('generation without its original envelope', g.is_latest and coalesce(g.outcome, 'quarantined') = 'quarantined'
         and e.event_id is null and (sha256(x.envelope) = t.digest) is not true),
     ('generation acknowledged without its records', g.outcome = 'acknowledged' and d.event_id is not null
-        and (a.event_id is null or f.event_id is null))) as c (defect, is_found)
-where c.is_found;
+        and (a.event_id is null or f.event_id is null))) as k (defect, is_found)
+where k.is_found;

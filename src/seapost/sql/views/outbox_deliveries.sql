@@ -8,6 +8,8 @@ select d.event_id, v.delivery_set_version, d.destination, m.consumer_name,
        m.mandatory,
        case when a.event_id is not null then 'acknowledged' when q.event_id is not null then 'quarantined'
             when l.event_id is not null then 'leased' when r.event_id is not null then 'pending'
+            when exists (select from seapost.cancelled_events as c where c.event_id = d.event_id offset 0)
+                then 'cancelled'
             when exists (select from seapost.delivery_generation as g
                          where g.event_id = d.event_id and g.destination = d.destination
                            and g.outcome = 'retired' offset 0) then 'retired' end as status,

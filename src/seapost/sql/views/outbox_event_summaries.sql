@@ -1,7 +1,9 @@
 -- Purpose: stored events with their overall state, for lists. Unlike outbox_events, it does not parse envelopes.
 create view seapost.outbox_event_summaries as
 select e.event_id, e.event_type, e.aggregate_kind, e.aggregate_id, e.aggregate_revision, e.created_at,
-       case when e.mandatory_count = 0 then 'unrouted'
+       case when exists (select from seapost.cancelled_events as c where c.event_id = e.event_id offset 0)
+                then 'cancelled'
+            when e.mandatory_count = 0 then 'unrouted'
             when exists (select from seapost.outbox_quarantine as q where q.event_id = e.event_id offset 0)
                 then 'quarantined'
             when exists (select from seapost.publication as p where p.event_id = e.event_id offset 0) then 'published'

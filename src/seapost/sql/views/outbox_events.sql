@@ -19,8 +19,11 @@ select e.event_id, e.event_type, e.schema_version,
        e.envelope as event_envelope,
        'jcs-sha256-v1'::text as event_envelope_digest_algorithm_version,
        encode(e.digest, 'hex') as event_envelope_sha256,
-       e.occurred_at, e.created_at, e.mandatory_count, p.published_at
+       e.occurred_at, e.created_at, e.mandatory_count, p.published_at,
+       (select n.name from seapost.named_event as n where n.event_id = e.event_id) as name,
+       c.cancelled_at, c.replaced_by
 from seapost.event as e
 join seapost.delivery_set_version as v on v.definition_id = e.definition_id
 cross join lateral (select convert_from(e.envelope, 'UTF8')::jsonb as document) as d
+left join seapost.cancellation as c on c.event_id = e.event_id
 left join seapost.publication as p on p.event_id = e.event_id;

@@ -6,4 +6,5 @@ select g.event_id, g.destination, g.generation, coalesce(g.outcome, 'queued') as
        encode(g.receipt_digest, 'hex') as receipt_digest
 from seapost.delivery_generation as g
 left join seapost.redelivery_job as j on j.job_id = g.job_id
-left join seapost.redelivery_authorization as a on a.authorization_id = g.authorization_id;
+left join seapost.redelivery_authorization as a on a.authorization_id = g.authorization_id
+where g.job_id is not null;

@@ -1,5 +1,6 @@
 -- Purpose: returns events in archive format: the envelope, the delivery set digest and the history as JSON. The history
--- has deliveries, attempts, acknowledgements, redeliveries, publication and any receipts stored in this database.
+-- has deliveries, attempts, acknowledgements, redeliveries, cancellation, publication and any receipts stored in this
+-- database.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.archive_read_v1(p_kind text, p_event_ids uuid[])
@@ -31,6 +32,9 @@ begin
         'redeliveries', case when exists (
             select from seapost.delivery_generation as g where g.event_id = e.event_id offset 0)
             then seapost.archive_redeliveries(e.event_id) end,
+        'cancellation', (
+            select json_build_object('cancelledAt', seapost.archive_moment(c.cancelled_at), 'replacedBy', c.replaced_by)
+            from seapost.cancelled_events as c where c.event_id = e.event_id),
         'publishedAt', seapost.archive_moment(p.published_at)))::text
     from seapost.event as e
     join seapost.delivery_set_version as v on v.definition_id = e.definition_id

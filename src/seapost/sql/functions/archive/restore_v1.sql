@@ -47,6 +47,7 @@ begin
         get diagnostics v_stored = row_count;
         perform seapost.archive_restore_deliveries(p_event_ids, p_facts);
         perform seapost.archive_restore_redeliveries(p_event_ids, p_facts);
+        perform seapost.archive_restore_cancellations(p_event_ids, p_facts);
     end if;
     if v_stored <> cardinality(p_event_ids) then
         raise exception using errcode = 'SP008',

@@ -1,6 +1,6 @@
 -- Purpose: returns the ranges of revisions that lie before an event which a projection version has yet to apply, from
--- the first one whose type this database does not know. Only a producer or an archive can tell whether the version
--- may pass over them (OPS-11).
+-- the first one whose type this database does not know, or whose event it needs and lacks: that may have been
+-- cancelled. Only a producer or an archive can tell whether the version may pass over them (OPS-11).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_holes_v1(p_name text, p_version text, p_limit int)
@@ -38,7 +38,9 @@ as $$
         select g.revision
         from (select generate_series(greatest(r.previous, a.revision) + 1, r.aggregate_revision - 1)) as g (revision)
         where not exists (
-            select from seapost.projection_revision_types(r.producer, r.aggregate_kind, r.aggregate_id, g.revision)
+            select from seapost.projection_revision_types(r.producer, r.aggregate_kind, r.aggregate_id, g.revision) as t
+            where t.event_id is not null
+               or split_part(t.event_type, '@', 1) <> all (seapost.projection_needed_types(p_name, p_version))
             offset 0)
         limit 1) as f
     left join lateral (  -- past a range that the producer is known to have skipped

@@ -1,5 +1,5 @@
 -- Purpose: in a producer's database, returns those of these events that it has or has an index of (`is_own`), and those
--- beyond its horizon, of which it cannot tell.
+-- beyond its horizon, of which it cannot tell. It disowns a cancelled event, which no consumer should have.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.completeness_known_v1(p_event_ids uuid[])
@@ -25,5 +25,6 @@ begin
             join seapost.archive as r on r.archive_id = t.archive_id and r.source_kind = 'event'
             where t.event_id = u.event_id offset 0) as is_own
         from unnest(p_event_ids) as u (event_id) offset 0) as s
-    where s.is_own or s.event_id <= v_horizon;
+    where (s.is_own or s.event_id <= v_horizon)
+      and not exists (select from seapost.cancelled_events as c where c.event_id = s.event_id offset 0);
 end $$;

@@ -1,6 +1,7 @@
 -- Purpose: in a producer's database, for events that it does not have and a projection has accepted: returns those that
--- it is known to have lost. Either it has given the event's revision to another event, or a reconciliation of the
--- projection's destination has found lost events up to this one, and the type is one that this database appends.
+-- it is known to have lost. Either it has given the event's revision to another event, or the type is one that it
+-- appends and: a reconciliation of the projection's destination has found lost events up to this one, or the event
+-- is from a time that a restore has skipped.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.completeness_lost_v1(
@@ -31,8 +32,10 @@ begin
         raise exception using errcode = 'SP013', message = 'array arguments must have the same length, at most 10000';
     end if;
     return query
+    with gap as materialized (select * from seapost.incarnation_gaps())
     select u.event_id from unnest(p_event_ids, p_event_types, p_producers, p_kinds, p_ids, p_revisions)
         as u (event_id, event_type, producer, kind, id, revision)
-    where u.event_id <= v_reconciled and u.event_type = any (v_appended)
+    where u.event_type = any (v_appended) and (u.event_id <= v_reconciled
+            or exists (select from gap as g where u.event_id between g.low and g.high))
        or concat_ws('/', u.producer, u.kind, u.id, u.revision) in (select unnest(v_taken));
 end $$;

@@ -30,6 +30,7 @@ begin
         group by 1, 2)
     (select e.event_id, e.digest, null::text, null::text, null::bytea from seapost.event as e
      where e.event_id > p_after and e.event_type || ' ' || e.schema_version = any (p_kinds)
+       and not exists (select from seapost.cancelled_events as c where c.event_id = e.event_id offset 0)
        and ((e.aggregate_kind, e.aggregate_id) not in (select d.aggregate_kind, d.aggregate_id from delayed as d)
             or e.aggregate_revision < (select d.revision from delayed as d
                                        where (d.aggregate_kind, d.aggregate_id) = (e.aggregate_kind, e.aggregate_id)))
@@ -39,6 +40,7 @@ begin
      from seapost.archived_event as t
      join seapost.archive as r on r.archive_id = t.archive_id and r.source_kind = 'event'
      where t.event_id > p_after and t.event_id < v_floor and t.kind_id = any (v_kinds)
+       and not exists (select from seapost.cancelled_events as c where c.event_id = t.event_id offset 0)
        and not exists (select from seapost.kept_delay as y where y.event_id = t.event_id and y.not_before > v_now)
        and not exists (select from seapost.event as e where e.event_id = t.event_id offset 0)
      order by t.event_id limit p_limit)

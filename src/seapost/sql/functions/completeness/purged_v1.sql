@@ -19,6 +19,7 @@ as $$
       and not exists (select from seapost.inbox_receipt as i
                       where i.consumer = v.receipt_key and i.event_id = t.event_id)
       and not exists (select from seapost.event as e where e.event_id = t.event_id)
+      and not exists (select from seapost.cancelled_events as c where c.event_id = t.event_id)
       and not exists (select from seapost.accepted_event as a where a.event_id = t.event_id)
       and not exists (select from seapost.projection_waiver as w
                       where w.event_id = t.event_id and w.projection_name = p_name and w.projection_version = p_version)

@@ -23,5 +23,6 @@ as $$
            from seapost.delivery as d
            join seapost.delivery_set_member as m on m.member_id = d.member_id
            where m.projection_name = p_name
+             and not exists (select from seapost.cancelled_events as c where c.event_id = d.event_id)
              and not exists (select from seapost.source_events as s where s.event_id = d.event_id))
 $$;

@@ -1,6 +1,6 @@
 -- Purpose: in a producer's database, returns its events, due or not, in ranges of revisions from `p_from` and below
--- `p_to`. `p_types` are event types without their versions; null means any. `subject` is PRODUCER/KIND/ID/REVISION. A
--- purged event has its archive's coordinates.
+-- `p_to`. `p_types` are event types without their versions; null means any, even a cancelled event. `subject` is
+-- PRODUCER/KIND/ID/REVISION. A purged event has its archive's coordinates.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.completeness_revisions_v1(
@@ -39,5 +39,7 @@ begin
           and k.aggregate_kind = u.kind and k.producer = u.producer
           and (split_part(k.event_type, '@', 1) = any (p_types)) is not false
           and not exists (select from seapost.event as e where e.event_id = t.event_id offset 0))
-        as f (revision, event_id, digest, name, location, manifest);
+        as f (revision, event_id, digest, name, location, manifest)
+    where p_types is null
+       or not exists (select from seapost.cancelled_events as c where c.event_id = f.event_id offset 0);
 end $$;

@@ -105,7 +105,7 @@ begin
             receipt_digest, receipt_ref)
         select v_now, h.event_id, h.member_id, h.is_again or h.attempt_count > 1, p_destination, h.event_digest,
             h.receipt_digest, h.receipt_ref
-        from held as h where p_receipt_type not in ('WebhookReceipt', 'PublishReceipt')
+        from held as h where p_receipt_type not in ('WebhookReceipt', 'EndpointReceipt', 'PublishReceipt')
         order by 4, 2 desc limit 1
         on conflict do nothing),
     published as (

@@ -2,11 +2,11 @@
 -- some are already leased. The batch size shrinks eightfold with each consecutive unanswered attempt, so an event that
 -- crashes its worker is eventually delivered alone. Across all processes, a destination has one such batch in flight at
 -- a time; otherwise one crash would count against two deliveries. A crashed worker blocks the next batch only until its
--- lease expires.
+-- lease expires. The first suspect is the oldest in `p_lanes` shards, or else the row `p_chosen`.
 -- Locks: the advisory lock "suspects" of the destination, without waiting, to the end of the caller's transaction.
 -- Errors: SP012 not READ COMMITTED: an older snapshot could miss the leases of the previous lock holder.
 create or replace function seapost.delivery_suspects_allowed(
-    p_destination text, p_limit int, p_lanes int, p_moment timestamptz
+    p_destination text, p_limit int, p_lanes int, p_chosen tid, p_moment timestamptz
 )
 returns int
 language plpgsql
@@ -28,7 +28,10 @@ begin
         limit 1) as h
     order by h.available_at, h.created_at, h.event_id
     limit 1;
-    if not found then
+    if p_chosen is not null then
+        select greatest(1, p_limit >> least(3 * r.lost_count, 30)) into v_limit
+        from seapost.delivery_ready as r where r.ctid = p_chosen;
+    elsif not found then
         return 0;
     end if;
     if current_setting('transaction_isolation') <> 'read committed' then

@@ -1,7 +1,7 @@
 -- Purpose: atomically activates a registered delivery set and retires the previous one. Waits for running appends and
 -- blocks new ones until commit, so set a lock_timeout. Idempotent (SET-17, SET-30, SET-31).
 -- Locks: the advisory lock "delivery set", exclusive, to the end of the transaction; the two version rows; the
--- append_route_refresh row.
+-- append_route_refresh row; those of incarnation_record.
 -- Errors: SP008 not registered under exactly this version and digest, SP013 invalid argument, SP021 retired already.
 create or replace function seapost.delivery_set_activate_v1(
     p_delivery_set_version text, p_definition_digest bytea, p_actor text
@@ -33,5 +33,6 @@ begin
     update seapost.delivery_set_version as v set status = 'retired' where v.status = 'active';
     update seapost.delivery_set_version as v set status = 'active', activated_at = seapost.clock_now()
     where v.definition_id = v_wanted.definition_id;
+    perform seapost.incarnation_record();
     perform seapost.audit_append(p_actor, 'delivery_set.activate', p_delivery_set_version, p_definition_digest);
 end $$;

@@ -1,4 +1,4 @@
--- Purpose: whether retention_expire_history_v1 is deleting rows in this transaction. Its marker row has an empty
+-- Purpose: whether a retention function is deleting rows in this transaction. Its marker row has an empty
 -- consumer name, which no consumer can have.
 -- Locks: none.
 -- Errors: none.

@@ -1,6 +1,6 @@
 -- Purpose: on an ordered destination, blocks these pending deliveries until each is the lowest revision of its key. Any
 -- head among them stops being the head. Returns the keys. The caller has inserted or locked the delivery_ready rows
--- (KEY-04).
+-- (KEY-04). The events of a stream's restored producer follow those that it has lost (STR-07).
 -- Locks: the advisory lock "destination", shared; the delivery_ready and ordering_head rows.
 -- Errors: none.
 create or replace function seapost.ordering_enqueue(p_destination text, p_event_ids uuid[])
@@ -20,7 +20,11 @@ begin
     with queued as (
         update seapost.delivery_ready as r
         set blocked = true,
-            (order_key, revision) = (select k.order_key, k.revision from seapost.ordering_key_of(r.event_id) as k)
+            (order_key, revision) = (
+                select k.order_key, greatest(k.revision, (
+                    select max(l.revision) from seapost.stream_lost_revision as l
+                    where l.order_key = k.order_key collate "C" and l.event_id < r.event_id))
+                from seapost.ordering_key_of(r.event_id) as k)
         where r.event_id = any (p_event_ids) and r.destination = p_destination
         returning r.event_id, r.order_key),
     demoted as (

@@ -1,9 +1,12 @@
 -- Purpose: the general path of append. `p_delayed` is null, or maps event IDs to not-before times. A delayed queue
 -- row's `created_at` is that time, so its age counts from when it became due. For an ordered destination, append only
--- inserts a blocked row and a signal: it neither reads nor locks the state of the key (KEY-03, DLY-01).
+-- inserts a blocked row and a signal: it neither reads nor locks the state of the key (KEY-03, DLY-01). `p_names`
+-- is null, or maps event IDs to the names that the caller has taken.
 -- Locks: the inserted rows; the caller holds the lock "delivery set".
 -- Errors: those of outbox_append_prepared_v1.
-create or replace function seapost.outbox_append_many(p_envelopes bytea[], p_generated int[], p_delayed jsonb)
+create or replace function seapost.outbox_append_many(
+    p_envelopes bytea[], p_generated int[], p_delayed jsonb, p_names jsonb
+)
 returns int
 language plpgsql
 set search_path = pg_catalog, pg_temp
@@ -39,7 +42,7 @@ begin
     if v_limited then
         perform seapost.backpressure_admit_envelopes(case when p_delayed is null then p_envelopes else array(
             select h.envelope from seapost.outbox_envelope_headers(p_envelopes) as h
-            where not p_delayed ? h.event_id::text) end, v_active);
+            where ((p_delayed ->> h.event_id::text)::timestamptz > seapost.clock_now()) is not true) end, v_active);
     end if;
     -- Not now(): a long transaction would put its rows far below the timestamp at which claims start scanning.
     v_now := seapost.clock_now();
@@ -78,7 +81,8 @@ begin
     unrouted as (
         insert into seapost.kept_delay (event_id, not_before, is_retired)
         select a.event_id, (p_delayed ->> a.event_id::text)::timestamptz, false from appended as a
-        where p_delayed is not null and a.mandatory_count = 0 and p_delayed ? a.event_id::text),
+        where p_delayed is not null and a.mandatory_count = 0
+          and (p_delayed ->> a.event_id::text)::timestamptz > v_now),
     signalled as (
         insert into seapost.ordering_signal (destination, order_key)
         select distinct o.destination, o.order_key from routed as o where o.order_key is not null),
@@ -103,7 +107,8 @@ begin
             perform seapost.outbox_explain_envelopes(p_envelopes);
             raise exception using errcode = 'SP006', message = 'invalid envelope';
         end if;
-        perform seapost.outbox_compare(seapost.outbox_as_stored(p_envelopes, p_generated), v_active);
+        perform seapost.outbox_compare(seapost.outbox_as_stored(p_envelopes, p_generated), v_active, p_delayed,
+            p_names);
     end if;
     if v_destinations is not null then
         perform seapost.outbox_notify_sleepers(v_destinations);

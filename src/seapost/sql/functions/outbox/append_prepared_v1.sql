@@ -47,5 +47,5 @@ begin
         end if;
     end if;
     perform pg_advisory_xact_lock_shared(seapost.delivery_set_lock_key());
-    return seapost.outbox_append_many(p_envelopes, p_generated, null);
+    return seapost.outbox_append_many(p_envelopes, p_generated, null, null);
 end $$;

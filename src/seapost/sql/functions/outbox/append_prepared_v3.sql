@@ -24,25 +24,25 @@ declare
 begin
     -- PostgreSQL initializes each expression once per transaction and an executor for each query, so both are few.
     if p_not_before is not null then
-        return seapost.outbox_append_prepared_v2(p_envelopes, p_generated, p_not_before);
+        return seapost.outbox_append_prepared_v4(p_envelopes, p_generated, p_not_before, null);
     elsif p_headers is null or not coalesce(cardinality(p_envelopes) between 1 and 10000, false) then
         return seapost.outbox_append_prepared_v1(p_envelopes, p_generated);
     elsif pg_advisory_xact_lock_shared(seapost.delivery_set_lock_key()) is null  -- never null
           or current_setting('transaction_isolation') <> 'read committed' then
-        return seapost.outbox_append_many(p_envelopes, p_generated, null);
+        return seapost.outbox_append_many(p_envelopes, p_generated, null, null);
     end if;
     select r.* into v_route from seapost.append_route as r
     where r.event_type = p_event_type and r.schema_version = p_schema_version;
     if v_route.has_reserved is not false then
         if not found or convert_from(substr(p_headers, 1, 36), 'UTF8')::uuid <= (
             select g.reserved_until from seapost.guard_level as g) then
-            return seapost.outbox_append_many(p_envelopes, p_generated, null);
+            return seapost.outbox_append_many(p_envelopes, p_generated, null, null);
         end if;
     end if;
     if v_route.is_strict or cardinality(p_envelopes) > 1 then
         v_new := seapost.outbox_append_routed(p_envelopes, p_headers, v_route);
         return v_new + case when v_new = cardinality(p_envelopes) then 0
-            else seapost.outbox_append_many(p_envelopes, p_generated, null) end;
+            else seapost.outbox_append_many(p_envelopes, p_generated, null, null) end;
     end if;
 
     -- For one event, plain inserts avoid the startup cost of the set-based statement.
@@ -60,7 +60,7 @@ begin
     on conflict do nothing  -- only the key can conflict, and naming it costs a catalog lookup per row
     returning event_id, created_at, digest into v_event;
     if not found then
-        return seapost.outbox_append_many(p_envelopes, p_generated, null);
+        return seapost.outbox_append_many(p_envelopes, p_generated, null, null);
     elsif v_route.is_fair then
         v_tenant_hash := seapost.delivery_tenant_hash(p_envelopes[1]);
     end if;

@@ -1,9 +1,12 @@
 -- Purpose: checks envelopes that append did not insert. Each must already be stored or archived with the same bytes.
 -- Otherwise its ID has different content or belongs to a quarantined legacy row (AMB-02), or its event type is not in
--- the active delivery set.
+-- the active delivery set. `p_delayed` and `p_names` are as in outbox_append_many.
 -- Locks: none.
--- Errors: SP002 event ID stored with different content, SP003 event not in the active delivery set.
-create or replace function seapost.outbox_compare(p_envelopes bytea[], p_definition_id int)
+-- Errors: SP002 event ID stored with different content or options, or cancelled; SP003 event not in the active delivery
+-- set.
+create or replace function seapost.outbox_compare(
+    p_envelopes bytea[], p_definition_id int, p_delayed jsonb, p_names jsonb
+)
 returns void
 language plpgsql
 set search_path = pg_catalog, pg_temp
@@ -36,6 +39,8 @@ begin
                 detail = format('stored digest %s, given digest %s', encode(v_digest, 'hex'),
                     encode(sha256(v_header.envelope), 'hex'));
         end if;
+        perform seapost.outbox_compare_options(v_header.event_id,
+            (p_delayed ->> v_header.event_id::text)::timestamptz, p_names ->> v_header.event_id::text);
     end loop;
     perform seapost.durability_barrier();
 end $$;

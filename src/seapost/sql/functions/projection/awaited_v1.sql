@@ -1,7 +1,8 @@
 -- Purpose: for each range of an aggregate's revisions, from `p_from` and below `p_to`, the first one that a projection
 -- version must wait for, or `p_to`. It passes over a revision only if an event with it is known and none is of a type
--- that the version needs, if the version waives that event or the revision, or if a restored producer skipped it.
--- `is_delayed`: the awaited event is not due yet. `place` is the 1-based index into the arguments (OPS-11).
+-- that the version needs, if the version waives that event or the revision, if it was cancelled, or if a restored
+-- producer skipped it. `is_delayed`: the awaited event is not due yet. `place` is the 1-based index into the arguments
+-- (OPS-11).
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.projection_awaited_v1(
@@ -38,7 +39,9 @@ begin
         revision := v_range.low;
         v_event_ids := null;
         while revision < v_range.high and cardinality(v_needed) > 0 loop
-            select bool_or(split_part(t.event_type, '@', 1) = any (v_needed)), array_agg(t.event_id),
+            select bool_or(split_part(t.event_type, '@', 1) = any (v_needed))
+                    and bool_and(t.event_type <> 'seapost.cancelled@1'),  -- its type may have been reported before
+                array_agg(t.event_id),
                 bool_or(split_part(t.event_type, '@', 1) = any (v_needed)
                     and t.event_id is not null and t.event_id <> all (v_waived))
             into v_is_needed, v_event_ids, v_is_held

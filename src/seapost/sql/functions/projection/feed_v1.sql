@@ -46,6 +46,7 @@ begin
            and not exists (select from seapost.inbox_receipt as i where i.consumer = v_key and i.event_id = e.event_id)
            and (not p_is_bounded or exists (select from seapost.projection_candidate_rest as r
                where r.projection_name = p_name and r.event_id = e.event_id))
+           and not exists (select from seapost.cancelled_events as c where c.event_id = e.event_id offset 0)
            and not (v_has_delayed and seapost.projection_is_delayed(e.event_id, v_now))
          order by e.event_id limit p_limit)
         union all

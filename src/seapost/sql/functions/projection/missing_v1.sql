@@ -24,5 +24,6 @@ begin
     where not exists (select from seapost.inbox_receipt as i where i.consumer = v_key and i.event_id = u.event_id)
       and not exists (select from seapost.projection_waiver as w
                       where w.event_id = u.event_id and w.projection_name = p_name and w.projection_version = p_version)
+      and not exists (select from seapost.cancelled_events as c where c.event_id = u.event_id offset 0)
       and not seapost.projection_is_delayed(u.event_id, v_now);
 end $$;

@@ -38,7 +38,10 @@ begin
         revision := v_range.low;
         v_steps := 0;
         while revision < v_range.high and v_steps < 10 * p_limit and v_left > 0 loop
-            select bool_or(split_part(t.event_type, '@', 1) = any (v_routed)), array_agg(distinct t.event_type)
+            select bool_or(split_part(t.event_type, '@', 1) = any (v_routed)),
+                array_remove(array_agg(distinct t.event_type),  -- another event may have taken a cancelled revision
+                    case when bool_or(t.event_id is not null and t.event_type <> 'seapost.cancelled@1')
+                         then 'seapost.cancelled@1' end)
             into v_is_routed, v_types
             from seapost.projection_revision_types(v_range.producer, v_range.kind, v_range.id, revision) as t;
             if v_is_routed is null then

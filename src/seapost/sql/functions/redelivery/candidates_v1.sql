@@ -5,7 +5,8 @@
 -- destination takes only other versions of the type. Without a delivery of its own, a renamed destination has those of
 -- its former names. A reconciliation compares them, and a replay reports them as renamed, because it could never be
 -- acknowledged. A replay or redelivery that the consumer's horizon would refuse is expired (RET-10). A
--- replay or redelivery to a projection goes to the version that the active routes name.
+-- replay or redelivery to a projection goes to the version that the active routes name. No job selects an event whose
+-- state is cancelled.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.redelivery_candidates_v1(
@@ -81,7 +82,9 @@ begin
         where v_former <> '{}' and (s.state is null or s.state = 'retired' and p_kind = 'replay')
           and o.member_id = any (v_former) and o.state <> 'retired' order by 1 limit 1) as f on true
     cross join lateral (
-        select case when p_kind = 'replay' and m.member_id is null then 'version_not_routed'
+        select case when exists (select from seapost.cancelled_events as c where c.event_id = s.event_id offset 0)
+                        then 'cancelled'
+                    when p_kind = 'replay' and m.member_id is null then 'version_not_routed'
                     when f.state is not null then f.state
                     when s.settled_at > p_as_of and p_kind <> 'retire' then 'queued'
                     when s.state is not null then s.state

@@ -1,6 +1,7 @@
 -- Purpose: creates and queues the next generation of a job's deliveries among these events, and returns their number.
 -- An archived envelope is accepted only if it has the digest that the database kept (RTY-08).
--- Locks: the rows inserted; the caller holds the advisory lock "redelivery".
+-- Locks: the cancellation rows of events that can still be cancelled; the rows inserted;
+-- the caller holds the advisory lock "redelivery".
 -- Errors: SP071 an archived envelope is missing or altered.
 create or replace function seapost.redelivery_open(
     p_job seapost.redelivery_job, p_event_ids uuid[], p_envelopes bytea[]
@@ -13,6 +14,13 @@ declare
     v_moment constant timestamptz := seapost.clock_now();
     v_batch record;
 begin
+    insert into seapost.cancellation as c (event_id)
+    select distinct u.event_id from unnest(p_event_ids) as u (event_id)
+    where p_job.kind = 'replay'
+      and not exists (select from seapost.delivery_attempt_start as s where s.event_id = u.event_id offset 0)
+      and exists (select from seapost.event as e where e.event_id = u.event_id offset 0)
+    order by 1
+    on conflict (event_id) do update set cancelled_at = c.cancelled_at;
     with given as materialized (
         select distinct on (1) sha256(u.envelope) as digest, u.envelope from unnest(p_envelopes) as u (envelope)),
     chosen as materialized (
@@ -38,6 +46,7 @@ begin
     elsif v_batch.size > 0 then
         perform seapost.redelivery_enqueue(v_batch.event_ids, v_batch.destinations, v_batch.member_ids,
             v_batch.digests, v_moment);
+        perform seapost.stream_repeat_cancellations(v_batch.event_ids, v_batch.member_ids);
     end if;
     return v_batch.size;
 end $$;

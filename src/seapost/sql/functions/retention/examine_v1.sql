@@ -52,7 +52,8 @@ begin
     v_run.manifest_digests := seapost.retention_page_archives(v_run.manifest_digests, v_run.source_kind,
         v_run.last_event_id, v_page.last_event_id);
     if v_page.event_count < p_limit then
-        v_run.refusal := seapost.retention_refusal_v1(v_run.examined_count, v_run.stay_counts);
+        v_run.refusal := seapost.retention_refusal_v1(  -- after deletion, it is normal that all the rest must stay
+            (select v_run.examined_count from seapost.retention_setting as t where not t.deletes), v_run.stay_counts);
         v_run.state := case when v_run.refusal is null then 'examined' else 'refused' end;
         v_run.ended_at := case when v_run.refusal is not null then seapost.clock_now() end;
     end if;

@@ -31,8 +31,9 @@ begin
     if v_expiry is null or exists (select from seapost.projection_version) then
         return;
     end if;
-    select least(f.floor, seapost.archive_border(v_expiry)) into v_border from seapost.source_floor as f
-    where f.source_kind = 'event';
+    v_border := least(seapost.archive_border(v_expiry), (  -- deletion does not wait for the floor
+        select f.floor from seapost.source_floor as f
+        where f.source_kind = 'event' and not exists (select from seapost.archive as a where a.archive_id = 0)));
     v_ids := array(select a.event_id from seapost.archived_event as a
                    where a.event_id > p_after and a.event_id < v_border order by 1 limit 5000);
     last_seen := v_ids[5000];
@@ -54,7 +55,13 @@ begin
     delete from seapost.delivery_quarantine as q where q.event_id = any (v_ids);
     delete from seapost.delivery_generation as g where g.event_id = any (v_ids);
     delete from seapost.kept_delay as y where y.event_id = any (v_ids);
+    delete from seapost.cancellation as c where c.event_id = any (v_ids);
+    delete from seapost.stream_cancellation as c where c.event_id = any (v_ids);
     delete from seapost.ingested_message as m where m.event_id = any (v_ids);
+    delete from seapost.aggregate_revision as r using seapost.archived_event as a, seapost.archived_kind as k
+    where a.event_id = any (v_ids) and a.archive_id = 0 and k.kind_id = a.kind_id
+      and (r.producer, r.aggregate_kind, r.aggregate_id, r.aggregate_revision, r.event_id)
+        = (k.producer, k.aggregate_kind, a.aggregate_id, a.aggregate_revision, a.event_id);
     delete from seapost.archived_event as a where a.event_id = any (v_ids);
     delete from seapost.receipt_release as r where r.consumer = '';
     insert into seapost.outbox_horizon as h (event_id) values (v_ids[deleted])

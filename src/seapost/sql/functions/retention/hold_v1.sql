@@ -30,6 +30,13 @@ begin
                 'with exactly the arguments of that scope';
     end if;
     perform pg_advisory_xact_lock(hashtextextended('seapost.retention.hold', 0));
+    if p_scope = 'event' and seapost.retention_is_deleted_v1(p_event_id) is not false
+       and not exists (select from seapost.event as e where e.event_id = p_event_id)
+       and not exists (select from seapost.archive_file as f
+                       where p_event_id between f.first_event_id and f.last_event_id) then
+        raise exception using errcode = 'SP013',
+            message = format('event %s has been deleted without an archive, so no hold can keep it', p_event_id);
+    end if;
     insert into seapost.legal_hold (scope, event_type, aggregate_kind, aggregate_id, event_id, reason, placed_by,
         placed_at, hold_until)
     values (p_scope, p_event_type, p_aggregate_kind, p_aggregate_id, p_event_id, p_reason, p_actor,

@@ -1,5 +1,5 @@
 -- Purpose: sets the retention policy: partition length, partitions created ahead, and event and receipt retention
--- (RET-02).
+-- (RET-02). It ends a policy that deletes without archives.
 -- Locks: the row of the settings.
 -- Errors: SP013 invalid argument; SP062 receipt retention is not longer than event retention.
 create or replace function seapost.retention_set_v1(
@@ -28,7 +28,7 @@ begin
     end if;
     update seapost.retention_setting as s
     set partition_days = p_partition_days, ahead_count = p_ahead_count, keep_days = p_keep_days,
-        receipt_days = p_receipt_days, decided_by = p_actor, decided_at = seapost.clock_now();
+        receipt_days = p_receipt_days, deletes = false, decided_by = p_actor, decided_at = seapost.clock_now();
     perform seapost.audit_append(p_actor, 'retention.set',
         format('partitions of %s days, %s ahead, events %s days, receipts %s days',
         p_partition_days, p_ahead_count, p_keep_days, p_receipt_days), null);

@@ -1,6 +1,6 @@
 -- Purpose: returns a source's events between two IDs that must not be purged, each with the first reason found. An
 -- event is purged only if this database no longer needs it and an approved archive has exactly its bytes (RET-05 to
--- RET-09, F70).
+-- RET-09, F70). Under the policy that deletes, every event has a reason, and only retention_delete_v1 removes one.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.retention_stays(
@@ -18,6 +18,7 @@ declare
     v_all_held constant boolean := exists (
         select from seapost.retention_holds_active(v_moment) as h where h.scope = 'everything');
     v_is_folded constant boolean := exists (select from seapost.projection_version as v where v.state <> 'retired');
+    v_deletes constant boolean := (select t.deletes from seapost.retention_setting as t);
     v_proven int[];
 begin
     select coalesce(array_agg(a.archive_id), '{}') into v_proven from seapost.archive as a
@@ -54,7 +55,10 @@ begin
               and not exists (select from seapost.projection_waiver as w
                               where w.event_id = s.event_id and w.projection_name = v.projection_name
                                 and w.projection_version = v.projection_version offset 0)
+              and not exists (select from seapost.cancelled_events as c where c.event_id = s.event_id offset 0)
             offset 0) then 'not_projected'
+        when v_deletes then (
+            select x.reason from seapost.retention_deletion_stay(s.event_id, s.event_type, v_moment) as x)
         when a.archive_id is null then 'not_archived'
         when a.digest <> s.digest then 'archive_differs'
         when a.archive_id <> all (v_proven) then 'archive_not_proven'

@@ -13,7 +13,7 @@ as $$
 begin
     update seapost.stream_subscription as s
     set event_types = nullif(p_event_types, '{}'), destinations = nullif(p_destinations, '{}'),
-        producers = nullif(p_producers, '{}'), room = 0
+        producers = nullif(p_producers, '{}'), capacity = 0
     where s.stream = p_stream;
     if not found then
         raise exception using errcode = 'SP013', message = format('this database has no subscription to %s', p_stream);

@@ -36,6 +36,25 @@ begin
     where case p_what when 'forked' then e.hold = 'forked' else e.hold = 'late' and e.stream = p_stream end;
     get diagnostics v_count = row_count;
     if p_what = 'forked' then
+        insert into seapost.stream_lost_revision (event_id, revision, order_key)
+        select k.event_id, k.revision, k.order_key from seapost.stream_key as k
+        where k.key_hash in (select f.key_hash from seapost.stream_fork as f) on conflict do nothing;
+        insert into seapost.stream_lost_revision (event_id, revision, order_key)  -- for destinations that come later
+        select e.event_id, k.revision, k.order_key
+        from seapost.stream_fork as f
+        cross join lateral (select seapost.archive_border(greatest(f.lost_after, 'epoch')),
+            seapost.archive_border(f.forked_at)) as b (low, high)
+        cross join lateral (
+            select e.event_id, e.event_type, e.schema_version from seapost.event as e
+            where e.event_id between b.low and b.high
+            union all
+            select a.event_id, t.event_type, t.schema_version
+            from seapost.archived_event as a join seapost.archived_kind as t on t.kind_id = a.kind_id
+            where a.event_id between b.low and b.high) as e
+        cross join lateral seapost.ordering_key_of(e.event_id) as k
+        where f.key_hash = '' and f.lost_after is not null and e.event_type || ' ' || e.schema_version in (
+            select t.kind from seapost.stream_taken as t where t.stream = f.stream)
+        on conflict do nothing;
         with ended as (delete from seapost.stream_fork as f returning f.key_hash)
         select count(distinct e.key_hash) filter (where e.key_hash <> '') into v_count from ended as e;
     end if;

@@ -1,5 +1,5 @@
 -- Purpose: deletes up to 5,000 manifests from before the outbox horizon, whose events cannot be republished any more,
--- and as many of a subscriber's keys and marks, whose events the outbox now refuses.
+-- and as many of a subscriber's keys and marks, whose events the outbox now refuses. It also runs stream_settle.
 -- Locks: the rows deleted; their stream_chain rows.
 -- Errors: none.
 create or replace function seapost.stream_expire()
@@ -7,6 +7,7 @@ returns void
 language sql
 set search_path = pg_catalog, pg_temp
 as $$
+    select seapost.stream_settle(null);
     delete from seapost.stream_key as k where k.ctid = any (array(
         select o.ctid from seapost.stream_key as o
         where exists (select from seapost.outbox_horizon)
@@ -14,6 +15,10 @@ as $$
     delete from seapost.stream_mark as m where m.ctid = any (array(
         select o.ctid from seapost.stream_mark as o
         where o.event_id <= (select h.event_id from seapost.outbox_horizon as h) limit 5000));
+    delete from seapost.stream_lost_revision as l
+    where l.event_id <= (select h.event_id from seapost.outbox_horizon as h);
+    delete from seapost.stream_withdrawn as w
+    where w.event_id <= (select h.event_id from seapost.outbox_horizon as h);
     with expired as (
         delete from seapost.stream_manifest as m
         where m.ctid = any (array(

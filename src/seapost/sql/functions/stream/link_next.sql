@@ -1,6 +1,6 @@
 -- Purpose: links the oldest ready manifest: each wanted event that is not accounted for gets a place in the order of
 -- release, whether or not it has arrived. A manifest of events that were republished for another subscriber lists
--- nothing. Returns false if no manifest is ready.
+-- nothing. The other kinds are recorded as skipped. Returns false if no manifest is ready.
 -- Locks: the caller holds the advisory lock "intake".
 -- Errors: none.
 create or replace function seapost.stream_link_next(
@@ -43,9 +43,15 @@ begin
         on conflict (event_id, stream) do update  -- the first listing decides the order
         set place = coalesce(e.place, excluded.place), listed_at = excluded.listed_at, key_hash = excluded.key_hash,
             chain_id = excluded.chain_id, is_first = excluded.is_first
-        where e.listed_at is null and e.held_place is null
+        where (e.listed_at is null or e.place is null) and e.held_place is null
         returning e.kind)
     select bool_or(i.kind = any (p_ordered)) into v_needs_order from listed as i;
+    perform seapost.stream_pass_over(v_stream, v_link.chain_id, n.kind, v_link.recorded_at, v_link.recorded_at)
+    from jsonb_array_elements(v_link.document -> 'events') as u (entry)
+    cross join concat(u.entry ->> 1, ' ', u.entry ->> 2) as n (kind)
+    where coalesce(v_for, '*') in ('*', p_subscription.subscriber)
+      and not seapost.stream_is_wanted(n.kind, p_names, p_ignored) and (u.entry ->> 0)::uuid >= p_first
+    group by n.kind;
     update seapost.stream_source as c set is_unordered = not c.is_unordered
     where c.stream = v_stream and c.chain_id = v_link.chain_id and (v_needs_order or c.is_unordered)
       and c.is_unordered = ((v_link.document ->> 'ordered')::boolean or p_ordered = '{}');
@@ -53,7 +59,8 @@ begin
         v_link.previous_at := coalesce(v_link.document ->> 'previousAt', '-infinity');
         perform seapost.stream_note_fork(v_link);
     end if;
-    update seapost.stream_link as l set state = 'linked', document = null, previous_at = v_link.previous_at
+    update seapost.stream_link as l set state = 'linked', document = null, previous_at = v_link.previous_at,
+        branch_at = (v_link.document #>> '{branch,at}')::timestamptz
     where l.manifest_id = v_link.manifest_id and l.stream = v_stream;
     update seapost.stream_link as l set state = 'ready'
     where l.ctid = any (array(select w.ctid from seapost.stream_link as w

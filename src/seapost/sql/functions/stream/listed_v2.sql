@@ -32,7 +32,7 @@ begin
             message = format('destination %s has not published to a stream from this database', p_destination);
     end if;
     select a.subscriber into v_rival
-    from seapost.redelivery_job as j cross join lateral seapost.stream_addressee(j.idempotency_key) as a (subscriber)
+    from seapost.redelivery_job as j join seapost.stream_republication as a on a.idempotency_key = j.idempotency_key
     where j.selection ->> 'destination' = p_destination and a.subscriber not in ('*', coalesce(p_subscriber, '*'))
       and exists (select from seapost.delivery_generation as g
                   where g.job_id = j.job_id and coalesce(g.finished_at >= began_at, true) offset 0)

@@ -24,12 +24,15 @@ begin
     if p_document ->> 'resentFor' <> p_subscription.subscriber then
         return;
     end if;
-    insert into seapost.stream_source as c (stream, chain_id, floor_at, heard_at, names, is_former)
+    perform seapost.stream_confirm(p_subscription, p_document);
+    insert into seapost.stream_source as c (stream, chain_id, floor_at, heard_at, names, is_former, upstream)
     values (v_stream, v_chain, p_subscription.start_at, case when not p_document @> '{"former": true}' then v_now end,
         array(select jsonb_array_elements_text(nullif(p_document -> 'producers', 'null'))),
-        p_document @> '{"former": true}')
+        p_document @> '{"former": true}', coalesce(p_document -> 'upstream', '[]'))
     on conflict (stream, chain_id) do update
     set heard_at = excluded.heard_at, names = coalesce(nullif(excluded.names, '{}'), c.names),
+        upstream = coalesce(p_document -> 'upstream', c.upstream),
+        is_unordered = c.is_unordered and not p_document @> '{"isOrdered": true}',
         is_former = case when p_document ? 'former' then excluded.is_former else c.is_former end  -- only heartbeats say
     returning c.floor_at into v_floor;
     select l.* into v_own from seapost.stream_link as l where l.manifest_id = v_id and l.stream = v_stream;
@@ -44,6 +47,9 @@ begin
         values (v_previous, v_chain, v_previous_at, coalesce(v_own.noticed_at, v_now), v_stream, 'missing');
     end if;
     if v_id is null then
+        update seapost.stream_source as c set owed_from = (p_document ->> 'owedFrom')::uuid
+        where c.stream = v_stream and c.chain_id = v_chain and coalesce(v_before = 'linked', true)
+          and p_document ->> 'owedFrom' ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$';
         perform seapost.stream_prune(v_stream, v_chain);
         return;
     end if;

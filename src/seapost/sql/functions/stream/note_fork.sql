@@ -28,8 +28,8 @@ begin
             return;
         end if;
     end if;
-    insert into seapost.stream_fork as f (forked_at, stream, key_hash)
-    select v_before, p_link.stream, k.key_hash from (
+    insert into seapost.stream_fork as f (lost_after, forked_at, stream, key_hash)
+    select v_after, v_before, p_link.stream, k.key_hash from (
         select ''
         union
         select k.key_hash from seapost.stream_key as k
@@ -42,5 +42,6 @@ begin
         select e.key_hash from seapost.stream_event as e
         where e.stream = p_link.stream and e.chain_id = p_link.chain_id
           and e.listed_at > v_after and e.listed_at < v_before) as k (key_hash)
-    on conflict (key_hash, stream) do update set forked_at = least(f.forked_at, excluded.forked_at);
+    on conflict (key_hash, stream) do update
+    set lost_after = least(f.lost_after, excluded.lost_after), forked_at = least(f.forked_at, excluded.forked_at);
 end $$;

@@ -1,7 +1,7 @@
 -- Purpose: removes the manifests in `p_sent` from the queue, and leases up to 100 others for five seconds. If no
 -- process has done so within `p_heartbeat`, it also returns a heartbeat, which has no `recorded_at` and names the head
 -- of the chain. It does the same for the chains of the destination's former names.
--- Locks: the stream_unsent rows; the stream_chain row, for a heartbeat.
+-- Locks: the stream_unsent rows; the stream_chain row, for a heartbeat; those of stream_record_cancellations.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.stream_outgoing_v1(p_destination text, p_sent timestamptz[], p_heartbeat interval)
 returns table (recorded_at timestamptz, body text)
@@ -21,6 +21,7 @@ begin
     -- A row that stream_resend_v2 has queued again since it was leased stays.
     delete from seapost.stream_unsent as u
     where u.destination = any (v_chains) and u.recorded_at = any (p_sent) and u.due_at > '-infinity';
+    perform seapost.stream_record_cancellations(p_destination);
     return query
     with leased as (
         update seapost.stream_unsent as u set due_at = v_now + interval '5 seconds'
@@ -44,10 +45,10 @@ begin
     where c.destination = any (v_chains) and c.heartbeat_at not between v_now - p_heartbeat and v_now + p_heartbeat
     returning null::timestamptz, json_build_object(
         'chain', c.chain_id, 'previous', c.head_id, 'previousAt', seapost.archive_moment(c.head_at),
-        'former', c.destination <> p_destination, 'producers', case when c.producer is not null then array[c.producer]
-            else array(select distinct d.application  -- as text, because jsonb cannot hold every schema
-                       from seapost.route_declaration as d
-                       cross join regexp_matches(d.declaration, '"destinations": [[]([^]]*)', 'g') as m (parts)
-                       where strpos(m.parts[1], to_json(c.destination)::text) > 0) end
-        )::text;
+        'owedFrom', seapost.stream_owed_from(v_chains, v_now),
+        'former', c.destination <> p_destination, 'producers', seapost.stream_names(c.destination, c.producer),
+        'sentAt', seapost.archive_moment(v_now), 'branch', c.branch,
+        'isOrdered', exists (
+            select from seapost.destination_setting as s where s.destination = p_destination and s.ordered),
+        'upstream', seapost.stream_upstream(c.destination, c.stream))::text;
 end $$;

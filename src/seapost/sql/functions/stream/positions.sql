@@ -2,7 +2,7 @@
 -- projection has none, because it waits for the revisions that it lacks.
 -- Locks: the advisory lock "destination", shared, so that a paused destination stays paused until commit.
 -- Errors: none.
-create or replace function seapost.stream_positions(p_stream text, p_event_ids uuid[])
+create or replace function seapost.stream_positions(p_stream text, p_event_ids uuid[], p_withheld text[])
 returns setof seapost.stream_key
 language plpgsql
 set search_path = pg_catalog, pg_temp
@@ -18,7 +18,8 @@ begin
         from seapost.delivery_set_version as v
         join seapost.delivery_set_member as m on m.definition_id = v.definition_id
         join seapost.destination_setting as s on s.destination = m.destination
-        where v.status = 'active' and m.mandatory and s.ordered and m.projection_name is null)
+        where v.status = 'active' and m.mandatory and s.ordered and m.projection_name is null
+          and m.destination <> all (p_withheld))
     select e.event_id, (e.document #>> '{aggregate,revision}')::bigint, 0::bigint, r.paused_at, e.listed_at, e.chain_id,
         left(encode(sha256(convert_to(k.order_key, 'UTF8')), 'hex'), 16) collate "C",
         (e.document ->> 'producer') collate "C", r.consumer_name, k.order_key collate "C"

@@ -1,6 +1,6 @@
 -- Purpose: those of a publisher's leased events that are not simply published for the first time. `is_echo`: it came
--- from this stream, and must not go back. The others are replays. For a republication, `subscriber` is the one that its
--- job's key names, or `*`.
+-- from this stream, and must not go back. The others are replays. For a republication, `subscriber` is the one that it
+-- is for, or `*`.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.stream_purposes_v1(p_destination text, p_stream text, p_event_ids uuid[])
@@ -20,8 +20,9 @@ begin
         select from seapost.stream_mark as m
         where m.event_id = u.event_id and m.stream = p_stream and m.mark = 'origin' offset 0) offset 0) as o (is_echo)
     left join lateral (
-        select true as is_replay, seapost.stream_addressee(j.idempotency_key) as subscriber
+        select true as is_replay, a.subscriber
         from seapost.delivery_generation as g join seapost.redelivery_job as j on j.job_id = g.job_id
+        left join seapost.stream_republication as a on a.idempotency_key = j.idempotency_key
         where g.destination = p_destination and g.event_id = u.event_id and g.outcome is null and j.kind = 'replay'
         limit 1) as r on true
     where o.is_echo or r.is_replay;

@@ -2,6 +2,7 @@
 -- JSON array of one manifest. Call it after the broker has confirmed the events and before acknowledging them: every
 -- acknowledged event is then listed, and an ordered destination lists each key's events in order. The last two
 -- arguments come from stream_purposes_v1. The first manifest of a renamed destination follows the former name's last.
+-- Instead of an array, stream_record_cancellations passes an object with the member `cancelled`.
 -- Locks: the stream_chain row.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.stream_record_v2(
@@ -15,6 +16,7 @@ as $$
 declare
     v_chain seapost.stream_chain;
     v_events json;
+    v_cancelled json;
     v_id uuid;
     v_at timestamptz;
     v_ordered constant boolean := exists (
@@ -31,7 +33,10 @@ begin
         where c.destination = any (seapost.stream_chains(p_destination)) order by c.head_at desc nulls last limit 1;
     end if;
     foreach v_events in array p_events loop
-        if (json_array_length(v_events) between 1 and 1000) is not true then
+        v_cancelled := v_events -> 'cancelled';
+        if v_cancelled is not null then
+            v_events := '[]';
+        elsif (json_array_length(v_events) between 1 and 1000) is not true then
             raise exception using errcode = 'SP013', message = 'a manifest must list 1 to 1000 events';
         end if;
         v_id := gen_random_uuid();
@@ -40,7 +45,7 @@ begin
         values (p_destination, v_at, json_array_length(v_events), json_build_object(
             'chain', v_chain.chain_id, 'id', v_id, 'at', seapost.archive_moment(v_at), 'previous', v_chain.head_id,
             'previousAt', seapost.archive_moment(v_chain.head_at), 'ordered', v_ordered, 'replayed', p_is_replay,
-            'for', p_subscriber, 'events', v_events));
+            'for', p_subscriber, 'branch', v_chain.branch, 'cancelled', v_cancelled, 'events', v_events));
         insert into seapost.stream_unsent (destination, recorded_at, due_at) values (p_destination, v_at, '-infinity');
         v_chain.head_id := v_id;
         v_chain.head_at := v_at;

@@ -1,11 +1,11 @@
 -- Purpose: appends stored events to the outbox, in the order of their places. An ordered event stays while an earlier
 -- one of its key is missing, has no route, or waits in another stream, and if stream_hold takes it. Returns `full` if a
 -- destination's backlog stopped it, `more` if another call would append more, and otherwise `idle`. An event that the
--- outbox refuses becomes a rejection.
+-- outbox refuses becomes a rejection. The destinations in `p_withheld` get none of the events.
 -- Locks: those of stream_positions and outbox_append_prepared_v1; the caller holds the advisory lock "intake".
 -- Errors: SP001 no active delivery set.
 create or replace function seapost.stream_release(
-    p_stream text, p_horizon uuid, p_routed text[], p_ordered text[], p_backlog_max int
+    p_stream text, p_horizon uuid, p_routed text[], p_ordered text[], p_withheld text[], p_backlog_max int
 )
 returns text
 language plpgsql
@@ -27,8 +27,9 @@ declare
     v_is_more boolean;
     v_kinds text[];
     v_count int;
-    v_room int;
+    v_capacity int;
     v_envelopes bytea[];
+    v_new uuid[];
 begin
     select array_agg(c.event_id order by c.place) filter (where not c.is_blocked and c.bytes <= 33554432),
         array_agg(c.event_id) filter (where c.is_blocked), array_agg(distinct c.kind),
@@ -55,14 +56,15 @@ begin
     if v_ids is null then
         return case when v_is_more or v_count > 0 then 'more' else 'idle' end;
     end if;
-    v_room := seapost.stream_room(p_stream, v_kinds, v_count, p_backlog_max);
-    if v_room = 0 then
+    v_capacity := seapost.stream_capacity(p_stream, v_kinds, p_withheld, v_count, p_backlog_max);
+    if v_capacity = 0 then
         return 'full';
     end if;
     v_is_more := v_is_more or cardinality(v_ids) < v_count;
-    v_ids := v_ids[:v_room];
+    v_ids := v_ids[:v_capacity];
+    perform seapost.stream_refuse_cancelled(p_stream, v_ids);
     if v_kinds && p_ordered then
-        v_positions := (select jsonb_agg(p) from seapost.stream_positions(p_stream, v_ids) as p);
+        v_positions := (select jsonb_agg(p) from seapost.stream_positions(p_stream, v_ids, p_withheld) as p);
         perform seapost.stream_hold(p_stream, v_positions, p_horizon);
     end if;
     select array_agg(e.event_id order by e.place) filter (where e.place is not null),
@@ -77,6 +79,9 @@ begin
       and e.kind = any (array(select k.kind from seapost.stream_kinds as k where k.is_published))
       and not seapost.outbox_is_known(e.event_id)
     on conflict do nothing;
+    if p_withheld <> '{}' then
+        v_new := array(select u.id from unnest(v_ids) as u (id) where not seapost.outbox_is_known(u.id));
+    end if;
     begin
         perform seapost.outbox_append_prepared_v1(v_envelopes);
     exception when sqlstate 'SP002' or sqlstate 'SP006' then
@@ -95,10 +100,30 @@ begin
             end;
         end loop;
     end;
-    delete from seapost.stream_event as e where e.event_id = any (v_ids) and e.stream || '' = p_stream;
+    if v_new <> '{}' then
+        perform seapost.stream_withhold(p_stream, p_withheld, v_new);
+    end if;
+    with taken as (
+        delete from seapost.stream_event as e where e.event_id = any (v_ids) and e.stream || '' = p_stream
+        returning e.event_id, e.kind)
+    insert into seapost.stream_taken as t (first_at, last_at, taken_at, definition_id, stream, kind, withheld)
+    select seapost.retention_moment(min(n.event_id::text collate "C")::uuid),
+        seapost.retention_moment(max(n.event_id::text collate "C")::uuid), seapost.clock_now(),
+        (select v.definition_id from seapost.delivery_set_version as v where v.status = 'active'), p_stream, n.kind,
+        p_withheld
+    from taken as n where n.event_id <> all (coalesce(v_refused, '{}')) group by n.kind
+    on conflict (stream, kind, definition_id, withheld) do update
+    set first_at = least(t.first_at, excluded.first_at), last_at = greatest(t.last_at, excluded.last_at),
+        taken_at = excluded.taken_at, settled = '{}';
     v_ids := array(select unnest(v_ids) except select unnest(v_refused));
     if v_positions is not null then
         perform seapost.stream_remember(v_positions, v_ids);
+        perform seapost.ordering_enqueue(r.destination, array_agg(r.event_id))  -- which sorts reused revisions
+        from seapost.delivery_ready as r
+        where exists (select from seapost.stream_lost_revision) and r.event_id = any (v_ids) and exists (
+            select from seapost.stream_lost_revision as l
+            where l.order_key = r.order_key and l.revision > r.revision offset 0)
+        group by r.destination;
     end if;
     if v_others <> '{}' then
         delete from seapost.stream_event as e
@@ -106,7 +131,7 @@ begin
             select s.digest from seapost.event as s where s.event_id = e.event_id));
         perform seapost.stream_unblock(v_keys, p_routed, p_ordered);
     end if;
-    return case when v_room < v_count then 'full' when v_is_more then 'more' else 'idle' end;
+    return case when v_capacity < v_count then 'full' when v_is_more then 'more' else 'idle' end;
 exception when sqlstate 'SP024' then
     return 'full';
 end $$;

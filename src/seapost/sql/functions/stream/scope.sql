@@ -1,5 +1,6 @@
--- Purpose: the event types, without versions, that a subscription with `event_types` or `destinations` takes. An append
--- gives an event to all of its routes, so a type that also goes to another destination is refused.
+-- Purpose: the event types, without versions, that a subscription with `event_types` or `destinations` takes. It cannot
+-- withhold a type from a projection, which reads the whole outbox, nor from a destination that another subscription
+-- gives it to: an event that both streams carry is appended once.
 -- Locks: none.
 -- Errors: SP013 the settings and the routes disagree.
 create or replace function seapost.stream_scope(p_subscription seapost.stream_subscription)
@@ -25,12 +26,14 @@ begin
         select format('destinations: no event type that it takes is routed to %s', n.name)
         from unnest(p_subscription.destinations) as n (name) where (n.name = any (v_reached)) is not true
         union all
-        select format('destinations: %s would also reach %s; list that too, or leave the type out of event_types',
-            k.name, d.destination)
-        from seapost.stream_kinds as k cross join unnest(k.destinations) as d (destination)
-        where k.name = any (v_names) and d.destination <> all (p_subscription.destinations)
-          and not exists (select from seapost.stream_chain as c
-                          where c.destination = d.destination and c.stream = p_subscription.stream)
+        select format(
+            'destinations: %s cannot be kept from %s, %s; list that too, or leave the type out of event_types',
+            r.name, r.destination, coalesce('which gets it from the subscription ' || o.stream, 'a projection'))
+        from seapost.stream_routes as r
+        left join seapost.stream_routes as o
+            on (o.kind, o.destination) = (r.kind, r.destination) and not o.is_withheld
+           and o.published_to is distinct from o.stream
+        where r.stream = p_subscription.stream and r.is_withheld and (r.is_projection or o.stream is not null)
         limit 1) as p (problem);
     if v_problem is not null then
         raise exception using errcode = 'SP013',

@@ -54,7 +54,8 @@ begin
         v_now, g.kind <> all (p_routed), p_stream, g.kind, g.envelope
     from given as g where g.stored is null and g.ordinal = g.first
     on conflict (event_id, stream) do update
-    set envelope = excluded.envelope, kind = excluded.kind, is_blocked = excluded.is_blocked;
+    set envelope = excluded.envelope, kind = excluded.kind, is_blocked = excluded.is_blocked,
+        place = coalesce(s.place, excluded.place);
     if v_keys <> '{}' then
         perform seapost.stream_unblock(v_keys, p_routed, p_ordered);
     end if;

@@ -22,7 +22,9 @@ declare
     v_horizon uuid;
     v_routes bytea;
     v_kinds record;
+    v_withheld text[] := '{}';
     v_manifest bytea;
+    v_document jsonb;
     v_links int := 0;
     v_result text;
     v_now timestamptz;
@@ -50,10 +52,19 @@ begin
     elsif v_subscription.event_types is not null or v_subscription.destinations is not null then
         v_kinds.names := seapost.stream_scope(v_subscription);
     end if;
+    if v_subscription.destinations is not null then
+        v_withheld := array(select distinct r.destination from seapost.stream_routes as r
+                            where r.stream = p_stream and r.is_withheld order by 1);
+        v_kinds.ordered := array(
+            select k.kind from seapost.stream_kinds as k
+            where k.is_ordered and (not k.destinations && v_withheld or k.kind in (
+                select r.kind from seapost.stream_routes as r
+                left join seapost.destination_setting as d on d.destination = r.destination
+                where r.stream = p_stream and not r.is_withheld and (d.ordered or r.is_projection))) order by 1);
+    end if;
     v_routes := sha256(convert_to(v_kinds::text, 'UTF8'));
     if v_routes is distinct from v_subscription.routes_digest then
-        delete from seapost.stream_event as e  -- its route has been removed
-        where e.stream = p_stream and not seapost.stream_is_wanted(e.kind, v_kinds.names, v_kinds.ignored);
+        perform seapost.stream_drop_events(p_stream, v_kinds.names, v_kinds.ignored);  -- their routes are gone
         update seapost.stream_event as e set is_blocked = not e.is_blocked
         where e.envelope is not null and e.is_blocked = (e.kind = any (v_kinds.routed));
     end if;
@@ -72,14 +83,20 @@ begin
         v_kinds.ordered, p_event_ids, p_kinds, p_envelopes, p_offered);
     perform seapost.stream_note_skipped(v_kinds.names, v_kinds.ignored, p_kinds, p_envelopes);
     foreach v_manifest in array p_manifests loop
-        perform seapost.stream_note(v_subscription, convert_from(v_manifest, 'UTF8')::jsonb);
+        v_document := convert_from(v_manifest, 'UTF8')::jsonb;
+        v_document := v_document || jsonb_build_object('chain', seapost.stream_trace(p_stream, v_document));
+        perform seapost.stream_note(v_subscription, v_document);
+        if v_document ->> 'id' is not null then
+            perform seapost.stream_note_cancelled(v_document);
+            perform seapost.stream_reread(v_subscription, v_document, v_first, v_kinds.names, v_kinds.ignored);
+        end if;
     end loop;
     while v_links < 100
         and seapost.stream_link_next(v_subscription, v_first, v_horizon,
             v_kinds.names, v_kinds.ignored, v_kinds.ordered) loop
         v_links := v_links + 1;
     end loop;
-    v_result := seapost.stream_release(p_stream, v_horizon, v_kinds.routed, v_kinds.ordered, p_backlog_max);
+    v_result := seapost.stream_release(p_stream, v_horizon, v_kinds.routed, v_kinds.ordered, v_withheld, p_backlog_max);
     if exists (select from seapost.stream_rejection as r where r.stream = p_stream offset 9999) then
         v_result := 'full';
     elsif v_result = 'idle' and v_links = 100 then

@@ -1,0 +1,63 @@
+-- Purpose: records a periodic event, and returns it as stored. `p_next_at` is its first tick after now. `p_occasion` is
+-- apply, start or run. Another expression or time zone replaces the stored one when no tick is due, and it is applied,
+-- or a process starts with it and it is not the former one, or the stored one is no longer held. That is held while a
+-- process has it, and for an hour after an apply until one does. So the newest code wins during a rollout, and the
+-- running code after it. A removed schedule returns when it is applied or has been gone for an hour, without the ticks
+-- of its absence. `is_outdated`: the caller has another expression, and the tick is from a time that a restore has
+-- skipped, so the stored expression may have been replaced by then (PER-01).
+-- Locks: the schedule row.
+-- Errors: SP013 invalid occasion; 23502 or 23514 another argument is invalid.
+create or replace function seapost.schedule_declare_v1(
+    p_application text, p_name text, p_cron text, p_timezone text, p_next_at timestamptz, p_occasion text
+)
+returns table (
+    cron text, timezone text, next_at timestamptz, seed uuid, ticks bigint, now timestamptz, is_outdated boolean
+)
+language plpgsql
+security definer
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+    v_now constant timestamptz := seapost.clock_now();
+    v_rollout constant interval := '1 hour';
+    v_given constant text := p_cron || ' ' || p_timezone;
+    v_old seapost.schedule;
+    v_new seapost.schedule;
+    v_stored text;
+    v_is_back boolean;
+begin
+    if (p_occasion in ('apply', 'start', 'run')) is not true then
+        raise exception using errcode = 'SP013', message = 'p_occasion must be apply, start or run';
+    end if;
+    insert into seapost.schedule (application, name, cron, timezone, next_at)
+    values (p_application, p_name, p_cron, p_timezone, p_next_at) on conflict do nothing;
+    select s.* into strict v_old from seapost.schedule as s
+    where s.application = p_application and s.name = p_name for update;
+    v_new := v_old;
+    v_stored := v_old.cron || ' ' || v_old.timezone;
+    v_is_back := v_old.removed_at is not null and (p_occasion = 'apply' or v_old.removed_at < v_now - v_rollout);
+    if v_is_back then
+        v_new.removed_at := null;
+    end if;
+    if v_is_back and p_occasion <> 'run' and coalesce(v_old.seen_at <= v_now - interval '1 minute', true)
+        or v_given <> v_stored and v_old.next_at > v_now and (p_occasion = 'apply'
+            or p_occasion = 'start' and v_given is distinct from v_old.former
+            or coalesce(v_old.held_until <= v_now, true)) then
+        select p_cron, p_timezone, p_next_at, nullif(v_stored, v_given), v_now + v_rollout, null
+        into v_new.cron, v_new.timezone, v_new.next_at, v_new.former, v_new.held_until, v_new.failure;
+    end if;
+    if p_occasion <> 'apply' then
+        v_new.seen_at := v_now;
+        if (v_new.cron, v_new.timezone) = (p_cron, p_timezone) then
+            v_new.held_until := v_now + interval '1 minute';
+        end if;
+    end if;
+    update seapost.schedule as s
+    set cron = v_new.cron, timezone = v_new.timezone, next_at = v_new.next_at, failure = v_new.failure,
+        former = v_new.former, held_until = v_new.held_until, removed_at = v_new.removed_at, seen_at = v_new.seen_at
+    where s.application = p_application and s.name = p_name and v_new is distinct from v_old;
+    return query select v_new.cron, v_new.timezone, v_new.next_at, v_new.seed, v_new.ticks, v_now + v_new.ahead,
+        case when v_new.next_at <= v_now and (v_new.cron, v_new.timezone) <> (p_cron, p_timezone) then exists (
+            select from seapost.incarnation_gaps() as g
+            where seapost.archive_border(v_new.next_at) between g.low and g.high) else false end;
+end $$;
