@@ -1,65 +1,18 @@
 """Transactional outbox and inbox for PostgreSQL."""
 
-from __future__ import annotations
+import lazy_loader
 
 from seapost import _compat as _compat  # first, so that its import hook sees the other modules
-from seapost.contracts.envelope import Aggregate, Correlation, PreparedEvent, Tenant, new_event_id
-from seapost.contracts.events import Event, EventPart
-from seapost.contracts.fields import Id64
-from seapost.contracts.receipt_registry import ReceiptRegistry
-from seapost.inbox.deciding import Arrived, Conflicting, Deciding, DecidingInbox, read_decided
-from seapost.inbox.inbox import Inbox
-from seapost.inbox.metadata import Received
-from seapost.model.delivery_set import ProjectionTarget
-from seapost.model.errors import (
-    AppendOutsideTransaction,
-    ContractError,
-    EventConflict,
-    EventNotRoutable,
-    NoActiveDeliverySet,
-    Reject,
-    Retry,
-    SeapostError,
-)
-from seapost.outbox.append import append, append_async, append_many, append_many_async, prepare
-from seapost.outbox.application import Application, Destination
-from seapost.outbox.ingest import ingest, ingest_async
-from seapost.projections.projection import Projection
 
-__all__ = [
-    "Aggregate",
-    "AppendOutsideTransaction",
-    "Application",
-    "Arrived",
-    "Conflicting",
-    "ContractError",
-    "Correlation",
-    "Deciding",
-    "DecidingInbox",
-    "Destination",
-    "Event",
-    "EventConflict",
-    "EventNotRoutable",
-    "EventPart",
-    "Id64",
-    "Inbox",
-    "NoActiveDeliverySet",
-    "PreparedEvent",
-    "Projection",
-    "ProjectionTarget",
-    "ReceiptRegistry",
-    "Received",
-    "Reject",
-    "Retry",
-    "SeapostError",
-    "Tenant",
-    "append",
-    "append_async",
-    "append_many",
-    "append_many_async",
-    "ingest",
-    "ingest_async",
-    "new_event_id",
-    "prepare",
-    "read_decided",
-]
+_find, __dir__, __all__ = lazy_loader.attach_stub(__name__, __file__)  # pyright: ignore[reportUnknownVariableType]
+_SUBPACKAGES = ("contracts", "database", "inbox", "model", "outbox", "projections", "store", "telemetry")
+"""A program may use these and their modules after `import seapost` alone."""
+
+
+def __getattr__(name: str) -> object:
+    """Load all names of `__init__.pyi` at the first use of one, so that no later call waits for an import."""
+    if name in __all__ or name in _SUBPACKAGES:
+        globals().update({one: _find(one) for one in __all__})  # pyright: ignore[reportUnknownArgumentType, reportUnknownVariableType]
+    if name in globals():
+        return globals()[name]
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -4,55 +4,54 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
 
-from orbit.cli.commands import (
-    bench,
-    console,
-    credentials,
-    demo,
-    dev,
-    doctor,
-    events,
-    history,
-    limits,
-    migrate,
-    retention,
-    serve,
-    subscriptions,
-    tasks,
-    tenants,
-)
+import typer
+
 from orbit.cli.exit_codes import ExitCode
-from orbit.cli.failures import failure_of
-from seapost.runtime.cli import leave, new_program, run_program
+from seapost.runtime.cli import add_commands, leave, new_program, run_program
 
-app = new_program(
-    "orbit",
-    "A task queue on PostgreSQL with durable subscriptions to task results.",
-    "Select the database with --dsn or ORBIT_DATABASE_URL.",
-)
+if TYPE_CHECKING:
+    from seapost.runtime.cli import Failure
+
+COMMANDS: Final = {
+    "dev": "dev:dev",
+    "bootstrap": "credentials:bootstrap",
+    "migrate": "migrate:app",
+    "doctor": "doctor:doctor",
+    "serve": "serve:serve",
+    "console": "console:console",
+    "tasks": "tasks:app",
+    "credentials": "credentials:app",
+    "queues": "limits:queues",
+    "quotas": "limits:quotas",
+    "applications": "tenants:applications",
+    "namespaces": "tenants:namespaces",
+    "subscriptions": "subscriptions:app",
+    "retention": "retention:app",
+    "events": "events:app",
+    "bench": "bench:app",
+    "demo": "demo:demo",
+}
+"""In the order of the help, with their places in `commands`. Only the requested one is imported."""
 
 
-app.command("dev")(dev.dev)
-app.command("bootstrap")(credentials.bootstrap)
-app.add_typer(migrate.app, name="migrate")
-app.command("doctor")(doctor.doctor)
-app.command("serve")(serve.serve)
-app.command("console")(console.console)
-app.add_typer(tasks.app, name="tasks")
-app.add_typer(credentials.app, name="credentials")
-app.add_typer(limits.queues, name="queues")
-app.add_typer(limits.quotas, name="quotas")
-app.add_typer(tenants.applications, name="applications")
-app.add_typer(tenants.namespaces, name="namespaces")
-app.add_typer(subscriptions.app, name="subscriptions")
-app.add_typer(retention.app, name="retention")
-events.app.command("cleanup")(retention.cleanup)
-events.app.command("verify")(history.verify)
-events.app.command("export")(history.export)
-app.add_typer(events.app, name="events")
-app.add_typer(bench.app, name="bench")
-app.command("demo")(demo.demo)
+def program(arguments: Sequence[str] = ()) -> typer.Typer:
+    """The program with the commands that a command line needs; by default with all."""
+    app = new_program(
+        "orbit",
+        "A task queue on PostgreSQL with durable subscriptions to task results.",
+        "Select the database with --dsn or ORBIT_DATABASE_URL.",
+    )
+    add_commands(app, "orbit.cli.commands", COMMANDS, arguments)
+    return app
+
+
+def __getattr__(name: str) -> typer.Typer:
+    """`app` is the program with all commands."""
+    if name == "app":
+        return globals().setdefault(name, program())
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def main() -> None:
@@ -62,4 +61,11 @@ def main() -> None:
 
 def run(arguments: Sequence[str]) -> ExitCode:
     """Run one command line; returns its exit code and raises nothing."""
-    return ExitCode(run_program(app, "orbit", arguments, failure_of))
+    return ExitCode(run_program(program(arguments), "orbit", arguments, failure_of))
+
+
+def failure_of(error: BaseException) -> Failure:
+    """Describe an exception. Only a command that fails imports what that takes."""
+    from orbit.cli import failures  # noqa: PLC0415
+
+    return failures.failure_of(error)

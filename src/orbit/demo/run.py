@@ -41,6 +41,7 @@ POLL_SECONDS: Final = 0.25
 ORBIT: Final = "from orbit.cli.main import main; main()"
 """Runs the `orbit` program with the current interpreter."""
 PAUSE_SECONDS: Final = 0.05
+PRELOAD: Final = ("orbit.cli.main", "orbit.cli.commands.serve", "orbit.sdk", "orbit.server.run")
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +103,7 @@ def run_demo(settings: DemoSettings, console: Console) -> Outcome:
             dsn = stack.enter_context(open_database(folder, settings.server_dsn))
             record_deletions(dsn)
             platform = asyncio.run(set_up(folder, dsn))
-            processes = Supervisor(platform.folder, preload=("orbit.cli.main", "orbit.sdk", "orbit.server.run"))
+            processes = Supervisor(platform.folder, preload=PRELOAD)
             _ = stack.callback(processes.close)
         started = time.monotonic()
         try:

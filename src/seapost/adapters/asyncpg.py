@@ -26,6 +26,7 @@ from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction
 from seapost.outbox import route_check
 from seapost.outbox.append import EventOptions, Key, Revision, batch_of, prepare
+from seapost.outbox.cancel import Cancellation, Replacement, ReplaceOptions, cancellation_of, replacement_of
 from seapost.outbox.ingest import MessageId, ingestion_of
 from seapost.outbox.spans import appending, appending_one
 from seapost.store import other_drivers as store
@@ -84,6 +85,25 @@ async def ingest_async(
         return event_id
 
 
+async def replace_async(connection: AsyncpgConnection, event: Event, **options: Unpack[ReplaceOptions]) -> Replacement:
+    """`seapost.replace` in the connection's open transaction."""
+    with appending_one(event):
+        event_id, statement = replacement_of(event, options)
+        _require_transaction(connection)
+        previous = await store.run(connection, statement)
+        await _compare_routes(connection)
+        return Replacement(event_id, Cancellation(previous))
+
+
+async def cancel_async(
+    connection: AsyncpgConnection, event_id: UUID | None = None, *, name: str | None = None
+) -> Cancellation:
+    """`seapost.cancel` in the connection's open transaction."""
+    statement = cancellation_of(event_id, name)
+    _require_transaction(connection)
+    return Cancellation(await store.run(connection, statement))
+
+
 async def _compare_routes(connection: AsyncpgConnection) -> None:
     if route_check.is_due(None):  # asyncpg does not tell a connection's database
         await route_check.compare_async(
@@ -94,8 +114,8 @@ async def _compare_routes(connection: AsyncpgConnection) -> None:
 def _require_transaction(connection: AsyncpgConnection) -> None:
     if not connection.is_in_transaction():
         raise AppendOutsideTransaction(
-            "Append needs an open transaction: use `async with connection.transaction():` "
-            "around the business change and the append"
+            "Append and cancel need an open transaction: use `async with connection.transaction():` "
+            "around the business change and this call"
         )
 
 

@@ -30,12 +30,13 @@ from seapost.inbox.link import Link
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
 from seapost.outbox import route_check
 from seapost.outbox.append import EventOptions, Key, Revision, batch_of, prepare
+from seapost.outbox.cancel import Cancellation, Replacement, ReplaceOptions, cancellation_of, replacement_of
 from seapost.outbox.ingest import MessageId, ingestion_of
 from seapost.outbox.spans import appending, appending_one
 from seapost.store import inbox as store
 from seapost.store.inbox import NewReceipt
 from seapost.store.other_drivers import APPEND_FORMAT, translated_cause
-from seapost.store.outbox import INGEST
+from seapost.store.outbox import INGEST, Call, named_append
 
 THREADS: Final = CONCURRENCY
 
@@ -72,12 +73,7 @@ def append_many(events: Iterable[PreparedEvent], *, using: str | None = None) ->
         connection = _in_transaction(using)
         if not batch.envelopes:
             return 0
-        guard.refuse_write(connection)
-        with translated_cause(), connection.cursor() as cursor:
-            cursor.execute(APPEND_FORMAT, list(batch))
-            stored = int(cursor.fetchone()[0])
-        _compare_routes(connection)
-        return stored
+        return int(_run(connection, named_append(batch) if batch.names else Call(APPEND_FORMAT, batch[:-1])))
 
 
 def ingest(
@@ -102,6 +98,28 @@ def ingest(
         return event_id
 
 
+def replace(event: Event, *, using: str | None = None, **options: Unpack[ReplaceOptions]) -> Replacement:
+    """`seapost.replace` in Django's open transaction."""
+    with appending_one(event):
+        event_id, statement = replacement_of(event, options)
+        return Replacement(event_id, Cancellation(_run(_in_transaction(using), statement)))
+
+
+def cancel(event_id: UUID | None = None, *, name: str | None = None, using: str | None = None) -> Cancellation:
+    """`seapost.cancel` in Django's open transaction."""
+    statement = cancellation_of(event_id, name)
+    return Cancellation(_run(_in_transaction(using), statement))
+
+
+def _run(connection: Any, statement: Call) -> Any:  # noqa: ANN401 - Django's connection wrapper
+    guard.refuse_write(connection)
+    with translated_cause(), connection.cursor() as cursor:
+        cursor.execute(statement.query, list(statement.arguments))
+        value = cursor.fetchone()[0]
+    _compare_routes(connection)
+    return value
+
+
 def _compare_routes(connection: Any) -> None:  # noqa: ANN401 - Django's connection wrapper
     if route_check.is_due(connection.alias):
         with connection.wrap_database_errors:
@@ -112,8 +130,8 @@ def _in_transaction(using: str | None) -> Any:  # noqa: ANN401 - Django's connec
     connection = _connection(using or routing.append_alias())
     if connection.get_autocommit():
         raise AppendOutsideTransaction(
-            f"Append needs an open transaction: use `with transaction.atomic(using={connection.alias!r}):` "
-            "around the business change and the append"
+            f"Append and cancel need an open transaction: use `with transaction.atomic(using={connection.alias!r}):` "
+            "around the business change and this call"
         )
     if using is None:
         routing.refuse_stray_change(connection)

@@ -42,6 +42,7 @@ from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import InvalidSetting
 from seapost.outbox.append import EventOptions, Key, Revision, batch_of, prepare
+from seapost.outbox.cancel import Cancellation, Replacement, ReplaceOptions, cancellation_of
 from seapost.outbox.ingest import MessageId, ingestion_of
 from seapost.outbox.spans import appending, appending_one
 from seapost.store import inbox as store
@@ -54,7 +55,6 @@ THREADS: Final = CONCURRENCY
 
 AppendTarget = Session | scoped_session[Any] | Connection
 AsyncAppendTarget = AsyncSession | async_scoped_session[Any] | AsyncConnection
-
 
 _COMMITTED_AT: Final = text(COMMITTED_AT)
 
@@ -108,7 +108,7 @@ async def append_many_async(target: AsyncAppendTarget, events: Iterable[Prepared
     """The same as `append_many`, on an AsyncSession or AsyncConnection."""
     batch = batch_of(events)
     with appending(batch.envelopes):
-        return await _resolved(target).run_sync(calls.append, batch)
+        return await calls.resolved(target).run_sync(calls.append, batch)
 
 
 def ingest(
@@ -143,11 +143,29 @@ async def ingest_async(
     """The same as `ingest`, on an AsyncSession or AsyncConnection."""
     with appending_one(event):
         arguments = ingestion_of(event, source, message_id, key, revision, options, compare_content=compare_content)
-        return await _resolved(target).run_sync(calls.ingest, arguments)
+        return await calls.resolved(target).run_sync(calls.ingest, arguments)
 
 
-def _resolved(target: AsyncAppendTarget) -> AsyncSession | AsyncConnection:
-    return target() if isinstance(target, async_scoped_session) else target
+def replace(target: AppendTarget, event: Event, **options: Unpack[ReplaceOptions]) -> Replacement:
+    """`seapost.replace` in the transaction of a Session or Connection."""
+    return calls.replace(target, event, options)
+
+
+async def replace_async(target: AsyncAppendTarget, event: Event, **options: Unpack[ReplaceOptions]) -> Replacement:
+    """The same as `replace`, on an AsyncSession or AsyncConnection."""
+    return await calls.resolved(target).run_sync(calls.replace, event, options)
+
+
+def cancel(target: AppendTarget, event_id: UUID | None = None, *, name: str | None = None) -> Cancellation:
+    """`seapost.cancel` in the transaction of a Session or Connection."""
+    return Cancellation(calls.run(target, cancellation_of(event_id, name)))
+
+
+async def cancel_async(
+    target: AsyncAppendTarget, event_id: UUID | None = None, *, name: str | None = None
+) -> Cancellation:
+    """The same as `cancel`, on an AsyncSession or AsyncConnection."""
+    return Cancellation(await calls.resolved(target).run_sync(calls.run, cancellation_of(event_id, name)))
 
 
 # Inbox ------------------------------------------------------------------------------------------------

@@ -1,4 +1,4 @@
-"""Runs append and ingest in the transaction of a SQLAlchemy Session or Connection."""
+"""Runs append, ingest and cancel in the transaction of a SQLAlchemy Session or Connection."""
 
 from __future__ import annotations
 
@@ -10,15 +10,19 @@ from uuid import UUID
 from sqlalchemy import Connection, bindparam, text
 from sqlalchemy.engine import TwoPhaseTransaction
 from sqlalchemy.exc import InvalidRequestError
+from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession, async_scoped_session
 from sqlalchemy.orm import Session, scoped_session
 from sqlalchemy.types import UserDefinedType
 
+from seapost.contracts.events import Event
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
 from seapost.outbox import route_check
+from seapost.outbox.cancel import Cancellation, Replacement, ReplaceOptions, replacement_of
 from seapost.outbox.ingest import Ingestion
+from seapost.outbox.spans import appending_one
 from seapost.store.arrays import ByteaArray
 from seapost.store.other_drivers import APPEND_NAMED, INGEST_NAMED, translated_cause
-from seapost.store.outbox import Batch
+from seapost.store.outbox import Batch, Call, named_append
 
 DRIVERS: Final = frozenset({"psycopg", "psycopg_async", "asyncpg"})
 
@@ -42,6 +46,8 @@ _FLUSH: Final = unwrap(Session.flush).__code__
 
 def append(target: Target, batch: Batch) -> int:
     """Append a batch, and return how many of its events were new."""
+    if batch.names:
+        return int(run(target, named_append(batch)))
     connection = _connection(target)
     if not batch.envelopes:
         return 0
@@ -61,6 +67,28 @@ def ingest(target: Target, arguments: Ingestion) -> UUID | None:
     return event_id
 
 
+def replace(target: Target, event: Event, options: ReplaceOptions) -> Replacement:
+    """Append an event in place of the waiting one of its name."""
+    with appending_one(event):
+        event_id, statement = replacement_of(event, options)
+        return Replacement(event_id, Cancellation(run(target, statement)))
+
+
+def resolved(target: AsyncSession | async_scoped_session[Any] | AsyncConnection) -> AsyncSession | AsyncConnection:
+    """The current session of a scoped one, and any other target itself."""
+    return target() if isinstance(target, async_scoped_session) else target
+
+
+def run(target: Target, statement: Call) -> Any:  # noqa: ANN401 - a value of the driver
+    """The value of a statement."""
+    connection = _connection(target)
+    parameters = {f"p{number}": value for number, value in enumerate(statement.arguments, start=1)}
+    with translated_cause():
+        value = connection.execute(text(statement.numbered(":p")), parameters).scalar_one()
+    _compare_routes(connection)
+    return value
+
+
 def _compare_routes(connection: Connection) -> None:
     if route_check.is_due(database := connection.engine.url.database):
         placeholder = "$1" if connection.dialect.driver == "asyncpg" else "%s"
@@ -73,8 +101,8 @@ def _connection(target: Target) -> Connection:
     require_driver(target)
     if is_autocommit(target):
         raise AppendOutsideTransaction(
-            "Append needs an open transaction: the connection has the isolation level AUTOCOMMIT; "
-            "use another one for the business change and the append"
+            "Append and cancel need an open transaction: the connection has the isolation level AUTOCOMMIT; "
+            "use another one for the business change and this call"
         )
     if isinstance(target.get_transaction(), TwoPhaseTransaction):
         raise AppendOutsideTransaction(
@@ -87,8 +115,8 @@ def _connection(target: Target) -> Connection:
 def _flushed(session: Session) -> Connection:
     if not session.autobegin and not session.in_transaction():
         raise AppendOutsideTransaction(
-            "Append needs an open transaction: this Session has autobegin disabled; use `with session.begin():` "
-            "around the business change and the append"
+            "Append and cancel need an open transaction: this Session has autobegin disabled; "
+            "use `with session.begin():` around the business change and this call"
         )
     if session.autoflush:
         try:

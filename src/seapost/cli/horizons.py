@@ -14,6 +14,7 @@ from seapost.runtime.cli.output import Block, Table
 from seapost.runtime.databases import dsn_of
 from seapost.runtime.settings import DatabaseSettings, Settings
 from seapost.store import horizons as store
+from seapost.upkeep.deletion import default_horizon
 from seapost.upkeep.horizon import describe, holders_of, time_of
 
 _SECTIONS: Final = ("database", "consumer")
@@ -29,7 +30,8 @@ class HorizonReport(NamedTuple):
 
 def horizon_report(connection: psycopg.Connection[Any], settings: Settings, section: str) -> HorizonReport:
     """The horizons of the connected database and, if `horizon_days` is set, of the other one."""
-    days, unread = settings.maintenance.horizon_days, list[str]()
+    given, unread = settings.maintenance, list[str]()
+    days = given.horizon_days or (given.delete_after_days and default_horizon(given.delete_after_days))
     with ExitStack() as stack:
         connections = {section: connection}
         for name, database in _others(settings, section).items() if days else ():

@@ -18,6 +18,8 @@ _DIFFERENCES: Final = {
 }
 _LEFT_OUT: Final = {
     "beyond_horizon": "events up to this one have expired from the outbox, and the consumer may have lost some",
+    "cancelled": "named with --event, but cancelled or replaced by the application",
+    "deleted": "deleted by maintenance.delete_after_days, so it cannot be sent again",
     "expired": "at or below the consumer's receipt horizon, so it cannot be applied; see `seapost retention plan`",
     "not_matched": "named with --event, but unknown or without a delivery that this command can select",
     "quarantined": "run `seapost quarantine redeliver`",

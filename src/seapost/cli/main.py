@@ -6,59 +6,55 @@ Only the requested command's module is imported; importing all of them would dou
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
-from importlib import import_module
-from typing import Final
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING, Final
 
 import typer
 
 from seapost.runtime.cli.exit_codes import ExitCode
-from seapost.runtime.cli.failures import failure_of
-from seapost.runtime.cli.program import leave, new_program, run_program
+from seapost.runtime.cli.program import add_commands, leave, new_program, run_program
 
-COMMANDS: Final = (
-    "demo",
-    "dev",
-    "init",
-    "migrate",
-    "doctor",
-    "routes",
-    "dispatch",
-    "serve",
-    "consume",
-    "status",
-    "console",
-    "event",
-    "delivery",
-    "receipt",
-    "quarantine",
-    "redelivery",
-    "destination",
-    "stream",
-    "backpressure",
-    "projection",
-    "bootstrap",
-    "maintain",
-    "archive",
-    "retention",
-    "contracts",
-)
-"""In the order of the help. Each is a module of `commands`, with a function of its name, or an `app` of several."""
+if TYPE_CHECKING:
+    from seapost.runtime.cli.failures import Failure
+
+COMMANDS: Final = {
+    "demo": "demo:demo",
+    "dev": "dev:dev",
+    "init": "init:init",
+    "migrate": "migrate:migrate",
+    "doctor": "doctor:doctor",
+    "routes": "routes:app",
+    "dispatch": "dispatch:dispatch",
+    "serve": "serve:serve",
+    "consume": "consume:consume",
+    "status": "status:status",
+    "console": "console:console",
+    "event": "event:app",
+    "delivery": "delivery:app",
+    "receipt": "receipt:app",
+    "quarantine": "quarantine:app",
+    "redelivery": "redelivery:app",
+    "destination": "destination:app",
+    "stream": "stream:app",
+    "backpressure": "backpressure:app",
+    "projection": "projection:app",
+    "bootstrap": "bootstrap:app",
+    "maintain": "maintain:maintain",
+    "archive": "archive:app",
+    "retention": "retention:app",
+    "contracts": "contracts:app",
+}
+"""In the order of the help, with their places in `commands`."""
 
 
-def program(commands: Sequence[str] = COMMANDS) -> typer.Typer:
-    """The program with these commands."""
+def program(commands: Iterable[str] = COMMANDS, arguments: Sequence[str] = ()) -> typer.Typer:
+    """The program with these commands, or with those among them that a command line needs."""
     app = new_program(
         "seapost",
         "A transactional outbox and inbox for PostgreSQL.",
         "Flags override SEAPOST_* environment variables, which override the settings file.",
     )
-    for name in commands:
-        module = import_module(f"seapost.cli.commands.{name}")
-        if hasattr(module, "app"):
-            app.add_typer(module.app, name=name)
-        else:
-            _ = app.command(name)(getattr(module, name))
+    add_commands(app, "seapost.cli.commands", {name: COMMANDS[name] for name in commands}, arguments)
     return app
 
 
@@ -69,5 +65,11 @@ def main() -> None:
 
 def run(arguments: Sequence[str]) -> ExitCode:
     """Run one command line; returns its exit code and raises nothing."""
-    asked = [name for name in arguments[:1] if name in COMMANDS]
-    return ExitCode(run_program(program(asked or COMMANDS), "seapost", arguments, failure_of))
+    return ExitCode(run_program(program(arguments=arguments), "seapost", arguments, failure_of))
+
+
+def failure_of(error: BaseException) -> Failure:
+    """Describe an exception. Only a command that fails imports what that takes."""
+    from seapost.runtime.cli import failures  # noqa: PLC0415
+
+    return failures.failure_of(error)

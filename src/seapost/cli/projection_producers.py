@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Generator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Annotated, Any, Final
@@ -14,8 +14,11 @@ from psycopg.conninfo import conninfo_to_dict
 
 from seapost.database.pool import part_dsn
 from seapost.database.sessions import SessionOptions, connect
+from seapost.model.errors import EventsStay
+from seapost.projections.projection import Projection
 from seapost.runtime.databases import dsn_of
 from seapost.runtime.settings import DatabaseSettings, load_settings
+from seapost.store import deletion
 from seapost.upkeep.producers import Producers
 
 PART: Final = "projection"
@@ -36,6 +39,17 @@ def producers_of(*, consumer: bool, dsn: str | None, config: Path | None, local:
     if consumer and not settings.is_one_database and (settings.database.dsn or settings.database.embedded):
         others.insert(0, settings.database)
     return Producers({_name(one): partial(connected, one) for one in others})
+
+
+def refuse_deleting(producers: Producers, projection: Projection) -> None:
+    """Refuse a projection whose producer deletes its events. One that cannot be asked fails the proof instead."""
+    for name, opened in producers.databases.items():
+        with suppress(psycopg.Error), opened() as producer:
+            if deletion.deletes_any(producer, [event_type for event_type, _ in projection.pairs]):
+                raise EventsStay(
+                    f"A projection needs the history of its events, but the producer {name} deletes it. "
+                    "End its maintenance.delete_after_days first."
+                )
 
 
 def _name(database: DatabaseSettings) -> str:

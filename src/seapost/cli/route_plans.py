@@ -7,7 +7,6 @@ from collections.abc import Iterable, Sequence
 from dataclasses import asdict
 
 from seapost.contracts.delivery_set import DeliverySetMember
-from seapost.model.route_difference import RouteDifference
 from seapost.outbox import routes
 from seapost.outbox.application import Application
 from seapost.outbox.rollback import require_no_rollback
@@ -18,6 +17,7 @@ from seapost.runtime.databases import acting
 from seapost.runtime.deploy import migrator_settings
 from seapost.runtime.identity import actor_name
 from seapost.store.route_differences import missed
+from seapost.store.streams import subscriptions
 from seapost.telemetry.metrics import release
 
 
@@ -26,7 +26,7 @@ def deploy_all(
 ) -> tuple[list[dict[str, object]], list[Block]]:
     """Apply the routes of all these applications or of none; return the plans as JSON and as text."""
 
-    async def act() -> tuple[list[RoutePlan], list[RouteDifference]]:
+    async def act() -> tuple[list[RoutePlan], list[str]]:
         async with acting(migrator_settings(dsn, lock_timeout_seconds).database) as connection:
             if dry_run:
                 plans = [
@@ -49,9 +49,11 @@ def deploy_all(
                     )
                     for one in applications
                 ]
-            return plans, await missed(connection)
+            notices = [f"{one.message} {one.advice}" for one in await missed(connection)]
+            notices += [f"{one.stream}: {one.advice}" for one in await subscriptions(connection) if one.missed]
+            return plans, notices
 
-    plans, gaps = asyncio.run(act())
+    plans, notices = asyncio.run(act())
     blocks: list[Block] = []
     for found in plans:
         name = found.definition.delivery_set_version
@@ -62,7 +64,7 @@ def deploy_all(
             blocks += [f"+ route {one.event_type} to {one.destination}" for one in found.added]
             blocks += [*setting_changes(found), *removals(found), *found.warnings]
         blocks += breaking_changes(found)
-    blocks += [f"{one.message} {one.advice}" for one in gaps]
+    blocks += notices
     return [plan_document(found) for found in plans], blocks
 
 
@@ -97,8 +99,10 @@ def plan_document(found: RoutePlan) -> dict[str, object]:
             }
             for one in found.breaking
         ],
+        "schedules": list(found.schedules),
         "ordered": dict(found.ordered),
         "fairLanes": {name: {"from": before, "to": after} for name, (before, after) in found.fair_lanes.items()},
+        "tenantConcurrency": {name: {"from": old, "to": new} for name, (old, new) in found.tenant_concurrency.items()},
     }
 
 
@@ -137,8 +141,13 @@ def breaking_changes(found: RoutePlan, *, accepted: bool = False) -> list[str]:
 
 
 def setting_changes(found: RoutePlan) -> list[str]:
-    """A line for each declared destination setting that differs."""
+    """A line for each declared destination setting or schedule that differs."""
     lanes = [f"fair_lanes of {name}: from {before} to {after}" for name, (before, after) in found.fair_lanes.items()]
+    lanes += [
+        f"tenant_concurrency of {name}: from {before or 'no limit'} to {after or 'no limit'}"
+        for name, (before, after) in found.tenant_concurrency.items()
+    ]
+    lanes += found.schedules
     return lanes + [f"ordering of {name}: {'on' if ordered else 'off'}" for name, ordered in found.ordered.items()]
 
 

@@ -166,6 +166,13 @@ class ArchivedRedelivery(Contract):
     receipt_digest: Digest | None = None
 
 
+class ArchivedCancellation(Contract):
+    """The application cancelled the event, or replaced it with another."""
+
+    cancelled_at: Timestamp
+    replaced_by: _Uuid | None = None
+
+
 class EventFacts(_Large):
     """The archived metadata of an event that was appended in the archiving database."""
 
@@ -176,6 +183,7 @@ class EventFacts(_Large):
     deliveries: list[ArchivedDelivery]
     published_at: Timestamp | None = None
     redeliveries: list[ArchivedRedelivery] | None = None
+    cancellation: ArchivedCancellation | None = None
 
 
 class AcceptedFacts(_Large):

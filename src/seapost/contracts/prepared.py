@@ -28,6 +28,7 @@ class PreparedEvent(_Marked):
     Attributes:
         not_before: the earliest time to deliver it.
         next_revision: whether the database assigns the revision. The one in `envelope` is then only the minimum.
+        name: the name by which `cancel` and `replace` find it.
     """
 
     event_id: UUID
@@ -36,6 +37,7 @@ class PreparedEvent(_Marked):
     envelope: bytes
     not_before: datetime | None = None
     next_revision: bool = False
+    name: str | None = None
 
 
 def marked(event: PreparedEvent, generated: int, header: str | None = None) -> PreparedEvent:

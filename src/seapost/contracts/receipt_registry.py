@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from seapost.contracts.receipts import (
     ConsumerReceipt,
+    EndpointReceipt,
     ProjectionAppliedReceipt,
     ProjectionReceipt,
     PublishReceipt,
@@ -47,10 +48,13 @@ class ReceiptType:
 WEBHOOK_RECEIPT = ReceiptType(
     "WebhookReceipt", "1", WebhookReceipt, "webhook_receipt", "webhookReceipt", is_projection=False
 )
+ENDPOINT_RECEIPT = ReceiptType(
+    "EndpointReceipt", "1", EndpointReceipt, "endpoint_receipt", "endpointReceipt", is_projection=False
+)
 PUBLISH_RECEIPT = ReceiptType(
     "PublishReceipt", "1", PublishReceipt, "publish_receipt", "publishReceipt", is_projection=False
 )
-DISPATCHER_RECEIPTS = {one.name: one for one in (WEBHOOK_RECEIPT, PUBLISH_RECEIPT)}
+DISPATCHER_RECEIPTS = {one.name: one for one in (WEBHOOK_RECEIPT, ENDPOINT_RECEIPT, PUBLISH_RECEIPT)}
 """Every registry resolves these but none lists them, which keeps them out of the consumer acknowledgement (WHK-02)."""
 
 

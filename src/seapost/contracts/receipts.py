@@ -74,6 +74,16 @@ class WebhookReceipt(Receipt, prefix="webhookReceipt"):
     outcome: Literal["endpoint_answered_2xx"]
 
 
+class EndpointReceipt(Receipt, prefix="endpointReceipt"):
+    """As `WebhookReceipt`, for an endpoint that the application looked up. No fixed URL can satisfy its routes."""
+
+    endpoint_receipt_ref: Identifier
+    endpoint_receipt_schema_version: Literal["1"]
+    endpoint_receipt_digest_algorithm_version: Algorithm
+    endpoint_receipt_digest: Digest
+    outcome: Literal["endpoint_answered_2xx"]
+
+
 class PublishReceipt(Receipt, prefix="publishReceipt"):
     """The dispatcher's record that a broker acknowledged the event. The broker may still lose it."""
 

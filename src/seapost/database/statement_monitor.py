@@ -41,6 +41,9 @@ _SESSION: Final = re.compile(
 )
 _CATCHES: Final = re.compile(r"\b(?:rollback|exception)\b", re.IGNORECASE)  # a savepoint, or a DO block
 _SET: Final = re.compile(r'\s*(?:re)?set\s+(?:local\s+|session\s+)?([\w."]+)\s*(?:=|to\b|$)')
+_LASTING: Final = re.compile(
+    r"^\s*set\s+(?!(?:local|transaction|constraints)\b)|\bset_config\s*\((?![^)]*(?:\)s[^)]*)*,\s*true\s*\))"
+)
 _SET_IN_TEXT: Final = re.compile(r"\bset_config\s*\(\s*'([\w.]+)'|\bset\s+(?:local\s+)?(\w+(?:\.\w+)+)")
 
 
@@ -61,7 +64,7 @@ def classify(text: str) -> tuple[Scope, frozenset[str]]:
         return Scope.DATA, frozenset()
     text = text.lower()
     scope, names = Scope.DATA, set[str]()
-    for statement in _COMMENT_OR_LITERAL.sub(_blank, text).split(";"):
+    for statement in _statements(text):
         if _SESSION.search(statement):
             scope = Scope.SESSION
         elif not _DATA.match(statement) or _TRANSACTION.search(statement):
@@ -75,11 +78,22 @@ def classify(text: str) -> tuple[Scope, frozenset[str]]:
 
 def _keyword(text: str) -> str:
     """The first command or function that changes more than rows. It contains no data, so it can be logged."""
-    for statement in _COMMENT_OR_LITERAL.sub(_blank, text.lower()).split(";"):
+    for statement in _statements(text.lower()):
         found = _SESSION.search(statement) or _TRANSACTION.search(statement)
         if found or not _DATA.match(statement):
             return " ".join(found[0].split() if found else re.findall(r"[a-z]+", statement)[:1]).upper()
     return UNSEEN
+
+
+@lru_cache(maxsize=128)
+def _outlives_transaction(text: str) -> bool:
+    """Whether the statements may set a parameter for the session."""
+    return any(map(_LASTING.search, _statements(text.lower())))
+
+
+def _statements(text: str) -> list[str]:
+    """Without comments and literals."""
+    return _COMMENT_OR_LITERAL.sub(_blank, text).split(";")
 
 
 def _blank(found: re.Match[str]) -> str:
@@ -97,6 +111,7 @@ class StatementMonitor:
         scope: the widest scope since the last `reset`.
         floor: the minimum scope assumed for every handler, where the driver does not report all statements.
         parameters: names of the parameters that were set.
+        has_lasting_parameter: one of them may have been set for the session.
         discard: the connection must be closed instead of reused.
         may_hide_errors: a savepoint may have been rolled back since the last `reset`.
         announced: the number of pending exchanges whose text the monitor has seen.
@@ -106,6 +121,7 @@ class StatementMonitor:
         self.scope = self.floor = Scope.NOTHING
         self._statement = ""
         self.parameters: set[str] = set()
+        self.has_lasting_parameter = False
         self.discard = False
         self.may_hide_errors = False
         self.announced = 0
@@ -133,6 +149,7 @@ class StatementMonitor:
         self.widen(scope, text)
         if scope is not Scope.DATA:
             self.parameters |= names
+            self.has_lasting_parameter |= len(text) > CACHED_LENGTH_MAX or _outlives_transaction(text)
             self.may_hide_errors |= _CATCHES.search(text) is not None
         self.announced += 1
 

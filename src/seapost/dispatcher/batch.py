@@ -36,6 +36,7 @@ class Batch:
         renew_at: when the next renewal is due.
         epoch: the circuit breaker's epoch when the call started.
         settled: events whose outcomes are stored before the call ends.
+        is_started: the consumer has reported that it has started or finished every event.
     """
 
     claims: Sequence[Claim]
@@ -49,6 +50,7 @@ class Batch:
     renew_at: float = field(init=False)
     lost: set[UUID] = field(init=False, default_factory=set[UUID])
     settled: set[UUID] = field(init=False, default_factory=set[UUID])
+    is_started: bool = field(init=False, default=False)
     cancelled: Cancelled | None = field(init=False, default=None)
     call: asyncio.Future[Sequence[Outcome]] | None = field(init=False, default=None)
     cancelling: asyncio.Event = field(init=False, default_factory=asyncio.Event)
@@ -57,6 +59,11 @@ class Batch:
         """Count from before the claim was sent, so that the estimate expires before the lease does."""
         self.expires_at = self.sent_at + self.lease_seconds
         self.renew_at = self.sent_at + self.renew_every_seconds
+
+    @property
+    def has_tenant_limit(self) -> bool:
+        """Whether its leases count against `tenant_concurrency`."""
+        return self.claims[0].tenant is not None
 
     def may_call(self, now: float) -> bool:
         """Whether enough of the lease is left to start a call."""

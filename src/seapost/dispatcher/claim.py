@@ -1,4 +1,4 @@
-"""Claims the deliveries of one destination with `delivery_claim_v2`, which commits before any call (CLM-04).
+"""Claims the deliveries of one destination with `delivery_claim_v3`, which commits before any call (CLM-04).
 
 A low-water hint for each tenant shard, the `available_at` of its last claimed row, skips the dead index entries that an
 old snapshot keeps. Correctness does not depend on it (AMB-48): a sweep without the hint runs at startup, after the
@@ -20,9 +20,14 @@ from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.model.delivery import Claim
+from seapost.model.turns import DEFAULT_TENANT, SHARED_LIMIT, Turns
 from seapost.store import delivery
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
 
 SWEEP_PAUSE_FACTOR: Final = 20.0
+
+_LOG: Final = get_logger("seapost.dispatcher")
 
 
 class SweepTimer:
@@ -81,7 +86,11 @@ def next_lane(first_lane: int, claims: Sequence[Claim]) -> int:
 
 
 class Claimer:
-    """The claims of one destination; one at a time."""
+    """The claims of one destination; one at a time.
+
+    Attributes:
+        has_more: the last claim was empty only because it is still sorting a backlog by tenant.
+    """
 
     def __init__(self, context: Context, settings: DestinationSettings) -> None:
         self._context = context
@@ -90,6 +99,7 @@ class Claimer:
         self._suspects = SweepTimer(settings.sweep_seconds, context.clock)
         self._suspects_last = False
         self._suspects_out = False
+        self._has_warned = self.has_more = False
         self._first_lanes = {False: 0, True: 0}  # of ordinary claims and of suspects
 
     def sweep(self) -> None:
@@ -102,6 +112,7 @@ class Claimer:
 
         A probe prefers an ordinary delivery, because a suspect's failure would say little about the consumer.
         """
+        self.has_more = False
         suspects_first = self._are_suspects_due() and not self._suspects_last and not probing
         if suspects_first and (batch := await self._claim_suspects(limit)) is not None:
             return batch
@@ -115,6 +126,9 @@ class Claimer:
         if batch.suspects:
             self._suspects_out = False
 
+    def _note_more(self) -> None:
+        self.has_more = True
+
     def _are_suspects_due(self) -> bool:
         return self._suspects.due() and not self._suspects_out
 
@@ -122,13 +136,15 @@ class Claimer:
         low = self._hint.low()
         sent_at, claims = await self._claim(limit, low, suspects=False)
         self._hint.claimed(low, claims, self._context.clock() - sent_at)
+        if self.has_more and low is None:
+            self._hint.timer.force()  # the rest may lie before the hint
         self._suspects_last = False
         return self._batch(sent_at, claims, suspects=False)
 
     async def _claim_suspects(self, limit: int) -> Batch | None:
         sent_at, claims = await self._claim(limit, None, suspects=True)
         self._suspects_last = self._suspects_out = bool(claims)
-        if not claims:  # otherwise there may be more, so the timer stays due
+        if not claims and not self.has_more:  # otherwise there may be more, so the timer stays due
             self._suspects.swept(self._context.clock() - sent_at)
         return self._batch(sent_at, claims, suspects=True)
 
@@ -148,6 +164,7 @@ class Claimer:
                 members=self._context.members,
                 first_lane=self._first_lanes[suspects],
                 bytes_max=self._context.claim_bytes_max,
+                on_more=self._note_more,
             )
         self._first_lanes[suspects] = next_lane(self._first_lanes[suspects], claims)
         if claims:
@@ -158,4 +175,16 @@ class Claimer:
         if not claims:
             return None
         settings = self._settings
+        if claims[0].tenant is not None:
+            claims = self._in_turns(claims)
         return Batch(claims, sent_at, settings.lease_seconds, settings.renew_every_seconds, suspects)
+
+    def _in_turns(self, claims: list[Claim]) -> list[Claim]:
+        """Interleave the tenants, for consumers that start deliveries in the order given."""
+        turns = Turns[Claim]()
+        for claim in claims:
+            turns.add(claim.tenant, claim)
+            if claim.tenant == DEFAULT_TENANT and not self._has_warned:
+                self._has_warned = True
+                _LOG.warning(LogEvent.TENANT_MISSING, destination=self._settings.name, reason=SHARED_LIMIT)
+        return [turns.take() for _ in claims]

@@ -83,6 +83,12 @@ class Intake:
         self._claimer.finished(batch)
         if batch.suspects:
             self._wake.nudge()  # more suspects can be claimed now, and the lane with the lock may be asleep
+        self.leases_ended(batch)
+
+    def leases_ended(self, batch: Batch) -> None:
+        """Record that some deliveries of a batch are settled, which may bring their tenants below the limit."""
+        if batch.has_tenant_limit:
+            self._wake.restart()
 
     async def _try(self, heartbeat: LoopHeartbeat) -> Batch | None:
         """Claim once, or wait until a claim may succeed."""
@@ -109,8 +115,9 @@ class Intake:
         self._failures = 0
         if batch is None:
             self._breaker.abandoned(epoch)
-            heartbeat.rest()  # the poller has a heartbeat of its own
-            await self._wake.rest()
+            if not self._claimer.has_more:
+                heartbeat.rest()  # the poller has a heartbeat of its own
+                await self._wake.rest()
             return None
         batch.epoch = epoch
         self._was_partial = not self._is_full(batch, limit)

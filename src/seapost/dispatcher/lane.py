@@ -33,10 +33,13 @@ from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.deadline import NOT_SENT
 
+YIELD_SECONDS: Final = 0.05
+"""Under a limit per tenant, a call that has run this long offers its lane to other tenants."""
+
 _LOG: Final = get_logger("seapost.dispatcher")
 
 OnSlow = Callable[["Lane", Batch | None], None]
-"""Called with a lane's batch when its call only waits for slow events, and with None when that call has ended."""
+"""Called with a lane's batch when its call is slow, and with None when that call has ended."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +97,9 @@ class Lane:
             self._breaker.abandoned(batch.epoch)
             return await spans.settle(batch, self._settler.run_once(batch, [(one, NOT_SENT) for one in batch.claims]))
         self._expect_call()
-        early = EarlyOutcomes(batch, partial(self._settle_early, batch), partial(self._on_slow, self, batch))
+        early = EarlyOutcomes(batch, partial(self._settle_early, batch), partial(self._started, batch))
+        loop = asyncio.get_running_loop()
+        timer = loop.call_later(YIELD_SECONDS, self._on_slow, self, batch) if batch.has_tenant_limit else None
         try:
             delivered = await spans.deliver(batch, self._deliverer.run_once(batch, early.report))
             outcomes = await early.remaining(delivered.outcomes)
@@ -103,6 +108,8 @@ class Lane:
             self._breaker.abandoned(batch.epoch)
             raise
         finally:
+            if timer is not None:
+                timer.cancel()
             self._on_slow(self, None)
         if delivered.answers:
             self._watch.observe(delivered.answers, delivered.seconds)
@@ -120,6 +127,10 @@ class Lane:
             self._wake.nudge()
         return settled
 
+    def _started(self, batch: Batch) -> None:
+        batch.is_started = True
+        self._on_slow(self, batch)
+
     def _expect_call(self) -> None:
         self.heartbeat.expect(self._settings.call_seconds_max + CANCEL_SECONDS_MAX)
 
@@ -130,6 +141,7 @@ class Lane:
             await spans.settle(batch, self._settler.run_once(batch, outcomes))
         except Exception as error:  # noqa: BLE001 - these leases expire, and the call goes on
             _LOG.error(LogEvent.SETTLE_FAILED, destination=self._settings.name, exc_info=error)
+        self._intake.leases_ended(batch)
         self._expect_call()
 
     async def _pause(self, claim: Claim) -> None:

@@ -1,7 +1,8 @@
 """Runs the lanes of one destination, and replaces a lane whose call only waits for slow events (DLV-21).
 
 Such a lane finishes its batch and ends. A lane whose events wait for the consumer's capacity is not replaced, so a
-destination claims no more than its consumer can start, plus one batch per lane.
+destination claims no more than its consumer can start, plus one batch per lane. Under a limit per tenant calls are
+small, and one tenant's could hold every lane. Such lanes are replaced too, up to `batch_size` deliveries in all.
 """
 
 from __future__ import annotations
@@ -37,6 +38,7 @@ class Lanes:
         self._numbers = count(1)
         self._group = asyncio.TaskGroup()
         self._replaced: dict[Lane, int] = {}  # with the bytes of its batch
+        self._unstarted: dict[Lane, int] = {}  # the replaced lanes whose events may still wait, with their number
         self._candidates: dict[Lane, Batch] = {}
         self.all = [self._new_lane(next(self._numbers), self._on_slow) for _ in range(settings.lanes)]
 
@@ -53,7 +55,10 @@ class Lanes:
         if batch is None:
             self._candidates.pop(lane, None)
         elif not self._settings.has_fixed_lanes:
-            self._candidates[lane] = batch
+            if lane not in self._replaced:
+                self._candidates[lane] = batch
+            elif batch.is_started:
+                self._unstarted.pop(lane, None)
             self._replace()
 
     def _replace(self) -> None:
@@ -61,16 +66,20 @@ class Lanes:
         for lane, batch in list(self._candidates.items()):
             if len(self._replaced) >= SLOW_CALLS_MAX or self._context.stopping.requested.is_set():
                 return
+            if not batch.is_started and sum(self._unstarted.values()) + len(batch.claims) > self._settings.batch_size:
+                continue
             size = sum(len(claim.envelope) for claim in batch.claims)
             if not self._replaced or sum(self._replaced.values()) + size <= bytes_max:
                 del self._candidates[lane]
                 self._replaced[lane] = size
+                self._unstarted[lane] = 0 if batch.is_started else len(batch.claims)
                 lane.retire()
                 self.all = [*self.all, self._new_lane(next(self._numbers), self._on_slow)]  # other threads read it
                 self._start(self.all[-1])
 
     def _ended(self, lane: Lane, task: asyncio.Task[None]) -> None:
         if self._replaced.pop(lane, None) is not None:
+            self._unstarted.pop(lane, None)
             self.all = [one for one in self.all if one is not lane]
             if not task.cancelled():
                 self._replace()

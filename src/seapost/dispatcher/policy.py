@@ -70,7 +70,7 @@ def is_consumer_failure(outcome: Outcome) -> bool:
     A handler's own retry concerns its event alone, so many of them are not an outage.
     """
     return isinstance(outcome, Retryable) and not (
-        outcome.answered and outcome.reached and outcome.code not in _CONSUMER_CODES
+        outcome.per_endpoint or (outcome.answered and outcome.reached and outcome.code not in _CONSUMER_CODES)
     )
 
 
@@ -111,7 +111,7 @@ def decide(
         return RetryDecision(delay, code, reference, counted=False, lost=claim.lost_count > 0)
     counted = code not in UNCOUNTED_CODES if outcome.counted is None else outcome.counted
     lost = not outcome.answered
-    if not outcome.reached and claim.lost_count > 0:
+    if not (outcome.reached or outcome.per_endpoint) and claim.lost_count > 0:
         # A suspect may have crashed the consumer. Until that is back, it stays a suspect and uses no attempt (F20).
         counted, lost = False, True
     # As in the database, an attempt without an answer counts only if the delivery was claimed alone.

@@ -88,6 +88,11 @@ class Wake:
         """End the current wait, because a delivery may be due or the dispatcher is stopping."""
         self._nudged.set()
 
+    def restart(self) -> None:
+        """Nudge, and repeat the short waits if that claim is empty: another claim may hold the tenant for a moment."""
+        self._stage = 0
+        self.nudge()
+
     async def rest(self) -> None:
         """After an empty claim, wait until it is time for the next one."""
         if not self.declared and await self._declare():

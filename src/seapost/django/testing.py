@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from typing import Literal
 
 from django.apps import apps
 from django.db import connections
@@ -19,14 +20,17 @@ from seapost.testing.drain import ATTEMPTS_MAX
 
 
 def run_until_idle(
-    *consumers: Inbox | testing.FakeConsumer, attempts_max: int = ATTEMPTS_MAX, advance: timedelta | None = None
+    *consumers: Inbox | testing.FakeConsumer,
+    attempts_max: int = ATTEMPTS_MAX,
+    advance: timedelta | Literal["tick"] | None = None,
 ) -> testing.Drained:
     """Deliver committed events until none is due. Use it in a `TransactionTestCase`.
 
     Args:
         consumers: by default the project's inboxes. Other destinations are skipped.
         attempts_max: maximum attempts per delivery in this call.
-        advance: first shorten these consumers' delays and retry waits by this much.
+        advance: first shorten these consumers' delays and retry waits by this much, and append the periodic events
+            of that time. `"tick"` advances to the next of those.
 
     Raises:
         InvalidSetting: Django is not using a test database.
@@ -40,7 +44,9 @@ def run_until_idle(
             "which Django creates one, or name this database in TEST['NAME'] if it is only for tests."
         )
     return testing.run_until_idle(
-        testing.TestDatabase(connection.settings_dict["NAME"], project.dsn()),
+        testing.TestDatabase(
+            connection.settings_dict["NAME"], project.dsn(), applications={one.name: one for one in found.applications}
+        ),
         *(consumers or found.inboxes),
         attempts_max=attempts_max,
         receipts=merged_receipts([one.receipts for one in found.applications]),

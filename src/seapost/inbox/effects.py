@@ -9,7 +9,6 @@ scheduler instead; if its request has ended, the result is kept for the redelive
 from __future__ import annotations
 
 import asyncio
-from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field
@@ -27,11 +26,12 @@ from seapost.inbox.handler import EffectLimits, Handler
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import require_committed
 from seapost.inbox.scheduling.answers import DEFERRED, Answers
-from seapost.inbox.scheduling.backlog import Call, Pending
+from seapost.inbox.scheduling.backlog import Call, Pending, tenant_of
 from seapost.inbox.scheduling.pacing import EVENTS_MAX
 from seapost.inbox.scheduling.workers import CLOSE_SECONDS, Ended, Workers, error_of
 from seapost.inbox.transaction import new_receipt, span
 from seapost.model.outcome import Outcome
+from seapost.model.turns import Turns
 from seapost.store import handler_transaction as store
 from seapost.store.inbox import KnownReceipt
 from seapost.telemetry import metrics
@@ -58,7 +58,7 @@ class _Queue:
     """The calls of one handler; `seconds` follows the slowest recent one, so that few outlive their request."""
 
     limits: EffectLimits
-    waiting: deque[_Effect] = field(default_factory=deque[_Effect])
+    waiting: Turns[_Effect] = field(default_factory=Turns[_Effect])
     running: dict[Ended, tuple[_Effect, asyncio.TimerHandle]] = field(
         default_factory=dict[Ended, tuple[_Effect, asyncio.TimerHandle]]
     )
@@ -141,7 +141,7 @@ class Effects:
         """Wait briefly for running effects and their receipts, and abandon the rest."""
         for queue in self._queues.values():
             while queue.waiting:
-                self._answer(queue.waiting.pop(), DEFERRED)
+                self._answer(queue.waiting.take(), DEFERRED)
         if self._open:
             await asyncio.wait([effect.outcome for effect in self._open.values()], timeout=CLOSE_SECONDS)
         self.abandoned += sum(one.started_at is not None and not one.outcome.done() for one in self._open.values())
@@ -196,13 +196,13 @@ class Effects:
                 effect.started_at = monotonic()
                 self._record(effect)
             else:
-                self._queues[item.handler.event].waiting.append(effect)
+                self._queues[item.handler.event].waiting.add(tenant_of(item), effect)
         for queue in self._queues.values():
             self._pump(queue)
 
     def _pump(self, queue: _Queue) -> None:
         while queue.waiting and len(queue.running) < queue.limits.concurrency:
-            effect = queue.waiting.popleft()
+            effect = queue.waiting.take()
             item = effect.item
             if effect.outcome.done() or effect.call.is_stopping() or not effect.call.has_time_for(queue.seconds):
                 self._answer(effect, DEFERRED)

@@ -120,6 +120,7 @@ class Receiving:
             return [NonRetryable(ErrorCode.IDENTITY_CONFLICT)] * len(deliveries)
         is_caller_stopping = IS_STOPPING.get()
         call = Call(request.timeout_seconds, lambda: self._is_stopping or is_caller_stopping())
+        call.has_tenant_limit = request.has_tenant_limit
         try:
             async with asyncio.timeout(request.timeout_seconds):
                 if not self.inbox.require_registration:

@@ -46,6 +46,7 @@ _LABELS: Final = {
     "transport cannot send it; register it with `seapost routes apply --consumer`.",
     "delivery_set_unregistered": "The consumer's database lacks this route version.",
     "disconnected": "The connection to the consumer broke during the call; check whether it crashed.",
+    "endpoint_waiting": "The event was not sent, because its endpoint is busy, failing or has asked for a pause.",
     "handler": "The handler raised `{}`; the consumer's log has the traceback. With `log.error_details`, users "
     "who may read payloads see it here too, and the message.",
     "http": "The endpoint answered with HTTP status {}.",
@@ -55,10 +56,14 @@ _LABELS: Final = {
     "http-410": "The event or the endpoint is gone (HTTP 410). If it is the endpoint, change its `url` or retire it.",
     "http-429": "The endpoint limits the rate of requests (HTTP 429).",
     "inbox_unavailable": "The consumer cannot reach its database.",
+    "lookup": "The application's endpoint lookup failed with `{}`; the dispatcher's log has the location.",
+    "lookup_waiting": "The event was not looked up, because other lookups for its tenant or key do not return.",
     "no_consumer": "Check that `seapost consume` runs and that both sides' keys match.",
+    "no_endpoint": "The application's lookup returned no endpoint. The event is sent once it does.",
     "no_handler": "Deploy a handler for this event type and version. Its deliveries are retried for the destination's "
     "`rollout_seconds`, and then quarantined.",
     "no_results": "The consumer started the batch, but returned no results.",
+    "on_gone": "The endpoint answered 410, and `on_gone` failed with `{}`. The next 410 calls it again.",
     "results_lost": "The consumer shut down, or the broker lost a message.",
     "route_mismatch": "The destination's `url` or `nats_mode` does not match the kind of its route.",
     STALLED: "The dispatcher's own process could not send the request; see its log, and restart it if this lasts.",

@@ -52,6 +52,7 @@ class Claim:
         lane: its fair lane; 0 if the destination has only one.
         definition: the canonical bytes of its delivery set, if the consumer has asked for them.
         revisions: the unrouted revisions of its aggregate, if a projection waits for one.
+        tenant: its tenant as kind/ID, if the destination has `tenant_concurrency`.
     """
 
     destination: str
@@ -67,6 +68,7 @@ class Claim:
     lane: int = 0
     definition: bytes | None = None
     revisions: tuple[UnroutedRevision, ...] = ()
+    tenant: str | None = None
 
     @property
     def batch_size(self) -> int:

@@ -40,7 +40,7 @@ class EventSummary:
     aggregate_id: str
     aggregate_revision: int
     created_at: datetime
-    state: Literal["published", "pending", "quarantined", "retired", "unrouted"]
+    state: Literal["published", "pending", "quarantined", "retired", "cancelled", "unrouted"]
     correlation_id: str | None
 
 

@@ -128,6 +128,7 @@ class Retryable:
             endpoint) neither makes a delivery a suspect nor clears it (F20).
         counted: whether the attempt counts towards `max_attempts`; by default the code decides.
         gone: whether the endpoint says that it no longer exists, which pauses the destination (WHK-06).
+        per_endpoint: the failure concerns one of many endpoints, and says nothing about the destination (WHK-05).
         message, traceback: why it failed, to store with the attempt. They may hold application data. Both are made
             printable and cut, to 500 and 8,000 characters, and play no part in comparisons.
     """
@@ -139,6 +140,7 @@ class Retryable:
     reached: bool = True
     counted: bool | None = None
     gone: bool = False
+    per_endpoint: bool = field(default=False, kw_only=True, repr=False)
     message: str | None = field(default=None, kw_only=True, compare=False, repr=False)
     traceback: str | None = field(default=None, kw_only=True, compare=False, repr=False)
 

@@ -5,22 +5,32 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
-from typing import Final, Literal
+from typing import Final, Literal, TypedDict
 
 NAME: Final = r"^[a-z][a-z0-9_.-]{0,99}$"
 """Of a stream, a subscriber or a producer."""
 
 State = Literal[
-    "gap", "forked", "late", "rejected", "version_not_routed", "stopped", "paused", "silent", "unordered", "ok"
-]
+    "start_unknown", "gap", "forked", "late", "rejected", "version_not_routed", "stopped", "paused", "blocked",
+    "silent", "restored", "unordered", "missed", "upstream", "ok",
+]  # fmt: skip
 
 _DISMISS: Final = "`seapost stream dismiss {stream} %s --case ID`"
+_REPUBLISH: Final = "`seapost stream republish --stream {stream} --subscriber {subscriber}{since} --case ID`"
+_PAUSE: Final = "First run `seapost destination pause {name}`, so that it sorts its history by revision."
+_RESUME: Final = (
+    "When nothing is missed, awaited or held, run `seapost destination resume {name}`. "
+    "A key that it has already been given gets its history out of order."
+)
 _ADVICE: Final[dict[State, str]] = {
-    "gap": "Messages are missing. At each producer, run "
-    "`seapost stream republish DESTINATION --subscriber {subscriber}{since} --case ID`. "
+    "start_unknown": "The broker knows {subscriber}, but this database does not, so intake takes nothing. After a "
+    "restore, set subscriptions.{stream}.start to the time of the first start, and restart. To go without the earlier "
+    f"events, run {_DISMISS % 'start'}.",
+    "gap": f"Messages are missing. At each producer, run {_REPUBLISH}. "
     f"If no producer has them any more, give them up here with {_DISMISS % 'gaps'}.",
     "forked": "A restored producer has lost events that it had published; `seapost stream status {stream}` lists their "
-    f"keys. Correct those, then let them go on with {_DISMISS % 'forked'}.",
+    f"keys. Correct those, then let them go on with {_DISMISS % 'forked'}. "
+    "If it is a second producer instead, this ends when the first is heard again.",
     "late": "Events are older than what an ordered destination has been given; `seapost stream status {stream}` lists "
     f"their keys. Skip them with {_DISMISS % 'late'}, or deliver them out of order with {_DISMISS % 'order'}.",
     "rejected": "Messages could not enter the outbox; `seapost stream status {stream}` lists them. "
@@ -28,11 +38,35 @@ _ADVICE: Final[dict[State, str]] = {
     "version_not_routed": "Events wait for a route to their version; route it, or declare it without a route.",
     "stopped": "No process reads the broker; check the dispatcher and its log. "
     f"If the subscription has ended, run {_DISMISS % 'stopped'}.",
-    "paused": "Intake waits for a destination's backlog to shrink.",
+    "paused": "Intake waits for a destination's backlog to shrink. If the "
+    "destination has to stay paused, raise subscriptions.{stream}.backlog_max and restart.",
+    "blocked": "Events wait for earlier ones of their keys in {blocked_by}; `seapost stream status` says what to do.",
     "silent": "A producer sends no heartbeat, so a loss would go unnoticed; check its dispatcher.",
-    "unordered": "A destination needs order, but a producer's route to the stream lacks ordered=True.",
+    "restored": "This database was restored or has failed over. This ends when intake has caught up and heard every "
+    "producer. If it stays, a producer was restarted or restored too, and the broker no longer has what it published "
+    "before. Events that both databases have lost cannot be listed; correct them from your own records, then run "
+    f"{_DISMISS % 'restored'}.",
+    "unordered": "A destination needs order, but a producer's route to the stream lacks ordered=True. Add it there, "
+    "and apply the routes.",
+    "missed": f"Give up what you do not want, or what is beyond a horizon, with {_DISMISS % 'missed'}.",
+    "upstream": "A relay's subscription to {upstream} is not ok; run `seapost stream status` there.",
     "ok": "",
 }
+
+
+class Missed(TypedDict):
+    """History that a destination lacks. Intake has either `skipped` it, or appended it before the route existed."""
+
+    type: str
+    destination: str
+    skipped: bool
+    ordered: bool
+    since: str
+
+
+def unknown_start(stream: str, subscriber: str) -> str:
+    """Why intake does not begin, and what to do."""
+    return _ADVICE["start_unknown"].format(stream=stream, subscriber=subscriber)
 
 
 def ambiguity(stream: str, types: Sequence[str]) -> str:
@@ -62,6 +96,10 @@ class SubscriptionStatus:
         forked_keys: keys with events that a restored producer has lost.
         unheard_producers: the names in the setting `producers` that no heartbeat has had.
         ambiguous_types: taken only by default, although this database publishes them to the stream itself.
+        is_stopped: no process reads the broker, whatever the state.
+        missed: the history that routes lack, because they were applied after it had arrived.
+        upstream: the streams that a producer relays, and whose subscriptions are not `ok` there.
+        blocked_by: the other streams of this database that hold earlier events of this one's keys.
     """
 
     stream: str
@@ -84,20 +122,48 @@ class SubscriptionStatus:
     forked_keys: int = 0
     unheard_producers: Sequence[str] = ()
     ambiguous_types: Sequence[str] = ()
+    is_stopped: bool = False
+    missed: Sequence[Missed] = ()
+    upstream: Sequence[str] = ()
+    blocked_by: Sequence[str] = ()
 
     @property
     def advice(self) -> str:
         """What the state means and what to do, and any warning; empty for `ok` without one."""
         since = f" --since {_text(self.republish_since)}" if self.republish_since else ""
-        parts = [_ADVICE[self.state].format(stream=self.stream, subscriber=self.subscriber, since=since)]
+        values = {"stream": self.stream, "subscriber": self.subscriber, "since": since}
+        values |= {"upstream": ", ".join(self.upstream), "blocked_by": ", ".join(self.blocked_by)}
+        parts = [] if self.state == "missed" else [_ADVICE[self.state].format(**values)]
+        if self.missed:  # the pause also precedes the repair of a gap, which can bring a part of the history
+            ordered = sorted({one["destination"] for one in self.missed if one["ordered"]})
+            pauses, resumes = ([text.format(name=name) for name in ordered] for text in (_PAUSE, _RESUME))
+            parts = [*pauses, *parts, *self._history(), *resumes, _ADVICE["missed"].format(**values)]
+        if self.is_stopped and self.state not in {"stopped", "start_unknown"}:
+            parts.append(_ADVICE["stopped"].format(**values))
         if self.state == "silent" and self.unheard_producers:
             names, setting = ", ".join(self.unheard_producers), f"subscriptions.{self.stream}.producers"
-            parts.append(f"Expected and not heard: {names}. If one is gone, remove it from {setting}.")
+            parts.append(f"Expected and not heard: {names}. If one is gone, remove it from {setting} and restart.")
         if self.state == "silent" and self.silent_producers:
             parts.append(f"If it is gone, run {_DISMISS % 'silent'}.".format(stream=self.stream))
         if self.ambiguous_types:
             parts.append(ambiguity(self.stream, self.ambiguous_types))
         return " ".join(filter(None, parts))
+
+    def _history(self) -> list[str]:
+        parts: list[str] = []
+        if skipped := [one for one in self.missed if one["skipped"]]:
+            types, since = ", ".join(sorted({one["type"] for one in skipped})), min(one["since"] for one in skipped)
+            command = _REPUBLISH.format(stream=self.stream, subscriber=self.subscriber, since=f" --since {since}")
+            parts.append(f"Intake skipped {types} events before they had a route. At each producer, run {command}.")
+        stored = [one for one in self.missed if not one["skipped"]]
+        for name in sorted({one["destination"] for one in stored}):
+            own = [one for one in stored if one["destination"] == name]
+            types, since = " --type ".join(one["type"] for one in own), min(one["since"] for one in own)
+            parts.append(
+                f"{name} lacks events that arrived before its route. "
+                f"Run `seapost destination replay {name} --undelivered --type {types} --since {since} --case ID`."
+            )
+        return parts
 
     def to_json(self) -> dict[str, object]:
         """The fields in camel case, with times as text."""

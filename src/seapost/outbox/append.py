@@ -26,6 +26,7 @@ from seapost.contracts.envelope import (
 )
 from seapost.contracts.envelope_writer import write_from_template
 from seapost.contracts.events import DEFAULT_PRODUCERS, reader_of
+from seapost.contracts.identifiers import check_identifier
 from seapost.contracts.prepared import (
     GENERATED_PRODUCER,
     GENERATED_REVISION,
@@ -69,6 +70,7 @@ class EventOptions(TypedDict, total=False):
         producer: the producer name, if the event class declares none. Defaults to that of its `Application`.
         not_before: a timezone-aware datetime, at most 10 years ahead, before which the event is not delivered.
         min_revision: the lowest revision that `revision="next"` may assign, for a key that had explicit revisions.
+        name: 1 to 200 characters by which `cancel` and `replace` find the event. No waiting event may have it.
     """
 
     tenant: Tenant
@@ -78,6 +80,7 @@ class EventOptions(TypedDict, total=False):
     producer: str
     not_before: datetime | None
     min_revision: int
+    name: str | None
 
 
 def prepare(
@@ -108,9 +111,9 @@ def prepare(
 def _prepare(
     event: Event, key: Key | None, revision: Revision | None, traceparent: str | None, options: EventOptions
 ) -> PreparedEvent:
-    for name in options:
-        if name not in EventOptions.__optional_keys__:
-            message = f"Unknown option {name}; the options are {', '.join(sorted(EventOptions.__optional_keys__))}"
+    for option in options:
+        if option not in EventOptions.__optional_keys__:
+            message = f"Unknown option {option}; the options are {', '.join(sorted(EventOptions.__optional_keys__))}"
             raise ContractError(message, rule="unknown_field")
     given, correlation, occurred_at = options.get("event_id"), options.get("correlation"), options.get("occurred_at")
     identity = given or new_event_id()
@@ -142,6 +145,8 @@ def _prepare(
     generated |= _producer_mark(event, options.get("producer"), revision)
     if (not_before := options.get("not_before")) is not None or revision == "next":
         prepared = replace(prepared, not_before=_not_before(not_before), next_revision=revision == "next")
+    if (name := options.get("name")) is not None:
+        prepared = replace(prepared, name=check_identifier(name, "/name"))
     return marked(prepared, generated if given else 0)  # a generated ID can only recur with identical bytes
 
 
@@ -189,7 +194,7 @@ def append(
 
     Raises:
         AppendOutsideTransaction: the connection is in autocommit mode and no transaction is open.
-        EventConflict: the ID is already stored with different content.
+        EventConflict: the ID is stored with other content or options or was cancelled, or a waiting event has the name.
         EventNotRoutable: the active delivery set does not contain the event.
         NoActiveDeliverySet: no delivery set is active in this database.
         BackPressure: a destination's backlog has reached its limit.
@@ -246,17 +251,23 @@ async def append_many_async(connection: psycopg.AsyncConnection[Any], events: It
 def batch_of(events: Iterable[PreparedEvent]) -> Batch:
     """Build the arguments of one append call. Raises the same errors as `envelopes_of`."""
     events = list(events)
-    # An event pickled by release 0.1 has no mark, `next_revision` or `not_before`.
-    plain = [one.envelope for one in events if mark_of(one) == 0 and not (one.next_revision or one.not_before)]
+    # An event pickled by release 0.1 has no mark, `next_revision`, `not_before` or `name`.
+    plain = [
+        one.envelope for one in events if mark_of(one) == 0 and not (one.next_revision or one.not_before or one.name)
+    ]
     if len(plain) == len(events) <= EVENTS_PER_CALL_MAX:
         return _with_headers(events, plain, None)
     generated = [mark_of(event) or 0 for event in events]
     assigned = [bool(getattr(event, "next_revision", False)) for event in events]
     times = [getattr(event, "not_before", None) for event in events]
-    if not any(assigned) and not any(times):
+    names = [getattr(event, "name", None) for event in events]
+    is_named = any(name is not None for name in names)
+    if not any(assigned) and not any(times) and not is_named:
         return _with_headers(events, envelopes_of(events), generated if any(generated) else None)
     generated = [mark | GENERATED_REVISION * assign for mark, assign in zip(generated, assigned, strict=True)]
-    return Batch(envelopes_of(events), generated, [_not_before(time) for time in times])
+    return Batch(
+        envelopes_of(events), generated, [_not_before(time) for time in times], names=names if is_named else None
+    )
 
 
 def _with_headers(events: list[PreparedEvent], envelopes: list[bytes], generated: list[int] | None) -> Batch:
@@ -306,6 +317,6 @@ def require_transaction(connection: psycopg.Connection[Any] | psycopg.AsyncConne
         )
     if connection.autocommit and connection.info.transaction_status is TransactionStatus.IDLE:
         raise AppendOutsideTransaction(
-            "Append needs an open transaction: the connection is in autocommit mode; "
-            "use `with connection.transaction():` around the business change and the append"
+            "Append and cancel need an open transaction: the connection is in autocommit mode; "
+            "use `with connection.transaction():` around the business change and this call"
         )

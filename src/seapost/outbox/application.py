@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Literal
 
 from seapost.contracts.delivery_set import (
     DeliverySetDefinition,
@@ -14,18 +14,23 @@ from seapost.contracts.delivery_set import (
 )
 from seapost.contracts.events import DEFAULT_PRODUCERS, UNNAMED_PRODUCER, EventRegistry
 from seapost.contracts.identifiers import check_name
-from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, PUBLISH_RECEIPT, WEBHOOK_RECEIPT
+from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, ENDPOINT_RECEIPT, PUBLISH_RECEIPT, WEBHOOK_RECEIPT
+from seapost.inbox.endpoint_lookup import EndpointLookup
 from seapost.model.errors import ContractError
 from seapost.outbox import route_check
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Callable, Iterator, Mapping, Sequence
+    from datetime import datetime
 
+    from seapost.contracts.envelope import Tenant
     from seapost.contracts.events import Event
     from seapost.contracts.receipt_registry import ReceiptRegistry
     from seapost.model.delivery_set import ProjectionTarget
+    from seapost.outbox.periodic import Schedule
 
 FAIR_LANES_MAX: Final = 256
+TENANT_CONCURRENCY_MAX: Final = 10_000
 DEFAULT_RECEIPT: Final = ("ConsumerReceipt", "1")
 DEFAULT_PROJECTION_RECEIPT: Final = ("ProjectionAppliedReceipt", "1")
 
@@ -42,10 +47,14 @@ class Destination:
         projection: the projection version, for projection receipts.
         mandatory: whether events are delivered here. If false, no deliveries are created.
         fair_lanes: number of tenant shards, so that one tenant's backlog does not delay the others. 1 is a single
-            queue; None keeps the database's value. Applied with the routes, but not part of the delivery set.
+            queue; None keeps the database's value, or is 256 with an `EndpointLookup`. Applied with the routes, but
+            not part of the delivery set.
         ordered: whether each key is delivered in revision order, one event at a time. Applied like `fair_lanes`.
-        webhook: whether the destination is a plain HTTP endpoint, whose 2xx response completes a delivery.
+        webhook: whether the destination is a plain HTTP endpoint, whose 2xx response completes a delivery. With an
+            `EndpointLookup`, each event has its own endpoint.
         publish_only: whether a broker's acknowledgement completes a delivery, for subscribers that do not run Seapost.
+        tenant_concurrency: the most deliveries of one tenant that run at once, in all dispatchers together. 0 removes
+            the limit. Events without a tenant count as one tenant. Applied like `fair_lanes`.
     """
 
     name: str
@@ -55,13 +64,15 @@ class Destination:
     mandatory: bool = True
     fair_lanes: int | None = None
     ordered: bool | None = None
-    webhook: bool = False
+    webhook: bool | EndpointLookup = False
     publish_only: bool = False
+    tenant_concurrency: int | None = None
 
     def __post_init__(self) -> None:
         """Reject invalid and contradictory options."""
-        if not isinstance(self.ordered, bool | None) or not isinstance(self.webhook, bool):
-            raise ContractError(f"ordered and webhook of {self.name} must be True or False", rule="wrong_type")
+        if not isinstance(self.ordered, bool | None) or not isinstance(self.webhook, bool | EndpointLookup):
+            message = f"ordered and webhook of {self.name} must be True or False, or webhook an EndpointLookup"
+            raise ContractError(message, rule="wrong_type")
         if self.webhook and (self.receipt or self.projection):
             raise ContractError(f"Webhook {self.name} must not have a receipt or projection", rule="webhook")
         if not isinstance(self.publish_only, bool):
@@ -69,6 +80,10 @@ class Destination:
         if self.publish_only and (self.webhook or self.receipt or self.projection):
             message = f"publish_only of {self.name} must not be combined with webhook, receipt or projection"
             raise ContractError(message, rule="publish_only")
+        limit = self.tenant_concurrency
+        if limit is not None and (type(limit) is not int or not 0 <= limit <= TENANT_CONCURRENCY_MAX):
+            rule = f"must be an integer from 1 to {TENANT_CONCURRENCY_MAX}, or 0 for no limit"
+            raise ContractError(f"tenant_concurrency of {self.name} {rule}", rule="tenant_concurrency")
         lanes = self.fair_lanes
         if lanes is not None and (type(lanes) is not int or not 1 <= lanes <= FAIR_LANES_MAX):
             raise ContractError(
@@ -97,9 +112,12 @@ class Application:
         self._projected: set[str] = set()
         self.events = EventRegistry()
         self.receipts = receipts or DEFAULT_RECEIPTS
+        self.endpoint_lookups: dict[tuple[str, type[Event]], EndpointLookup] = {}
         self._members: dict[tuple[str, str, str], DeliverySetMember] = {}
         self._fair_lanes: dict[str, int] = {}
+        self._tenant_concurrency: dict[str, int] = {}
         self._ordered: dict[str, bool] = {}
+        self._schedules: dict[str, Schedule] = {}
 
     @property
     def ordered(self) -> Mapping[str, bool]:
@@ -108,8 +126,51 @@ class Application:
 
     @property
     def fair_lanes(self) -> Mapping[str, int]:
-        """The number of tenant shards of each destination that declares `fair_lanes`."""
-        return dict(self._fair_lanes)
+        """The number of tenant shards of each destination that declares `fair_lanes` or has an endpoint lookup."""
+        looked_up = {name for name, _ in self.endpoint_lookups if not self.tenant_concurrency.get(name)}
+        return dict.fromkeys(sorted(looked_up), FAIR_LANES_MAX) | self._fair_lanes
+
+    @property
+    def schedules(self) -> Sequence[Schedule]:
+        """The periodic events, by name. For Seapost's own use."""
+        return [self._schedules[name] for name in sorted(self._schedules)]
+
+    def periodic(
+        self,
+        name: str,
+        cron: str,
+        event: Event | Callable[[datetime], Event],
+        *,
+        timezone: str = "UTC",
+        missed: Literal["all", "latest"] = "all",
+        tenant: Tenant | None = None,
+    ) -> None:
+        """Append an event at each tick of a cron expression, once, while a `Worker` has this application (PER-01).
+
+        Args:
+            name: identifies the schedule within the application. Under a new name, it starts again.
+            cron: five fields: minute, hour, day of the month, month and weekday.
+            event: the event, or a function that gets the tick, in `timezone`, and returns it. The function can run more
+                than once for a tick. The event's `occurred_at` is the tick.
+            timezone: an IANA name.
+            missed: which of the ticks that passed while no worker ran are appended. With `all`, the ticks are
+                consecutive revisions of one key, so an ordered destination gets them in order.
+            tenant: as in `append`.
+
+        Raises:
+            ContractError: an argument is invalid, or the name is taken.
+        """
+        from seapost.outbox.cron import Cron  # noqa: PLC0415 - most applications have no schedule
+        from seapost.outbox.periodic import Schedule  # noqa: PLC0415
+
+        schedule = Schedule(self.name, name, Cron(cron, timezone), event, missed, tenant, self.events)
+        if self._schedules.setdefault(name, schedule) is not schedule:
+            raise ContractError(f"{self.name} already has a schedule named {name}", pointer="/name", rule="duplicate")
+
+    @property
+    def tenant_concurrency(self) -> Mapping[str, int]:
+        """The value of each destination that declares `tenant_concurrency`."""
+        return dict(self._tenant_concurrency)
 
     def event(self, event: type[Event]) -> type[Event]:
         """Declare an event class; usable as a decorator. Without a route, its events are stored but not delivered."""
@@ -139,6 +200,8 @@ class Application:
                     f"Destination {destination.name} of {member.event_type} is already routed with different options"
                 )
                 raise ContractError(message, rule="routed_twice")
+            if isinstance(destination.webhook, EndpointLookup):
+                self.endpoint_lookups[destination.name, event] = destination.webhook
             route_check.declare(self.name, self._members)
             if destination.projection is not None:
                 self._projected.add(event.aggregate_kind)
@@ -147,6 +210,10 @@ class Application:
             ordered = destination.ordered
             if ordered is not None and self._ordered.setdefault(destination.name, ordered) != ordered:
                 raise ContractError(f"Destination {destination.name} is both ordered and unordered", rule="ordered")
+            limit = destination.tenant_concurrency
+            if limit is not None and self._tenant_concurrency.setdefault(destination.name, limit) != limit:
+                message = f"Destination {destination.name} is already declared with different tenant_concurrency"
+                raise ContractError(message, rule="tenant_concurrency")
             lanes = destination.fair_lanes
             if lanes is not None and self._fair_lanes.setdefault(destination.name, lanes) != lanes:
                 message = f"Destination {destination.name} is already declared with different fair_lanes"
@@ -165,9 +232,12 @@ class Application:
         default_receipt = DEFAULT_RECEIPT if destination.projection is None else DEFAULT_PROJECTION_RECEIPT
         if destination.webhook or destination.publish_only:
             own = WEBHOOK_RECEIPT if destination.webhook else PUBLISH_RECEIPT
+            own = ENDPOINT_RECEIPT if isinstance(destination.webhook, EndpointLookup) else own
             default_receipt = (own.name, own.schema_version)
         receipt_type, receipt_version = destination.receipt or default_receipt
         types = {one.expected_receipt_type for one in self._members.values() if one.destination == destination.name}
+        if types and (ENDPOINT_RECEIPT.name in types) != (receipt_type == ENDPOINT_RECEIPT.name):
+            raise ContractError(f"All routes to {destination.name} must have an EndpointLookup", rule="webhook")
         for option, name in (("webhook", WEBHOOK_RECEIPT.name), ("publish_only", PUBLISH_RECEIPT.name)):
             if types and (name in types) != (receipt_type == name):
                 raise ContractError(f"All routes to {destination.name} must agree on {option}=True", rule=option)

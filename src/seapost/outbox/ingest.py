@@ -56,6 +56,9 @@ def ingestion_of(
         raise ContractError(_ID_RULE, pointer="/message_id", rule="message_id")
     if type(compare_content) is not bool:
         raise ContractError("compare_content must be True or False", pointer="/compare_content", rule="wrong_type")
+    if options.get("name") is not None:
+        message = "ingest takes no name; cancel its event by the ID that it returns"
+        raise ContractError(message, pointer="/name", rule="unknown_field")
     batch = batch_of([prepare(event, key=key, revision=revision, **options)])
     return Ingestion(
         check_identifier(source, "/source"),

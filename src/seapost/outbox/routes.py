@@ -18,7 +18,7 @@ from psycopg.pq import TransactionStatus
 from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember, derive, next_version
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
 from seapost.model.errors import ContractError
-from seapost.outbox import declarations, renames, unseen
+from seapost.outbox import declarations, renames, schedules, tenant_limits, unseen
 from seapost.outbox.declarations import BreakingChange, Declaration
 from seapost.outbox.renames import Rename
 from seapost.outbox.rollback import require_no_rollback
@@ -50,6 +50,8 @@ class RoutePlan:
         unchecked: active events that lack a recorded or a current JSON Schema.
         renames: changes that look like a renamed application, producer, destination or consumer.
         unseen: notes on routes to a version of a projection that its readers do not see, or may not.
+        tenant_concurrency: the old and new value for each destination whose limit changes; 0 is no limit.
+        schedules: a line for each periodic event that is added, changed or removed.
     """
 
     definition: DeliverySetDefinition
@@ -65,11 +67,14 @@ class RoutePlan:
     unchecked: tuple[tuple[str, str], ...] = ()
     renames: tuple[Rename, ...] = ()
     unseen: tuple[str, ...] = ()
+    tenant_concurrency: Mapping[str, tuple[int, int]] = field(default_factory=dict[str, tuple[int, int]])
+    schedules: tuple[str, ...] = ()
 
     @property
     def changes(self) -> bool:
         """Whether there is anything to apply."""
         differs = self.added or self.removed or self.events_added or self.events_removed or self.fair_lanes
+        differs = differs or self.tenant_concurrency or self.schedules
         return bool(differs or self.ordered) or self.active_version != self.definition.delivery_set_version
 
     @property
@@ -176,6 +181,8 @@ async def _plan(
         events_removed=tuple(sorted(old_events - new_events)),
         fair_lanes=await _fair_lanes_changes(connection, application),
         ordered=await _ordered_changes(connection, application),
+        tenant_concurrency=await tenant_limits.changes(connection, application),
+        schedules=await schedules.changes(connection, application, exclusive=exclusive),
         kept=tuple(kept),
         breaking=tuple(breaking),
         unchecked=tuple(sorted((own_events & old_events) - declarations.comparable(own, application))),
@@ -248,6 +255,8 @@ async def deploy(
                 )
             for name, ordered in found.ordered.items():
                 _ = await settings_store.set_ordered(connection, destination=name, ordered=ordered, actor=actor)
+            await schedules.apply(connection, application, exclusive=exclusive, actor=actor)
+            await tenant_limits.apply(connection, application, actor)
     return found
 
 

@@ -51,6 +51,9 @@ def producer_problems(producer: Mapping[str, Any]) -> Iterator[str]:
             "from another database of that producer, add it to `maintenance.producer_dsns`."
         )
     for archive, error in producer.get("unreadArchives", {}).items():
+        if archive == "deleted":
+            yield f"The producer {name} has deleted unarchived events. To accept that, {_WAIVE} --archive deleted`."
+            continue
         yield (
             f"The archive {archive} of the producer {name} could not be read ({error}). Restore access; "
             f"if it is lost, {_WAIVE} --archive {archive}`."

@@ -232,7 +232,7 @@ class Rebuild:
                 if store.may_append(connection) and not store.is_single_role(connection):
                     raise InvalidSetting(
                         "A rebuild must run as a role that cannot append events; use a login with only the consumer "
-                        "role."
+                        "role, or set SEAPOST_DATABASE_ROLE=seapost_consumer (with --consumer, SEAPOST_CONSUMER_ROLE)."
                     )
                 token = store.claim(connection, target=self._projection.target, actor=self._actor)
                 expected = store.expected(connection, target=self._projection.target)

@@ -89,7 +89,7 @@ def reroute(connection: Connection[Any], projection: Projection, *, actor: str, 
 
 def source_of(projection: Projection) -> str:
     """The source release that is recorded with a derived delivery set."""
-    return f"cutover to {projection.target.name}@{projection.target.version}"
+    return f"{store.CUTOVER}{projection.target.name}@{projection.target.version}"
 
 
 def _member(projection: Projection, pair: tuple[str, str], *, mandatory: bool) -> DeliverySetMember:

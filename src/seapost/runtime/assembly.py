@@ -31,9 +31,11 @@ from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving, needs_sync_pool
 from seapost.inbox.versions import by_place
 from seapost.model.errors import AddressRefused, InvalidSetting
+from seapost.outbox.application import Application
 from seapost.projections.following import following
 from seapost.runtime.cli.output import write_stderr
 from seapost.runtime.databases import connected, dsn_of
+from seapost.runtime.endpoints import check_lookup_settings, endpoints_of, lookups_of
 from seapost.runtime.keys import signing_key
 from seapost.runtime.settings import AddressSettings, DatabaseSettings, DestinationEntry, Settings
 from seapost.runtime.streaming import publisher_opener
@@ -128,15 +130,16 @@ class _Session(TypedDict):
 
 
 def chosen_destinations(
-    settings: Settings, names: Sequence[str], inboxes: Sequence[Inbox]
+    settings: Settings, names: Sequence[str], inboxes: Sequence[Inbox], applications: Sequence[Application] = ()
 ) -> dict[str, DestinationEntry]:
-    """The named destinations, or by default all those of the settings and inboxes.
+    """The named destinations, or by default all those of the settings, inboxes and endpoint lookups.
 
     Raises:
         InvalidSetting: there is no destination, or one has neither a URL nor an inbox.
     """
     local = {inbox.destination for inbox in inboxes}
-    wanted = list(dict.fromkeys(names)) or sorted({*settings.destinations, *local})
+    looked_up = lookups_of(applications)
+    wanted = list(dict.fromkeys(names)) or sorted({*settings.destinations, *local, *looked_up})
     if not wanted:
         raise InvalidSetting(
             "destinations: at least one is required; set SEAPOST_DESTINATIONS_<NAME>_URL, add [destinations.NAME] "
@@ -145,8 +148,13 @@ def chosen_destinations(
     found: dict[str, DestinationEntry] = {}
     for name in wanted:
         entry = settings.destinations.get(name) or DestinationEntry(DestinationSettings(name=name), AddressSettings())
-        if name not in local and entry.address.url is None:
-            raise InvalidSetting(f"destinations.{name}.url: must be set unless --app provides an inbox for {name}.")
+        if name in looked_up:
+            check_lookup_settings(name, entry.address, has_inbox=name in local)
+        elif name not in local and entry.address.url is None:
+            raise InvalidSetting(
+                f"destinations.{name}.url: must be set unless --app provides an inbox for {name}, or the application "
+                "with its EndpointLookup."
+            )
         if name in local and entry.address.is_webhook:
             raise InvalidSetting(f"destinations.{name}: must not have both an inbox and webhook settings.")
         if name in local and entry.address.stream is not None:
@@ -157,10 +165,13 @@ def chosen_destinations(
 
 @asynccontextmanager
 async def opened_destinations(
-    settings: Settings, entries: Mapping[str, DestinationEntry], receivings: Sequence[Receiving]
+    settings: Settings,
+    entries: Mapping[str, DestinationEntry],
+    receivings: Sequence[Receiving],
+    applications: Sequence[Application] = (),
 ) -> AsyncGenerator[list[Destination]]:
     """The destinations with their transports: in-process where an inbox serves one, else by URL scheme."""
-    places = by_place(receivings)
+    places, looked_up = by_place(receivings), lookups_of(applications)
     local = {destination: versions for (destination, _), versions in places.items()}
     # In one database, receipts are restored together with their acknowledgements.
     lookup = None if settings.is_one_database else local_lookup(partial(read_receipt, places))
@@ -169,6 +180,11 @@ async def opened_destinations(
         for name, entry in entries.items():
             if name in local:
                 destination = Destination(entry.worker, InProcessTransport(local[name].receive), lookup)
+            elif name in looked_up:
+                tls = _ssl_context(name, entry.address.ca_file)
+                destination = Destination(
+                    entry.worker, await endpoints_of(stack, settings, entry, looked_up[name], tls)
+                )
             else:
                 destination = Destination.replaceable(entry.worker, await _opener(stack, settings, name, entry))
             stack.push_async_callback(destination.transport.aclose)

@@ -127,6 +127,10 @@ class Consumer:
         served = [_Destination(name, self._url, settings) for name in self._names]
         dsn = await wait_for_database(settings.consumer, "consumer", wait_seconds=self._wait_seconds, roles=[CONSUMER])
         stack.enter_context(showing_details(enabled=settings.log.error_details))
+        if settings.maintenance.delete_after_days is not None:
+            from seapost.runtime.maintenance import maintaining  # noqa: PLC0415 - loads archives and projections
+
+            await stack.enter_async_context(maintaining(settings))
         receivings = await stack.enter_async_context(opened_inboxes(self._inboxes, settings.consumer, dsn))
         await stack.enter_async_context(route_watch(receivings[0].check.pool, Code(self._inboxes)))
         if settings.monitor.port is not None:

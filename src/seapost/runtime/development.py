@@ -27,6 +27,7 @@ from seapost.model.outcome import NonRetryable, Outcome, Retryable
 from seapost.runtime.cli.output import Output, write_stderr
 from seapost.runtime.databases import database_name, dsn_of
 from seapost.runtime.deploy import apply_routes, migrate
+from seapost.runtime.endpoints import lookups_of
 from seapost.runtime.settings import (
     DEV_DIRECTORY,
     AddressSettings,
@@ -158,7 +159,7 @@ def _work(targets: Sequence[str], dsn: str | None, config: Path | None, say: _Pr
     inboxes = list(dict.fromkeys(inbox for one in loaded for inbox in one.inboxes))
     if not loaded:
         raise InvalidSetting(f"APP: {', '.join(targets)} must define a seapost.Application or a seapost.Inbox.")
-    settings = _settings(dsn, config, tuple(inbox.destination for inbox in inboxes))
+    settings = _settings(dsn, config, (*(inbox.destination for inbox in inboxes), *lookups_of(applications)))
     for application in applications:
         apply_routes(application, settings=settings)  # logs removed routes and breaking changes
         for route in application:

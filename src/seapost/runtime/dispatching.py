@@ -34,6 +34,7 @@ from seapost.runtime.settings import DatabaseSettings, DestinationEntry, Setting
 from seapost.runtime.signals import StopSignals, stop_signals
 from seapost.runtime.sockets import base_url
 from seapost.runtime.streaming import start_intake
+from seapost.runtime.ticking import ticking
 from seapost.runtime.user_code import Loaded
 from seapost.runtime.web_process import shared_monitoring
 from seapost.telemetry import logging, metrics
@@ -68,7 +69,7 @@ def plan_work(settings: Settings, *, names: Sequence[str], loaded: Sequence[Load
     applications = [one.application for one in loaded if one.application is not None]
     return Work(
         settings=settings,
-        destinations=chosen_destinations(settings, names, inboxes),
+        destinations=chosen_destinations(settings, names, inboxes, applications),
         inboxes=inboxes,
         receipts=merged_receipts([one.receipts for one in applications]),
         applications=applications,
@@ -146,6 +147,7 @@ async def assemble_dispatcher(
         )
         if code is not None:
             await stack.enter_async_context(route_watch(pool, code))
+            await stack.enter_async_context(ticking(pool, code.applications))
         if sample_seconds is not None:
             names = [one.settings.name for one in destinations]
             sampler = outbox_sampler(pool, names, every_seconds=sample_seconds, event_types=event_types)
@@ -168,7 +170,8 @@ async def opened_dispatcher(
         if work.inboxes:
             consumer_dsn = await wait(settings.consumer, "consumer", roles=[CONSUMER])
             receivings = await stack.enter_async_context(opened_inboxes(work.inboxes, settings.consumer, consumer_dsn))
-        destinations = await stack.enter_async_context(opened_destinations(settings, work.destinations, receivings))
+        opening = opened_destinations(settings, work.destinations, receivings, work.applications)
+        destinations = await stack.enter_async_context(opening)
         if (observer := work.on_outcome) is not None:
             destinations = [_observed(one, observer) for one in destinations]
         dispatcher, obstacles = await stack.enter_async_context(
@@ -194,7 +197,7 @@ async def opened_dispatcher(
                 if work.on_started is None:  # a supervisor logs its own address
                     logging.get_logger("seapost.monitor").info(LogEvent.SERVER_STARTED, address=base_url(host, port))
         await start_intake(stack, settings)
-        if work.maintain:
+        if work.maintain or settings.maintenance.delete_after_days is not None:
             from seapost.runtime.maintenance import maintaining  # noqa: PLC0415 - loads archives and projections
 
             await stack.enter_async_context(maintaining(settings))
@@ -233,7 +236,8 @@ def _outbox_roles(work: Work) -> list[str]:
     settings = work.settings
     is_shared = work.inboxes and settings.is_one_database and settings.consumer.role == settings.database.role
     has_intake = any(one.role is None for one in settings.subscriptions.values())
-    return [DISPATCHER, *([CONSUMER] if is_shared else []), *([PRODUCER] if has_intake else [])]
+    appends = has_intake or any(one.schedules for one in work.applications)
+    return [DISPATCHER, *([CONSUMER] if is_shared else []), *([PRODUCER] if appends else [])]
 
 
 def listen_dsn(database: DatabaseSettings, dsn: str) -> str | None:

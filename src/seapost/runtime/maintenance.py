@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import AsyncGenerator, Callable, Generator
-from contextlib import ExitStack, asynccontextmanager, contextmanager
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import asdict
 from typing import Any, Final
 
-from psycopg import Connection, sql
+from psycopg import Connection, OperationalError, sql
 from psycopg.errors import InsufficientPrivilege
 
 from seapost.database.pool import RoleTimeouts, check_dsn, part_dsn
@@ -17,7 +17,8 @@ from seapost.database.sessions import SessionOptions, connect
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.runtime.databases import direct_dsn_of
 from seapost.runtime.identity import actor_name
-from seapost.runtime.settings import DatabaseSettings, Settings, resolve_settings
+from seapost.runtime.settings import DatabaseSettings, MaintenanceSettings, Settings, resolve_settings
+from seapost.store import deletion
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.upkeep.archive.places import open_place
@@ -27,6 +28,7 @@ from seapost.upkeep.preflight import policy_problems
 __all__ = ["MaintenanceReport", "maintain", "maintaining", "maintenance_problems", "session_dsn"]
 
 _TIMEOUTS: Final = RoleTimeouts(600.0, 1.0, 60.0)  # sealing an archive reads all of its rows
+_DELETE_SECONDS_MAX: Final = 43_200
 _log = get_logger("seapost.maintenance")
 
 
@@ -37,7 +39,7 @@ class _Stopped(Exception):
 def maintain(
     dsn: str | None = None, *, settings: Settings | None = None, actor: str | None = None
 ) -> dict[str, MaintenanceReport]:
-    """Create partitions, then archive, verify, drill, purge and expire as the `[maintenance]` settings say.
+    """Run one pass of the `[maintenance]` policy: delete old events, or archive, drill and purge them.
 
     Blocks until the pass has ended. Safe to interrupt and to run from several hosts.
 
@@ -46,14 +48,22 @@ def maintain(
 
     Raises:
         InvalidSetting: the policy is incomplete, or a database is behind a pooler and has no `direct_dsn`.
+        RetentionBlocked: `delete_after_days` is set, but a projection needs the history.
     """
-    return _Pass(resolve_settings(dsn, settings), actor_name(actor)).run(lambda _: None)
+    work = _Pass(resolve_settings(dsn, settings), actor_name(actor))
+    work.check()
+    return work.run(lambda _: None)
 
 
 @asynccontextmanager
 async def maintaining(settings: Settings) -> AsyncGenerator[None]:
-    """Run a pass in a thread now and at each interval. Leaving the block stops it after its current batch."""
+    """Run a pass in a thread now and at each interval. Leaving the block stops it after its current batch.
+
+    With `delete_after_days`, entering fails if that is refused or the login lacks `seapost_keeper`.
+    """
     work, stop = _Pass(settings, "maintenance"), threading.Event()
+    with suppress(OperationalError):  # a database that this process does not deliver from may be down
+        await asyncio.to_thread(work.check)
 
     def checkpoint(_: object) -> None:
         if stop.is_set():
@@ -102,18 +112,35 @@ def session_dsn(database: DatabaseSettings, section: str) -> str:
     return direct_dsn_of(database, section)
 
 
+def _validate(given: MaintenanceSettings) -> None:
+    days = "keep_days"
+    if given.delete_after_days is not None:
+        days = "delete_after_days"
+        for name in ("archive_to", "keep_days", "partition_days"):
+            if getattr(given, name) is not None:
+                raise InvalidSetting(f"maintenance.{name}: is for archives, so it cannot go with delete_after_days.")
+        if given.every_seconds > _DELETE_SECONDS_MAX:
+            raise InvalidSetting(f"maintenance.every_seconds: must be at most {_DELETE_SECONDS_MAX} when deleting.")
+    elif given.archive_to is None:
+        raise InvalidSetting(
+            "maintenance.archive_to: must be set to a directory or an s3:// URL. To delete events without archiving "
+            "them, set maintenance.delete_after_days instead of keep_days."
+        )
+    if given.horizon_days is not None and given.horizon_days <= (getattr(given, days) or 0):
+        raise InvalidSetting(f"maintenance.horizon_days: must exceed maintenance.{days}.")
+
+
 class _Pass:
     """A validated policy and its databases."""
 
     def __init__(self, settings: Settings, actor: str) -> None:
         given = settings.maintenance
-        if given.archive_to is None:
-            raise InvalidSetting("maintenance.archive_to: must be set to a directory or an s3:// URL.")
-        if given.horizon_days is not None and given.horizon_days <= (given.keep_days or 0):
-            raise InvalidSetting("maintenance.horizon_days: must exceed maintenance.keep_days.")
+        _validate(given)
         drill_dsn = None if given.drill_dsn is None else check_dsn(given.drill_dsn.get_secret_value())
-        root = open_place(given.archive_to)
-        self._policy = Policy(root, given.keep_days, given.partition_days, given.horizon_days, drill_dsn)
+        root = None if given.archive_to is None else open_place(given.archive_to)
+        self._policy = Policy(
+            root, given.delete_after_days or given.keep_days, given.partition_days, given.horizon_days, drill_dsn
+        )
         self._actor, self._role = actor, given.role
         self._producers = [check_dsn(one.get_secret_value()) for one in given.producer_dsns]
         self._databases: dict[str, str] = {}
@@ -122,9 +149,17 @@ class _Pass:
         if not settings.is_one_database:
             self._databases["consumer"] = session_dsn(settings.consumer, "consumer")
 
+    def check(self) -> None:
+        """Store a policy that deletes in every database, or in none if one of them refuses it."""
+        if self._policy.root is None and self._policy.keep_days is not None:
+            for is_trial in (True, False):
+                for dsn in self._databases.values():
+                    with self._connected(dsn) as connection, connection.transaction(force_rollback=is_trial):
+                        deletion.choose(connection, self._policy.keep_days, actor=self._actor)
+
     def run(self, checkpoint: Callable[[object], None]) -> dict[str, MaintenanceReport]:
         reports: dict[str, MaintenanceReport] = {}
-        problems = policy_problems(self._policy.root, self._policy.drill_dsn)
+        problems = [] if self._policy.root is None else policy_problems(self._policy.root, self._policy.drill_dsn)
         for section, dsn in self._databases.items():
             with self._connected(dsn) as connection:
                 work = Maintenance(connection, self._policy, actor=self._actor, checkpoint=checkpoint)

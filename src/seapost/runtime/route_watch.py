@@ -15,13 +15,14 @@ from seapost.database.pool import AsyncPool
 from seapost.dispatcher.session import Connection, session
 from seapost.inbox.inbox import Inbox
 from seapost.model.route_difference import DifferenceKind, RouteDifference
-from seapost.outbox import declarations
+from seapost.outbox import declarations, tenant_limits
 from seapost.outbox.application import Application
 from seapost.outbox.route_check import EVERY_SECONDS, log_difference
-from seapost.store import delivery_set, route_differences
+from seapost.store import delivery_set, route_differences, schedules
 from seapost.store.destination import ordered_destinations
 from seapost.telemetry import catalog
 from seapost.telemetry.gauges import Gauges
+from seapost.telemetry.logging import get_logger
 from seapost.telemetry.sampler import READ_SECONDS_MAX, Sampler
 
 if TYPE_CHECKING:
@@ -52,6 +53,7 @@ class _Watch:
     code: Code
     parsed: dict[bytes, DeliverySetDefinition] = field(default_factory=dict[bytes, DeliverySetDefinition])
     logged: set[RouteDifference] = field(default_factory=set[RouteDifference])
+    late: set[str] = field(default_factory=set[str])
 
     async def compare(self, gauges: Gauges) -> None:
         async with session(self.pool, READ_SECONDS_MAX, set()) as connection:
@@ -60,6 +62,8 @@ class _Watch:
             if own or routes:
                 await route_differences.report(connection, sorted(own), routes)
             known = await route_differences.differences(connection)
+            if self.code.destinations:
+                await self._late_schedules(connection, gauges)
         of_all = {"missed", "unapplied"} if self.code.destinations else {"missed"}  # an appender has no metrics
         shown = [one for one in known if one.kind in of_all or one.bare in own]
         for one in shown:
@@ -70,6 +74,18 @@ class _Watch:
             gauges.set(catalog.ROUTE_DIFFERENCES, 0, name, "unapplied")
         for labels, number in Counter((one.destination, one.kind) for one in shown).items():
             gauges.set(catalog.ROUTE_DIFFERENCES, number, *labels)
+
+    async def _late_schedules(self, connection: Connection, gauges: Gauges) -> None:
+        """Any dispatcher reports them, because the usual cause is that none has their application."""
+        own = {one.identity for application in self.code.applications for one in application.schedules}
+        late = [one for one in await schedules.statuses(connection) if one.is_late]
+        gauges.set(catalog.LATE_SCHEDULES, len(late))
+        others = {f"{one.application}/{one.name}": one for one in late if (one.application, one.name) not in own}
+        for name in others.keys() - self.late:
+            get_logger("seapost.periodic").warning(
+                catalog.LogEvent.TICK_LATE, schedule=name, advice=others[name].advice
+            )
+        self.late = set(others)
 
     async def _differences(self, connection: Connection) -> set[RouteDifference]:
         code, is_outbox = self.code, bool(self.code.destinations)
@@ -85,9 +101,10 @@ class _Watch:
             for application in code.applications:
                 applied = declarations.loads(stored.get(application.name, "[]"))
                 found.update(_of_application(application, members, applied, ordered))
+                found.update(await tenant_limits.differences(connection, application, members.values()))
         declared = {member.key()[:3] for application in code.applications for member in application}
         listed = {event.key() for one in current for event in one.applicable_events}
-        for inbox in code.inboxes:
+        for inbox in _without_shadows(code.inboxes, members):
             # Appending a type that is not listed fails, so an early handler misses nothing. But intake skips the type.
             handled = {(*pair, inbox.destination) for pair in inbox.handlers if code.subscribes or pair in listed}
             found.update(_difference("unrouted", route) for route in handled - routed - declared)
@@ -96,6 +113,18 @@ class _Watch:
             unused = served - {route[2] for route in routed} - {one.destination for one in found}
             found.update(_difference("unrouted", ("", "", name)) for name in unused)
         return found
+
+
+def _without_shadows(inboxes: Sequence[Inbox], active: Mapping[Route, DeliverySetMember]) -> list[Inbox]:
+    """A version of a projection needs no routes while another has them: it follows, and its cutover moves them."""
+    targets = (one.projection_target for one in active.values())
+    routed = {(one.projection_name, one.projection_version) for one in targets if one.state == "required"}
+    names = {name for name, _ in routed}
+    return [
+        one
+        for one in inboxes
+        if (own := one.projection) is None or own.name not in names or (own.name, own.version) in routed
+    ]
 
 
 def _of_application(

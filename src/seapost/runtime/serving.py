@@ -95,6 +95,10 @@ class Receiver:
             stack.enter_context(showing_details(enabled=settings.log.error_details))
             receivings = await stack.enter_async_context(opened_inboxes(self._inboxes, settings.consumer, dsn))
             await stack.enter_async_context(route_watch(receivings[0].check.pool, Code(self._inboxes)))
+            if settings.maintenance.delete_after_days is not None:
+                from seapost.runtime.maintenance import maintaining  # noqa: PLC0415 - loads archives and projections
+
+                await stack.enter_async_context(maintaining(settings))
             self._app = receiver.create_app(receivings, verifier=verifier, settings=limits)
             self._drain = Drain(receivings, settings.receiver.drain_seconds)
             stack.push_async_callback(self._drain.wait)

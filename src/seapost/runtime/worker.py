@@ -17,6 +17,7 @@ from seapost.runtime.event_loop import Loop, run_worker
 from seapost.runtime.logs import follow_log_output
 from seapost.runtime.readiness import Readiness
 from seapost.runtime.settings import Settings, resolve_settings
+from seapost.runtime.settings.maintenance import DELETE_DAYS_MAX
 from seapost.runtime.user_code import classify
 from seapost.runtime.web_process import refuse_green_thread
 from seapost.telemetry.catalog import LogEvent
@@ -32,7 +33,7 @@ class Worker:
     the `[subscriptions]` settings into the outbox.
 
     Args:
-        apps: inboxes to run in this process, and an `Application` if it has its own receipt types.
+        apps: inboxes to run in this process, and an `Application` if it has receipt types or endpoint lookups.
         dsn: the outbox database. Inboxes use it too, unless the settings name a `consumer` database.
         settings: instead of `dsn`. With neither, settings come from the environment and `seapost.toml` at startup.
         destinations: deliver only to these.
@@ -40,6 +41,8 @@ class Worker:
         on_outcome: called in the event loop with each claim and its consumer's answer, before that is verified and
             stored. Exceptions are logged.
         maintain: also run the `[maintenance]` policy, in a background thread.
+        delete_after_days: delete delivered events after this many days, without archives. Overrides
+            `maintenance.delete_after_days`; neither needs `maintain`.
     """
 
     def __init__(
@@ -51,6 +54,7 @@ class Worker:
         wait_seconds: float = 30.0,
         on_outcome: Observer | None = None,
         maintain: bool = False,
+        delete_after_days: int | None = None,
     ) -> None:
         if isinstance(destinations, str):
             raise InvalidSetting("destinations: must be a list of names, not a string.")
@@ -60,6 +64,11 @@ class Worker:
         self._wait_seconds = wait_seconds
         self._on_outcome = on_outcome
         self._maintain = maintain
+        self._delete_after_days = delete_after_days
+        if delete_after_days is not None and not (
+            type(delete_after_days) is int and 1 <= delete_after_days <= DELETE_DAYS_MAX
+        ):
+            raise InvalidSetting(f"delete_after_days: must be a whole number from 1 to {DELETE_DAYS_MAX}.")
         self._stack: AsyncExitStack | None = None
         self._running: tuple[Dispatcher, asyncio.Task[None], Readiness] | None = None
 
@@ -117,7 +126,11 @@ class Worker:
 
     def _plan(self) -> dispatching.Work:
         local = [inbox.destination for one in self._loaded for inbox in one.inboxes]
+        local += [name for one in self._loaded if one.application for name, _ in one.application.endpoint_lookups]
         settings = resolve_settings(self._dsn, self._settings, destinations=(*self._destinations, *local))
+        if self._delete_after_days is not None:
+            policy = settings.maintenance.model_copy(update={"delete_after_days": self._delete_after_days})
+            settings = replace(settings, maintenance=policy)
         follow_log_output(settings.log.output)
         work = dispatching.plan_work(
             settings, names=self._destinations, loaded=self._loaded, wait_seconds=self._wait_seconds

@@ -42,7 +42,7 @@ _HEADERS: Final = (
     (
         headers.ERROR_TEXT_BYTES,
         "integer",
-        "Room for `message` and `traceback` in each failed result, in bytes. Without it, results have neither.",
+        "Capacity for `message` and `traceback` in each failed result, in bytes. Without it, results have neither.",
     ),
 )
 

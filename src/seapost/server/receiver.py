@@ -206,17 +206,17 @@ class _Receiver:
         if TIMEOUT in headers:
             seconds = min(seconds, _caller_seconds(headers[TIMEOUT], arrived_at))
         codes = headers.get(ACCEPT_CODES, "")
-        room = positive_integer(headers.get(ERROR_TEXT_BYTES)) or 0
+        capacity = positive_integer(headers.get(ERROR_TEXT_BYTES)) or 0
 
         def report(send: Send, progress: Progress) -> None:
             slot.observe(request, progress)
             finished = dict(zip(progress.finished, downgrade(list(progress.finished.values()), codes), strict=True))
-            for line in encode_progress(request, progress._replace(finished=finished), text_bytes_max=room):
+            for line in encode_progress(request, progress._replace(finished=finished), text_bytes_max=capacity):
                 send(line)
 
         on_progress = None if send is None else partial(report, send)
         outcomes = await receiving.receive(replace(request, timeout_seconds=seconds, on_progress=on_progress))
-        return wire.encode_response(request, downgrade(outcomes, codes), text_bytes_max=room)
+        return wire.encode_response(request, downgrade(outcomes, codes), text_bytes_max=capacity)
 
     async def _read(self, _slot: Slot, claims: TokenClaims | None, body: bytes) -> bytes:
         try:

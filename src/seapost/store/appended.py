@@ -15,7 +15,8 @@ EVENTS_MAX: Final = 10_000
 _EVENTS: Final = """
     select e.event_envelope,
            coalesce((select jsonb_object_agg(d.destination, d.status)
-                     from seapost.outbox_deliveries as d where d.event_id = e.event_id), '{}')
+                     from seapost.outbox_deliveries as d where d.event_id = e.event_id), '{}'),
+           e.name, e.cancelled_at is not null
     from seapost.outbox_events as e
     where e.event_type = %s and e.schema_version = %s
     order by e.created_at, e.event_id
@@ -28,9 +29,11 @@ class StoredEvent:
 
     envelope: bytes
     deliveries: dict[str, str]
+    name: str | None
+    is_cancelled: bool
 
 
 def events(connection: psycopg.Connection[Any], *, event_type: str, schema_version: str) -> list[StoredEvent]:
     """Up to 10,000 events of this type and schema version that the current transaction can see, oldest first."""
     rows = call(connection, _EVENTS, (event_type, schema_version, EVENTS_MAX))
-    return [StoredEvent(envelope, deliveries) for envelope, deliveries in rows]
+    return [StoredEvent(*row) for row in rows]

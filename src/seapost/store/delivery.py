@@ -26,7 +26,7 @@ from seapost.store.arrays import (
 from seapost.store.calls import call_async
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     import psycopg
 
@@ -81,17 +81,19 @@ async def claim(
     members: dict[int, Member],
     first_lane: int = 0,
     bytes_max: int | None = None,
+    on_more: Callable[[], None] = lambda: None,
 ) -> list[Claim]:
     """Lease due deliveries of one destination, oldest first (CLM-01..03).
 
     `low` is the low-water hint of each fair lane from 0 on (None: scan everything); `first_lane` is where a claim
     smaller than the number of lanes begins. `members` is the caller's cache of delivery set members; it is reloaded
     when a claim refers to an unknown member, which happens once after each activation. `bytes_max` limits the total
-    size of the envelopes; the first delivery is claimed regardless of its size.
+    size of the envelopes; the first delivery is claimed regardless of its size. `on_more` is called if the claim is
+    empty but should be repeated at once, because it is still sorting a backlog by tenant.
     """
     rows = await call_async(
         connection,
-        "select * from seapost.delivery_claim_v2(%b, %b::int, %b, %b, %b, %b, %b::int, %b::bigint)",
+        "select * from seapost.delivery_claim_v3(%b, %b::int, %b, %b, %b, %b, %b::int, %b::bigint)",
         (
             destination,
             limit,
@@ -103,8 +105,15 @@ async def claim(
             bytes_max,
         ),
     )
+    if rows and rows[0][0] is None:
+        on_more()
+        return []
     if not {row[7] for row in rows} <= members.keys():
         members.update(await delivery_set.members(connection))
+    return _claims(destination, rows, members)
+
+
+def _claims(destination: str, rows: Sequence[Sequence[Any]], members: dict[int, Member]) -> list[Claim]:
     return [
         Claim(
             destination,
@@ -118,6 +127,7 @@ async def claim(
             envelope,
             available_at,
             lane,
+            tenant=tenant,
         )
         for (
             event_id,
@@ -132,6 +142,7 @@ async def claim(
             envelope,
             available_at,
             lane,
+            tenant,
         ) in rows
     ]
 

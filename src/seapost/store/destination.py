@@ -62,6 +62,22 @@ async def set_fair_lanes(connection: Connection, *, destination: str, fair_lanes
     )
 
 
+async def tenant_concurrency(connection: Connection) -> dict[str, int]:
+    """The limit on a tenant's running deliveries, for each destination that has one."""
+    rows = await call_async(connection, "select destination, tenant_concurrency from seapost.destination_settings")
+    return {name: limit for name, limit in rows if limit is not None}
+
+
+async def set_tenant_concurrency(connection: Connection, *, destination: str, limit: int, actor: str) -> None:
+    """Limit the running deliveries of each tenant, in all dispatchers together; 0 removes the limit (F23).
+
+    Raises:
+        InvalidArgument: `limit` is not 0 to 10,000, the destination is not registered, or the actor is empty.
+    """
+    query = "select seapost.destination_set_tenant_concurrency_v1(%s, %s::int, %s)"
+    _ = await call_async(connection, query, (destination, limit, actor))
+
+
 async def ordered_destinations(connection: Connection) -> set[str]:
     """The destinations with per-key ordering."""
     rows = await call_async(connection, "select destination from seapost.destination_settings where ordered")

@@ -109,6 +109,15 @@ async def is_redelivered_with(connection: Connection, delivery: DeliveryRecord, 
     return bool(await call_async(connection, query, (delivery.event_id, delivery.destination, receipt_digest)))
 
 
+async def cancelled(connection: Connection) -> int:
+    """How many events were cancelled in the last 24 hours, up to `COUNT_CEILING`."""
+    query = (
+        "select count(*) from (select from seapost.cancelled_events"
+        " where cancelled_at > (select seapost.clock_now() - interval '24 hours') limit %s) as c"
+    )
+    return (await call_async(connection, query, (COUNT_CEILING,)))[0][0]
+
+
 async def quarantine_groups(connection: Connection) -> list[QuarantineGroup]:
     """The newest `COUNT_CEILING` quarantined deliveries by destination and reason, largest group first."""
     return await records_async(connection, QuarantineGroup, _GROUPS, (COUNT_CEILING, COUNT_CEILING))

@@ -16,7 +16,7 @@ from uuid import UUID
 from seapost.database.sqlstates import driver_error, error_of, sqlstate_of
 from seapost.model.errors import SeapostError
 from seapost.store.inbox import KnownReceipt, NewReceipt
-from seapost.store.outbox import Batch
+from seapost.store.outbox import Batch, Call, named_append
 
 APPEND_NAMED: Final = (
     "select seapost.outbox_append_prepared_v3("
@@ -83,8 +83,16 @@ def _error_for(error: BaseException) -> SeapostError | None:
 
 async def append(connection: AsyncpgConnection, batch: Batch) -> int:
     """`store.outbox.append_async` on an asyncpg connection."""
+    if batch.names:
+        return await run(connection, named_append(batch))
     with translated_cause():
-        return await connection.fetchval(_APPEND, *batch)
+        return await connection.fetchval(_APPEND, *batch[:-1])
+
+
+async def run(connection: AsyncpgConnection, statement: Call) -> Any:  # noqa: ANN401 - a value of the driver
+    """`store.outbox.run_async` on an asyncpg connection."""
+    with translated_cause():
+        return await connection.fetchval(statement.numbered("$"), *statement.arguments)
 
 
 async def ingest(connection: AsyncpgConnection, arguments: Sequence[object]) -> UUID | None:

@@ -1,8 +1,8 @@
-"""Append and ingest, sync and async, because they run inside the caller's own transaction."""
+"""Append, ingest and cancel, sync and async, because they run inside the caller's own transaction."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, LiteralString, NamedTuple
 
 from seapost.store.arrays import ByteaArray
 from seapost.store.calls import call, call_async
@@ -16,10 +16,27 @@ if TYPE_CHECKING:
 
 _APPEND: Final = "select seapost.outbox_append_prepared_v3(%b, %s, %s::timestamptz[], %s, %s, %b)"
 INGEST: Final = "select seapost.outbox_ingest_v2(%s, %s, %s, %s, %s, %s, %s::text::jsonb, true)"
+_APPEND_WITH_NAMES: Final = (
+    "select seapost.outbox_append_prepared_v4("
+    "cast(%s as bytea[]), cast(%s as int[]), cast(%s as timestamptz[]), cast(%s as text[]))"
+)
+_REPLACE: Final = "select seapost.outbox_append_named_v1(%s, %s, cast(%s as timestamptz), true, cast(%s as int), true)"
+_CANCEL: Final = "select seapost.outbox_cancel_v1(cast(%s as uuid), cast(%s as text))"
+
+
+class Call(NamedTuple):
+    """A statement that returns one value, for any driver."""
+
+    query: LiteralString
+    arguments: tuple[object, ...]
+
+    def numbered(self, prefix: str) -> str:
+        """The query with placeholders such as `$1` or `:p1`."""
+        return self.query % tuple(f"{prefix}{number}" for number in range(1, len(self.arguments) + 1))
 
 
 class Batch(NamedTuple):
-    """The arguments of `seapost.outbox_append_prepared_v3`."""
+    """The arguments of `seapost.outbox_append_prepared_v3`, and the events' names if any has one."""
 
     envelopes: list[bytes]
     generated: list[int] | None = None
@@ -27,6 +44,32 @@ class Batch(NamedTuple):
     event_type: str | None = None
     schema_version: str | None = None
     headers: bytes | None = None
+    names: list[str | None] | None = None
+
+
+def named_append(batch: Batch) -> Call:
+    """Appends a batch that has names, and returns how many events were new."""
+    return Call(_APPEND_WITH_NAMES, (*batch[:3], batch.names))
+
+
+def replacement(envelope: bytes, name: str, not_before: datetime | None, generated: int) -> Call:
+    """Appends an event in place of the waiting one of its name, and returns what became of that one."""
+    return Call(_REPLACE, (envelope, name, not_before, generated))
+
+
+def cancellation(event_id: UUID | None, name: str | None) -> Call:
+    """Cancels an event by its ID or name, and returns what became of it."""
+    return Call(_CANCEL, (event_id, name))
+
+
+def run(connection: psycopg.Connection[Any], statement: Call) -> Any:  # noqa: ANN401 - a value of the driver
+    """The value of a statement."""
+    return call(connection, *statement)[0][0]
+
+
+async def run_async(connection: psycopg.AsyncConnection[Any], statement: Call) -> Any:  # noqa: ANN401 - as in `run`
+    """The same as `run`, on an async connection."""
+    return (await call_async(connection, *statement))[0][0]
 
 
 def append(connection: psycopg.Connection[Any], batch: Batch) -> int:
@@ -36,13 +79,17 @@ def append(connection: psycopg.Connection[Any], batch: Batch) -> int:
 
     Raises `NoActiveDeliverySet`, `EventConflict`, `EventNotRoutable`, `InvalidEnvelope`.
     """
-    [(stored,)] = call(connection, _APPEND, (ByteaArray(batch.envelopes), *batch[1:]))
+    if batch.names:
+        return run(connection, named_append(batch))
+    [(stored,)] = call(connection, _APPEND, (ByteaArray(batch.envelopes), *batch[1:-1]))
     return stored
 
 
 async def append_async(connection: psycopg.AsyncConnection[Any], batch: Batch) -> int:
     """The same as `append`, on an async connection."""
-    [(stored,)] = await call_async(connection, _APPEND, (ByteaArray(batch.envelopes), *batch[1:]))
+    if batch.names:
+        return await run_async(connection, named_append(batch))
+    [(stored,)] = await call_async(connection, _APPEND, (ByteaArray(batch.envelopes), *batch[1:-1]))
     return stored
 
 

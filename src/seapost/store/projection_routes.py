@@ -10,9 +10,13 @@ from seapost.store.delivery_set import LOCK
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
+    from datetime import datetime
     from uuid import UUID
 
     import psycopg
+
+CUTOVER: Final = "cutover to "
+"""How the source release of a delivery set begins if a cutover has derived it."""
 
 _ACTIVE: Final = "select candidate from seapost.delivery_set_versions where status = 'active'"
 _VERSIONS: Final = "select delivery_set_version from seapost.delivery_set_versions"
@@ -32,6 +36,21 @@ _STALLED: Final = (
     "select projection_name, stalled_event_id from seapost.projection_versions"
     " where is_current and stalled_event_id is not null"
 )
+_MOVED: Final = """
+select distinct on (projection_name) projection_name, activated_at, source_release from (
+    select *, lag(version) over (partition by projection_name order by activated_at) as former from (
+        select m.projection_name, v.activated_at, v.source_release, max(m.projection_version) as version
+        from seapost.delivery_set_versions as v join seapost.delivery_set_members as m using (delivery_set_version)
+        where v.activated_at is not null and m.projection_name is not null group by 1, 2, 3) as sets) as steps
+where former <> version order by projection_name, activated_at desc"""
+_VERIFIED: Final = """
+select projection_name, max(at) from (
+    select projection_name, moved_at as at from seapost.projection_switches where phase <> 'abandoned'
+    union all
+    select projection_name, evaluated_at from seapost.completeness_snapshots
+    where result = 'complete_for_supported_scope' and projection_version = seapost.projection_current(projection_name)
+    ) as checks
+where projection_name = any (%b::text[]) group by 1"""
 
 
 def lock(connection: psycopg.Connection[Any]) -> None:
@@ -83,3 +102,13 @@ async def stopped(connection: psycopg.AsyncConnection[Any]) -> dict[str, str]:
 async def stalled(connection: psycopg.AsyncConnection[Any]) -> dict[str, UUID]:
     """The projections whose active version rejected an event that no delivery brings, with that event."""
     return {row[0]: row[1] for row in await call_async(connection, _STALLED)}
+
+
+async def moved(connection: psycopg.AsyncConnection[Any]) -> dict[str, tuple[datetime, str]]:
+    """When each projection's routes last went to another version, and the source release of those routes."""
+    return {row[0]: (row[1], row[2]) for row in await call_async(connection, _MOVED)}
+
+
+async def verified(connection: psycopg.AsyncConnection[Any], names: Iterable[str]) -> dict[str, datetime]:
+    """When a cutover or a proof last found the active version of these projections complete."""
+    return {row[0]: row[1] for row in await call_async(connection, _VERIFIED, (TextArray(names),))}

@@ -55,6 +55,9 @@ class EventRecord:
     created_at: datetime
     mandatory_count: int
     published_at: datetime | None
+    name: str | None = None
+    cancelled_at: datetime | None = None
+    replaced_by: UUID | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,6 +118,7 @@ class DestinationRecord:
         blocked: the pending deliveries that wait for their key.
         scheduled: deliveries whose not-before time is still to come. They do not count as pending.
         receipts_lost_at: when its consumer was found to have lost receipts; None once it is reconciled.
+        tenants_at_limit: the tenants, as kind/ID, whose deliveries wait because of `tenant_concurrency`.
     """
 
     destination: str
@@ -136,6 +140,8 @@ class DestinationRecord:
     ordered: bool = False
     paused_at: datetime | None = None
     receipts_lost_at: datetime | None = None
+    tenant_concurrency: int | None = None
+    tenants_at_limit: Sequence[str] = ()
 
     @property
     def oldest_seconds(self) -> float:
@@ -226,7 +232,8 @@ async def event(connection: Connection, *, event_id: UUID) -> EventRecord | None
             " producer, aggregate_kind, aggregate_id, aggregate_revision, tenant_kind, tenant_id, workspace_id,"
             " project_id, correlation_id, causation_id, operation_id, traceparent, event_envelope,"
             " event_envelope_digest_algorithm_version, event_envelope_sha256, occurred_at, created_at,"
-            " mandatory_count, published_at from seapost.outbox_events where event_id = %s",
+            " mandatory_count, published_at, name, cancelled_at, replaced_by"
+            " from seapost.outbox_events where event_id = %s",
             (event_id,),
         )
     )
@@ -279,7 +286,8 @@ async def destinations(connection: Connection, names: Sequence[str] = ()) -> lis
         DestinationRecord,
         "select destination, pending, due, oldest_created_at, next_available_at, suspects, leased,"
         " oldest_expiry_at, quarantined, quarantined_unacknowledged, fair_lanes, lanes_due, starved_since,"
-        " blocked, scheduled, ordered, paused_at, receipts_lost_at, seapost.clock_now() as read_at"
+        " blocked, scheduled, ordered, paused_at, receipts_lost_at, seapost.clock_now() as read_at,"
+        " tenant_concurrency, tenants_at_limit"
         " from seapost.destination_status where %s or destination = any (%s::text[]) order by destination",
         (not names, list(names)),
     )

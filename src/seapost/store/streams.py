@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import json
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Literal, NamedTuple
@@ -15,7 +16,8 @@ from seapost.store.arrays import ByteaArray, TextArray, TimestampArray, UuidArra
 from seapost.store.calls import call_async, records_async
 
 Connection = AsyncConnection[Any]
-Progress = Literal["idle", "more", "full"]
+Progress = Literal["idle", "more", "full", "moved"]
+"""`moved`: nothing was stored, and `resume` comes first."""
 
 
 @dataclass(slots=True)
@@ -25,6 +27,8 @@ class Batch:
     Attributes:
         rejected: the body, the reason and the headers as JSON.
         offered: the events that were republished for all subscribers.
+        offsets: the last one of each partition; None if the messages are read again after a restore.
+        anchor: the ID, partition and offset of the last manifest or heartbeat.
     """
 
     event_ids: list[UUID] = field(default_factory=list[UUID])
@@ -33,6 +37,8 @@ class Batch:
     manifests: list[bytes] = field(default_factory=list[bytes])
     rejected: list[tuple[bytes, str, str]] = field(default_factory=list[tuple[bytes, str, str]])
     offered: list[UUID] = field(default_factory=list[UUID])
+    offsets: dict[str, int] | None = field(default_factory=dict[str, int])
+    anchor: tuple[str, str, int] | None = None
 
 
 class Purpose(NamedTuple):
@@ -111,6 +117,15 @@ async def subscribe(
     return start_at
 
 
+async def begin(
+    connection: Connection, stream: str, subscriber: str, *, is_known: bool, start_at: datetime | None
+) -> bool:
+    """Record what the broker knows of a subscriber that starts now, and return whether its start is unknown."""
+    query = "select seapost.stream_begin_v1(%s, %s, %s, %s)"
+    [(is_unknown,)] = await call_async(connection, query, (stream, subscriber, is_known, start_at))
+    return is_unknown
+
+
 async def configure(
     connection: Connection, stream: str, types: Sequence[str], destinations: Sequence[str], producers: Sequence[str]
 ) -> list[str]:
@@ -120,9 +135,20 @@ async def configure(
     return ambiguous
 
 
+async def resume(
+    connection: Connection, stream: str, acknowledged: Mapping[str, int], *, is_reread: bool, anchor: str | None
+) -> tuple[dict[str, int], str | None] | None:
+    """After a restore, the offsets from which to read again, and the ID of a message that the backup had taken."""
+    query = "select * from seapost.stream_resume_v1(%s, %s::jsonb, %s, %s)"
+    rows = await call_async(connection, query, (stream, json.dumps(acknowledged), is_reread, anchor))
+    return rows[0] if rows else None
+
+
 async def take(connection: Connection, stream: str, batch: Batch, *, lag: int | None, backlog_max: int) -> Progress:
     """Store a batch, and append the releasable events to the outbox."""
     arguments = (
+        stream,
+        *(None if one is None else json.dumps(one) for one in (batch.offsets, batch.anchor)),
         stream,
         UuidArray(batch.event_ids),
         TextArray(batch.kinds),
@@ -135,7 +161,9 @@ async def take(connection: Connection, stream: str, batch: Batch, *, lag: int | 
         backlog_max,
         UuidArray(batch.offered),
     )
-    query = "select seapost.stream_take_v2(%s, %b, %b, %b, %b, %b, %b, %b, %s, %s, %b)"
+    query = """
+        select case when seapost.stream_advance_v1(%s, %s::jsonb, %s::jsonb)
+            then seapost.stream_take_v2(%s, %b, %b, %b, %b, %b, %b, %b, %s, %s, %b) else 'moved' end"""
     [(progress,)] = await call_async(connection, query, arguments)
     return progress
 
@@ -143,6 +171,18 @@ async def take(connection: Connection, stream: str, batch: Batch, *, lag: int | 
 async def unverified(connection: Connection, stream: str, after: bytes) -> list[tuple[bytes, str, bytes]]:
     """The digest, headers and body of the next messages that were rejected for their signature."""
     return await call_async(connection, "select * from seapost.stream_unverified_v1(%s, %s)", (stream, after))
+
+
+async def destinations(connection: Connection, stream: str, configured: Sequence[str]) -> list[str]:
+    """The routed destinations that publish to a stream."""
+    query = "select seapost.stream_destinations_v1(%s, %b)"
+    [(names,)] = await call_async(connection, query, (stream, TextArray(configured)))
+    return names
+
+
+async def address(connection: Connection, key: str, subscriber: str | None) -> None:
+    """Make the replay job that will have this key a republication."""
+    _ = await call_async(connection, "select seapost.stream_address_v1(%s, %s)", (key, subscriber))
 
 
 async def listed(
@@ -176,9 +216,9 @@ async def dismiss(connection: Connection, stream: str, what: str, *, case: str, 
 async def subscriptions(connection: Connection) -> list[SubscriptionStatus]:
     """The state of every subscription of this database."""
     query = """
-        select stream, subscriber, state, start_at, checked_at, lag, producers, silent_producers, missing_events,
-            missing_manifests, awaited, held, unlisted, unrouted_versions, rejected, republish_since, late,
-            forked_keys, unheard_producers, ambiguous_types
+        select stream, subscriber, exact_state as state, start_at, checked_at, lag, producers, silent_producers,
+            missing_events, missing_manifests, awaited, held, unlisted, unrouted_versions, rejected, republish_since,
+            late, forked_keys, unheard_producers, ambiguous_types, is_stopped, missed, upstream, blocked_by
         from seapost.stream_subscriptions order by stream"""
     return await records_async(connection, SubscriptionStatus, query)
 

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 import time
 from collections import Counter
-from collections.abc import AsyncGenerator, Iterable
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncGenerator, Iterable, Sequence
+from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
@@ -15,14 +16,15 @@ from typing import Final
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from seapost.dispatcher.session import Pool
-from seapost.model.streams import ambiguity
+from seapost.model.errors import SeapostError
+from seapost.model.streams import ambiguity, unknown_start
 from seapost.store import streams as store
 from seapost.store.streams import Batch, Progress
-from seapost.streams.messages import Reader
+from seapost.streams.messages import KIND, Reader
 from seapost.streams.session import Runner
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
-from seapost.transport.brokers.interface import Broker, BrokerUnavailable, Message, Subscription
+from seapost.transport.brokers.interface import Broker, BrokerUnavailable, Message, Received, Subscription
 
 WAIT_SECONDS: Final = 0.5
 PAUSE_SECONDS: Final = 0.1
@@ -32,6 +34,7 @@ LAG_SECONDS: Final = 2.0
 CLOCK_SKEW: Final = timedelta(minutes=1)
 """The broker is read from this much before the start, which SQL then applies to the times in the event IDs."""
 
+_ANCHOR: Final = re.compile(r"[0-9a-f-]{36}")
 _LOG: Final = get_logger("seapost.streams")
 
 
@@ -95,14 +98,18 @@ class Intake:
     async def _step(self, subscription: Subscription, progress: Progress) -> Progress:
         if self._lag is None or time.monotonic() >= self._lag_due_at:
             self._lag, self._lag_due_at = await subscription.lag(), time.monotonic() + LAG_SECONDS
+        if progress == "moved":
+            return await self._resume(subscription)
         if progress != "idle":
             await asyncio.sleep(PAUSE_SECONDS if progress == "full" else 0)
             return await self._take(Batch())
         received = await subscription.fetch(self._options.batch_size, min(WAIT_SECONDS, self._options.gap_seconds / 4))
-        batch = self._reader.read(one.message for one in received)
+        batch = self._read(received)
         if not received and self._lag:
             self._lag = await subscription.lag()
         progress = await self._take(batch)
+        if progress == "moved":
+            return progress
         if received:
             await subscription.acknowledge(received)
         for reason, count in Counter(reason for _, reason, _ in batch.rejected).items():
@@ -111,17 +118,64 @@ class Intake:
             await asyncio.sleep(GATHER_SECONDS)
         return progress
 
+    def _read(self, received: Sequence[Received]) -> Batch:
+        batch = self._reader.read(one.message for one in received)
+        batch.offsets = dict(sorted(one.offset for one in received if one.offset))
+        for one in received:
+            if one.offset and one.message.headers.get(KIND) == "manifest" and _ANCHOR.fullmatch(one.message.id):
+                batch.anchor = (one.message.id, *one.offset)
+        return batch
+
+    async def _resume(self, subscription: Subscription) -> Progress:
+        """A restored database first takes again what the broker counts as acknowledged (STR-04)."""
+        stream, acknowledged = self._options.stream, await subscription.acknowledged()
+        async with self._runner.session() as connection:
+            lost = await store.resume(connection, stream, acknowledged, is_reread=False, anchor=None)
+        if lost is not None:
+            (offsets, anchor), met, self._lag = lost, None, (self._lag or 0) + 1
+            async with aclosing(subscription.reread(offsets, self._options.batch_size)) as parts:
+                async for messages in parts:
+                    met = next((one.id for one in messages if one.id == anchor), met)
+                    batch = self._reader.read(one for one in messages if one.id != anchor)
+                    batch.offsets = None
+                    while (progress := await self._take(batch)) != "idle":
+                        if progress == "moved" or self._is_stopping:
+                            return "more"
+                        await asyncio.sleep(PAUSE_SECONDS if progress == "full" else 0)
+                        batch = Batch(offsets=None)
+            async with self._runner.session() as connection:
+                _ = await store.resume(connection, stream, acknowledged, is_reread=True, anchor=met)
+        self._lag = None
+        return "more"
+
     async def _joined(self) -> Subscription:
         if self._subscription is None:
+            if self._options.start == "now":
+                await self._begin()
             start = await self._start(is_joined=False)
             at = "beginning" if start is None else start - CLOCK_SKEW
             self._subscription = await self._broker.subscribe(self._options.subscriber, at)
         if not self._is_registered:
             _ = await self._start(is_joined=True)
             await self._configure()
+            if await self._take(Batch()) == "moved":
+                _ = await self._resume(self._subscription)
             await self._verify_again()
             self._is_registered = True
         return self._subscription
+
+    async def _begin(self) -> None:
+        """A database that was restored from before the first start would apply `now` again. The broker can tell."""
+        given = self._options
+        known = await self._broker.recall(given.subscriber)
+        start = known + CLOCK_SKEW if isinstance(known, datetime) else None
+        async with self._runner.session() as connection:
+            is_unknown = await store.begin(
+                connection, given.stream, given.subscriber, is_known=bool(known), start_at=start
+            )
+        if is_unknown:
+            _ = await self._start(is_joined=True)  # so that the status shows it
+            raise SeapostError(unknown_start(given.stream, given.subscriber))
 
     async def _start(self, *, is_joined: bool) -> datetime | None:
         given = self._options

@@ -41,8 +41,15 @@ Entry = tuple[str, str, str, str]
 """An event in a manifest: its ID, type, schema version and a hash of its key."""
 
 
+class _Branch(BaseModel):
+    model_config = ConfigDict(strict=True)
+
+    at: str
+    after: str | None = None
+
+
 class _Manifest(BaseModel):
-    """What SQL may assume of a manifest. A heartbeat has only the first four fields."""
+    """What SQL may assume of a manifest. A heartbeat lacks the last four fields."""
 
     model_config = ConfigDict(strict=True)
 
@@ -50,6 +57,9 @@ class _Manifest(BaseModel):
     previous: _Id | None
     previous_at: str | None = Field(alias="previousAt")
     producers: list[str] | None = None
+    branch: _Branch | None = None
+    sent_at: str | None = Field(default=None, alias="sentAt")
+    upstream: list[Annotated[list[_Word], Field(min_length=1)]] = []
     id: _Id | None = None
     at: str | None = None
     ordered: bool | None = None
@@ -60,7 +70,8 @@ class _Manifest(BaseModel):
         for group in ((self.previous, self.previous_at), (self.id, self.at, self.ordered, self.events)):
             if len({one is None for one in group}) > 1:
                 raise ValueError("a field is missing")
-        for moment in (self.previous_at, self.at):
+        branch = (self.branch.at, self.branch.after) if self.branch else ()
+        for moment in (self.previous_at, self.at, self.sent_at, *branch):
             if moment is not None:
                 _ = read_timestamp(moment)
         return self

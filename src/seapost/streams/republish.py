@@ -47,17 +47,18 @@ async def republish(
     actor: str,
     authorization: UUID | None = None,
     subscriber: str | None = None,
+    done: Republished | None = None,
 ) -> Republished:
     """Queue what was published from `since` on and before `until`. Without a `case`, only count the events.
 
-    With a `subscriber`, the others ignore it. Repeating it is harmless, also after an interruption.
+    With a `subscriber`, the others ignore it. Repeating it is harmless, also after an interruption. The result
+    is added to `done`, that of another destination.
     """
     if since and until and since >= until:
         raise InvalidArgument("since must be before until.")
     if subscriber is not None and not re.fullmatch(NAME, subscriber):
         raise InvalidArgument("subscriber must be a subscription's lower-case name of 1 to 100 characters.")
-    suffix = f"-for-{subscriber}" if subscriber else ""  # stream_addressee reads it
-    done, began_at, run = Republished(), None, uuid4().hex[:12]
+    done, began_at, run = done or Republished(), None, uuid4().hex[:12]
     while True:
         page = await store.listed(connection, destination, since, until, began_at, subscriber)
         began_at, done.expired_at = page.began_at, done.expired_at or page.expired_at
@@ -71,7 +72,8 @@ async def republish(
         if case is None:
             done.events += preview.total
             continue
-        done.jobs.append(key := f"republish-{run}-{len(done.jobs) + 1}{suffix}")
+        done.jobs.append(key := f"republish-{run}-{len(done.jobs) + 1}")
+        await store.address(connection, key, subscriber)
         job = await jobs.run_redelivery(
             connection, preview, key=key, case=case, actor=actor, authorization=authorization
         )

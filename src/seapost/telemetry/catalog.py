@@ -61,6 +61,9 @@ RECEIPTS_LOST: Final = Metric(
     "1 if the consumer has lost receipts, as after a restore, until `seapost destination reconcile` has run.",
     ("destination",),
 )
+LATE_SCHEDULES: Final = Metric(
+    "seapost_late_schedules", Kind.GAUGE, "Periodic events whose tick has failed or is more than a minute late.", ()
+)
 ROUTE_DIFFERENCES: Final = Metric(
     "seapost_route_differences",
     Kind.GAUGE,
@@ -214,6 +217,7 @@ METRICS: Final = (
     STARVED,
     RECEIPTS_LOST,
     ROUTE_DIFFERENCES,
+    LATE_SCHEDULES,
     STREAM_STATE,
     STREAM_LAG,
     STREAM_MISSING,
@@ -279,6 +283,7 @@ class LogEvent(StrEnum):
     TRANSPORT_LIMIT_LEARNED = "transport.limit_learned"
     TRANSPORT_EVENT_TOO_LARGE = "transport.event_too_large"
     DESTINATION_HELD = "destination.held"
+    TENANT_MISSING = "destination.tenant_missing"
     HANDLER_FAILED = "inbox.handler_failed"
     HANDLER_TIMED_OUT = "inbox.handler_timed_out"
     CALLBACK_FAILED = "inbox.callback_failed"
@@ -296,6 +301,8 @@ class LogEvent(StrEnum):
     ROUTES_DIFFER = "routes.differ"
     ROUTE_REMOVED = "routes.removed"
     ROUTES_MAY_STALL = "routes.may_stall"
+    TICK_FAILED = "periodic.tick_failed"
+    TICK_LATE = "periodic.tick_late"
     BREAKING_CHANGE = "routes.breaking_change"
     SUBSCRIPTION_AMBIGUOUS = "stream.subscription_ambiguous"
     MAINTENANCE_FINISHED = "maintenance.finished"

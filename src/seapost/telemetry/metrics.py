@@ -10,7 +10,6 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Generator, Hashable, Iterable
 from contextlib import contextmanager
-from importlib import metadata
 from typing import Final
 
 from prometheus_client import CollectorRegistry, Counter, Histogram, generate_latest
@@ -22,6 +21,7 @@ from seapost.telemetry import catalog
 from seapost.telemetry.catalog import Metric
 from seapost.telemetry.gauges import Gauges, Reading, families
 from seapost.telemetry.labels import DISTINCT_MAX, LabelGuard
+from seapost.telemetry.version import release
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 FULL_ROUTES_MAX: Final = 100
@@ -181,14 +181,6 @@ class Metrics(Gauges):
     def exposition(self) -> bytes:
         """All metrics, in the Prometheus text format."""
         return generate_latest(self)
-
-
-def release() -> str:
-    """The installed version of Seapost."""
-    try:
-        return metadata.version("seapost")
-    except metadata.PackageNotFoundError:
-        return "unknown"
 
 
 PROCESS: Final = Metrics()

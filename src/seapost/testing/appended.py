@@ -29,11 +29,15 @@ class AppendedEvent(Generic[EventT]):
         event: the decoded payload.
         envelope: its metadata: ID, aggregate, tenant, correlation and timestamp.
         deliveries: status by destination, such as `{"billing": "pending"}`.
+        name: the name given to `append` or `replace`.
+        is_cancelled: whether it has been cancelled or replaced.
     """
 
     event: EventT
     envelope: Envelope
     deliveries: dict[str, str]
+    name: str | None = None
+    is_cancelled: bool = False
 
     @property
     def key(self) -> str:
@@ -59,8 +63,11 @@ def appended(target: object, event: type[EventT]) -> list[AppendedEvent[EventT]]
     """
     with _connection(target) as connection:
         rows = store.events(connection, event_type=event.event_type, schema_version=event.event_schema_version)
-    envelopes = [(read_envelope(row.envelope), row.deliveries) for row in rows]
-    return [AppendedEvent(event.decode(envelope.payload), envelope, found) for envelope, found in envelopes]
+    envelopes = [(read_envelope(row.envelope), row) for row in rows]
+    return [
+        AppendedEvent(event.decode(envelope.payload), envelope, row.deliveries, row.name, row.is_cancelled)
+        for envelope, row in envelopes
+    ]
 
 
 def assert_appended(
@@ -72,7 +79,7 @@ def assert_appended(
     to: set[str] | None = None,
     **fields: object,
 ) -> AppendedEvent[EventT]:
-    """Assert that exactly one stored event matches, and return it.
+    """Assert that exactly one stored event matches, and return it. Cancelled events never match.
 
     Args:
         target, event: see `appended`.
@@ -103,7 +110,8 @@ def _matches(
     fields: dict[str, object],
 ) -> bool:
     return (
-        (key is None or one.key == key_text(key))
+        not one.is_cancelled
+        and (key is None or one.key == key_text(key))
         and (revision is None or one.revision == revision)
         and (to is None or set(one.deliveries) == to)
         and all(getattr(one.event, name) == value for name, value in fields.items())

@@ -13,7 +13,8 @@ from seapost.contracts.canonical import encode
 from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.envelope import Envelope, read_envelope
 from seapost.contracts.events import Event
-from seapost.contracts.receipt_registry import PUBLISH_RECEIPT, WEBHOOK_RECEIPT
+from seapost.contracts.receipt_registry import ENDPOINT_RECEIPT, PUBLISH_RECEIPT, WEBHOOK_RECEIPT
+from seapost.inbox.endpoint_lookup import EndpointLookup
 from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.transport.protocol import DeliveryRequest, IncomingDelivery
@@ -33,7 +34,7 @@ class FakeConsumer:
         destination: the destination to serve.
         consumer: the consumer's name in the delivery set. Defaults to `destination`.
         receipts: the receipt writer. Defaults to `ConsumerReceipt@1`.
-        webhook: stand in for the endpoint of a destination declared with `webhook=True`.
+        webhook: stand in for the endpoint of a destination declared with this `webhook`. A lookup is not called.
         publish_only: stand in for the broker of a destination declared with `publish_only=True`.
 
     Attributes:
@@ -47,7 +48,7 @@ class FakeConsumer:
         *,
         consumer: str | None = None,
         receipts: ReceiptWriter | None = None,
-        webhook: bool = False,
+        webhook: bool | EndpointLookup = False,
         publish_only: bool = False,
     ) -> None:
         self.destination = destination
@@ -55,6 +56,8 @@ class FakeConsumer:
         self.received: list[Envelope] = []
         self.calls = 0
         self._own_receipt = WEBHOOK_RECEIPT if webhook else PUBLISH_RECEIPT if publish_only else None
+        if isinstance(webhook, EndpointLookup):
+            self._own_receipt = ENDPOINT_RECEIPT
         self._receipts = receipts or ConsumerReceiptWriter(self.consumer, destination)
         self._script: deque[Retryable | NonRetryable] = deque()
         self._first: dict[UUID, Acknowledged] = {}
@@ -99,8 +102,8 @@ class FakeConsumer:
         self.received.append(envelope)
         if (kind := self._own_receipt) is not None:
             fields = {"publish_receipt_ref": f"fake-{self.calls}", "outcome": "broker_acknowledged"}
-            if kind is WEBHOOK_RECEIPT:
-                fields = {"webhook_receipt_ref": f"http-200-{self.calls}", "outcome": "endpoint_answered_2xx"}
+            if kind is not PUBLISH_RECEIPT:
+                fields = {f"{kind.ack_kind}_ref": f"http-200-{self.calls}", "outcome": "endpoint_answered_2xx"}
             receipt = kind.model.assemble(
                 destination=self.destination,
                 consumer_name=self.consumer,

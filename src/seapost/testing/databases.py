@@ -51,6 +51,7 @@ class TestDatabase:
         name: the database name.
         dsn: the connection string of its owner.
         guards: the guard level, or None if the Seapost schema is not installed.
+        applications: those whose periodic events `run_until_idle` advances, by name. `route` adds one.
     """
 
     __test__ = False
@@ -60,6 +61,7 @@ class TestDatabase:
     guards: GuardLevel | None = None
     _connections: ExitStack = field(default_factory=ExitStack, repr=False)
     _async_connections: list[AsyncConnection] = field(default_factory=list[AsyncConnection], repr=False)
+    applications: dict[str, Application] = field(default_factory=lambda: {}, repr=False, kw_only=True)  # noqa: PIE807
 
     def url(self, scheme: str = "postgresql+psycopg") -> str:
         """The URL for `create_engine`. Pass `postgresql+asyncpg` for that driver, or `postgresql` for asyncpg alone."""
@@ -89,6 +91,7 @@ class TestDatabase:
         """Register and activate the application's routes."""
         with ThreadPoolExecutor(1) as thread:  # not in the caller's event loop, if there is one
             thread.submit(asyncio.run, self._route(application)).result()
+        self.applications[application.name] = application
 
     def assert_places(self) -> None:
         """Assert that each delivery has exactly one state and no related row is missing (view `audit_places`)."""

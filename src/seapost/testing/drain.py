@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Literal
 from uuid import UUID
 
 import psycopg
@@ -33,6 +33,7 @@ from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving, needs_sync_pool
 from seapost.model.delivery import Claim
 from seapost.model.outcome import Outcome, Retryable
+from seapost.store import schedules
 from seapost.store.destination import shorten_waits
 from seapost.telemetry.error_details import showing_details
 from seapost.telemetry.logging import showing_tracebacks
@@ -74,7 +75,7 @@ def run_until_idle(
     attempts_max: int = ATTEMPTS_MAX,
     receipts: ReceiptRegistry = DEFAULT_RECEIPTS,
     set_roles: bool = False,
-    advance: timedelta | None = None,
+    advance: timedelta | Literal["tick"] | None = None,
 ) -> Drained:
     """Deliver events to the given consumers until none is due.
 
@@ -87,7 +88,8 @@ def run_until_idle(
         attempts_max: maximum attempts per delivery in this call.
         receipts: the accepted receipt types.
         set_roles: run as `seapost_dispatcher` and `seapost_consumer` instead of the database's owner, to test grants.
-        advance: first shorten these consumers' delays (`not_before`) and retry waits by this much.
+        advance: first shorten these consumers' delays (`not_before`) and retry waits by this much, and append the
+            periodic events of that time. `"tick"` advances to the next of those.
 
     Raises:
         InvalidSetting: the `transactions` adapter of an inbox does not use a test database, or has an asyncpg pool of
@@ -116,7 +118,7 @@ async def run_until_idle_async(
     attempts_max: int = ATTEMPTS_MAX,
     receipts: ReceiptRegistry = DEFAULT_RECEIPTS,
     set_roles: bool = False,
-    advance: timedelta | None = None,
+    advance: timedelta | Literal["tick"] | None = None,
 ) -> Drained:
     """The same as `run_until_idle`, inside an event loop."""
     consumer_database = consumer_database or database
@@ -158,10 +160,22 @@ def drain_context(pool: AsyncPool, receipts: ReceiptRegistry) -> Context:
 
 
 async def _advance(database: TestDatabase, destinations: list[str], by: object) -> None:
-    if not isinstance(by, timedelta) or by < timedelta(0):
-        raise ValueError(f"advance must be a timedelta of zero or more, not {by!r}.")
-    async with await psycopg.AsyncConnection.connect(database.dsn) as connection:
-        await shorten_waits(connection, destinations=destinations, seconds=by.total_seconds())
+    if by != "tick" and (not isinstance(by, timedelta) or by < timedelta(0)):
+        raise ValueError(f'advance must be a timedelta of zero or more, or "tick", not {by!r}.')
+    declared = {one.identity: one for application in database.applications.values() for one in application.schedules}
+    async with await psycopg.AsyncConnection.connect(database.dsn, autocommit=True) as connection:
+        for one in await schedules.statuses(connection):
+            if (one.application, one.name) not in declared:
+                raise ValueError(f"advance needs the code of {one.name}: call database.route({one.application}).")
+        for schedule in declared.values():
+            _ = await schedule.declare(connection, "start")
+        seconds = await schedules.advance(connection, by.total_seconds() if isinstance(by, timedelta) else None)
+        if seconds is None:
+            raise ValueError('advance="tick" needs a periodic event, and no application of this database has one.')
+        await shorten_waits(connection, destinations=destinations, seconds=seconds)
+        for schedule in declared.values():
+            while (stored := await schedule.declare(connection, "run")).seconds <= 0:
+                await schedule.append(connection, stored, await schedule.build(stored))
 
 
 def _role(database: TestDatabase, name: str) -> str | None:

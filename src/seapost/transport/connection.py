@@ -27,12 +27,13 @@ from seapost.transport.exchange import Post, Response, Unreachable
 CONNECT_SECONDS_MAX: Final = 5.0
 HEADER_BYTES_MAX: Final = 65_536
 HEADERS_MAX: Final = 256
+ORIGINS_MAX: Final = 1_024
 PIECE_BYTES: Final = 65_536
 _UNQUOTED: Final = "!$%&'()*+,/:;=@[]^|"
 
 
 class CheckedClient:
-    """A `Client` for the host of `url` that enforces the address policy.
+    """A `Client` for the host of `url`, or with None for any host, that enforces the address policy.
 
     A few seconds after its last request it has no socket, thread or timer.
 
@@ -43,7 +44,7 @@ class CheckedClient:
 
     def __init__(
         self,
-        url: str,
+        url: str | None,
         policy: AddressPolicy,
         *,
         idle_max: int,
@@ -51,25 +52,20 @@ class CheckedClient:
         ssl_context: ssl.SSLContext | None = None,
         proxy: str | None = None,
     ) -> None:
-        parts = urlsplit(url)
-        host, is_tls = parts.hostname or "", parts.scheme == "https"
+        self._policy, self._ssl_context = policy, ssl_context
         self._idle_max = idle_max
         self._slots = nullcontext() if connections_max is None else asyncio.Semaphore(connections_max)
-        self._resolver = self._first_hop = CheckedResolver(policy, host)
-        self._resolves_each_request = proxy is not None and host.rstrip(".") not in policy.hosts
-        self._headers: dict[str, str] = {}
-        self._options: dict[str, Any] = {"ssl": ssl_context or _default_tls()} if is_tls else {}
+        self._resolver = self._first_hop = CheckedResolver(policy, None)
+        self._proxy: URL | None = None
+        self._credentials: dict[str, str] = {}
         if proxy is not None:
-            through, name, credentials = _proxy(proxy)
+            self._proxy, name, self._credentials = _proxy(proxy)
             # The operator chose the proxy's address, which may be private.
             self._first_hop = CheckedResolver(AddressPolicy(hosts=frozenset({name.rstrip(".")})), name)
-            self._options["proxy"] = through
-            if is_tls:
-                self._options["proxy_headers"] = credentials
-            else:
-                self._headers = credentials
-            if through.scheme == "https":
-                self._options["ssl"] = _TlsByHost(host, self._options.get("ssl"))
+        self._proxy_tls = _default_tls() if self._proxy is not None and self._proxy.scheme == "https" else None
+        self._options = lru_cache(ORIGINS_MAX)(self._options_for)
+        if url is None or url.lower().startswith("https:"):
+            self._ssl_context = ssl_context or _default_tls()
         self._open: tuple[aiohttp.ClientSession, CheckedConnector] | None = None
         self._is_closed = False
 
@@ -77,9 +73,9 @@ class CheckedClient:
     async def send(self, post: Post) -> AsyncGenerator[Response]:
         """See `Client`."""
         async with self._slots:
-            if self._resolves_each_request:  # best effort: the proxy resolves the name again
-                try:
-                    _ = await self._resolver.addresses()
+            if self._proxy is not None and post.host.rstrip(".") not in self._policy.hosts:
+                try:  # best effort: the proxy resolves the name again
+                    _ = await self._resolver.addresses(post)
                 except OSError as error:
                     raise Unreachable from error
             async with await self._start(post) as response:
@@ -88,14 +84,16 @@ class CheckedClient:
     async def _start(self, post: Post) -> aiohttp.ClientResponse:
         session, connector = self._session()
         upload = _Upload(post.body) if len(post.body) >= PIECE_BYTES else None
+        target = _target(post.url)
+        headers, options = self._options(target.scheme, post.host)
         sending = SENDING.set(post)
         try:
             response = await session.post(
-                _target(post.url),
+                target,
                 data=upload or post.body,
-                headers={**post.headers, **self._headers, "content-length": str(len(post.body))},
+                headers={**post.headers, **headers, "content-length": str(len(post.body))},
                 allow_redirects=False,
-                **self._options,
+                **options,
             )
         except aiohttp.ClientConnectionError:
             post.is_cut = upload is not None and not upload.is_complete
@@ -104,6 +102,17 @@ class CheckedClient:
             SENDING.reset(sending)
         connector.answered(response.status)
         return response
+
+    def _options_for(self, scheme: str, host: str) -> tuple[dict[str, str], dict[str, Any]]:
+        """The further headers and options of a request. They are kept, because aiohttp pools by their identity."""
+        is_tls = scheme == "https"
+        options: dict[str, Any] = {"ssl": self._ssl_context} if is_tls else {}
+        if self._proxy is None:
+            return {}, options
+        options["proxy"] = self._proxy
+        if self._proxy_tls is not None:
+            options["ssl"] = _TlsByHost(host, options.get("ssl"), self._proxy_tls)
+        return ({}, options | {"proxy_headers": self._credentials}) if is_tls else (self._credentials, options)
 
     def _session(self) -> tuple[aiohttp.ClientSession, CheckedConnector]:
         """Built on first use, because it needs the event loop."""
@@ -156,11 +165,11 @@ class _Upload:
 class _TlsByHost(ssl.SSLContext):
     """Verifies a proxy with the default authorities and the endpoint with its own; aiohttp takes one context."""
 
-    def __new__(cls, host: str, endpoint: ssl.SSLContext | None) -> Self:  # noqa: ARG004 - as `__init__`
+    def __new__(cls, host: str, endpoint: ssl.SSLContext | None, proxy: ssl.SSLContext) -> Self:  # noqa: ARG004
         return super().__new__(cls, ssl.PROTOCOL_TLS_CLIENT)
 
-    def __init__(self, host: str, endpoint: ssl.SSLContext | None) -> None:
-        self._host, self._proxy = host.rstrip("."), _default_tls()
+    def __init__(self, host: str, endpoint: ssl.SSLContext | None, proxy: ssl.SSLContext) -> None:
+        self._host, self._proxy = host.rstrip("."), proxy
         self._endpoint = endpoint or self._proxy
 
     def wrap_bio(self, *args: Any, **options: Any) -> ssl.SSLObject:

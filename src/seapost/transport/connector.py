@@ -6,6 +6,7 @@ import asyncio
 import select
 import socket
 import time
+from collections import deque
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -19,6 +20,7 @@ from aiohttp.abc import AbstractResolver, ResolveResult
 from aiohttp.connector import Connection
 
 from seapost.model.errors import AddressRefused
+from seapost.telemetry.logging import get_logger
 from seapost.transport.address import AddressPolicy
 from seapost.transport.exchange import Post, Unreachable
 
@@ -28,35 +30,41 @@ KEEPALIVE_SECONDS: Final = 4.0
 SENDING: Final[ContextVar[Post]] = ContextVar("seapost_sending")
 """The request for which the current task asks for a connection."""
 
+_log = get_logger("seapost.transport.connector")
+
 
 class CheckedResolver(AbstractResolver):
-    """Resolves one host, and refuses it unless the policy allows all of its addresses.
+    """Resolves hosts, and refuses one unless the policy allows all of its addresses.
 
-    Concurrent callers share one lookup, which has a thread of its own while it lasts: a name server that hangs for one
-    destination must not use up the threads in which the names of others are resolved (F23).
+    Concurrent callers share one lookup of a host, which has a thread of its own while it lasts: a name server that
+    hangs for one host must not use up the threads in which the names of others are resolved (F23).
+
+    Args:
+        host: the only host; None takes that of each request.
     """
 
-    def __init__(self, policy: AddressPolicy, host: str) -> None:
+    def __init__(self, policy: AddressPolicy, host: str | None) -> None:
         self._policy, self._host = policy, host
-        self._lookup: asyncio.Task[Sequence[str]] | None = None
+        self._lookups: dict[str, asyncio.Task[Sequence[str]]] = {}
 
-    async def addresses(self) -> Sequence[str]:
+    async def addresses(self, post: Post) -> Sequence[str]:
         """Raises `AddressRefused`, or `OSError` if the name does not resolve."""
-        if self._lookup is None or self._lookup.done():
-            self._lookup = asyncio.create_task(self._look_up())
-            self._lookup.add_done_callback(lambda task: task.cancelled() or task.exception())
-        lookup = self._lookup
+        host = self._host or post.host
+        if (lookup := self._lookups.get(host)) is None:
+            lookup = self._lookups[host] = asyncio.create_task(self._look_up(host))
+            lookup.add_done_callback(lambda task: task.cancelled() or task.exception())
         _ = await asyncio.wait([lookup])
         if lookup.cancelled():
             raise OSError("the transport was closed")
         return lookup.result()
 
-    async def _look_up(self) -> Sequence[str]:
+    async def _look_up(self, host: str) -> Sequence[str]:
         thread = ThreadPoolExecutor(1, "seapost-resolve")
         try:
-            return await self._policy.resolve(self._host, 0, thread)
+            return await self._policy.resolve(host, 0, thread)
         finally:
             thread.shutdown(wait=False)
+            self._lookups.pop(host, None)
 
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET
@@ -64,19 +72,19 @@ class CheckedResolver(AbstractResolver):
         """The checked addresses, as aiohttp takes them."""
         return [
             ResolveResult(hostname=host, host=address, port=port, family=family, proto=0, flags=0)
-            for address in await self.addresses()
+            for address in await self.addresses(SENDING.get())
         ]
 
     def new_socket(self, target: tuple[int, int, int, str, tuple[Any, ...]]) -> socket.socket:
         """Check the address that is about to be used; aiohttp asks no resolver for a literal one."""
         family, kind, protocol, _, address = target
-        self._policy.check_address(self._host, str(address[0]))
+        self._policy.check_address(self._host or SENDING.get().host, str(address[0]))
         return socket.socket(family, kind, protocol)
 
     async def close(self) -> None:
-        """Stop waiting for a lookup in progress. Its thread is left to finish."""
-        if self._lookup is not None:
-            _ = self._lookup.cancel()
+        """Stop waiting for the lookups in progress. Their threads are left to finish."""
+        while self._lookups:
+            _ = self._lookups.popitem()[1].cancel()
 
 
 class CheckedConnector(aiohttp.TCPConnector):
@@ -95,6 +103,7 @@ class CheckedConnector(aiohttp.TCPConnector):
         self._idle: dict[asyncio.Transport, None] = {}
         self._busy: set[asyncio.Transport] = set()
         self._answered_at = time.monotonic()
+        self._answer_twice: deque[tuple[str | None, int | None]] = deque(maxlen=1_024)
 
     async def connect(self, req: aiohttp.ClientRequest, *args: Any, **options: Any) -> Connection:
         """A connection for the request in `SENDING`, which counts as sent from then on."""
@@ -105,7 +114,9 @@ class CheckedConnector(aiohttp.TCPConnector):
             self._trim(0)
         try:
             connection = await super().connect(req, *args, **options)
-            while (transport := connection.transport) is not None and transport in self._idle and _has_input(transport):
+            while (
+                (transport := connection.transport) and transport in self._idle and not self._may_reuse(connection, req)
+            ):
                 connection.close()
                 _abort(transport)
                 connection = await super().connect(req, *args, **options)
@@ -132,6 +143,20 @@ class CheckedConnector(aiohttp.TCPConnector):
         self._trim(0)
         for transport in self._busy:
             _abort(transport)
+
+    def _may_reuse(self, connection: Connection, req: aiohttp.ClientRequest) -> bool:
+        """A response that nobody asked for would pass as that of the next request, and acknowledge its event.
+
+        A server's next such response may come later than our next request, so its connections are never reused.
+        """
+        server = (req.url.host, req.url.port)
+        if server in self._answer_twice:
+            return False
+        if connection.protocol is not None and connection.protocol.should_close:
+            self._answer_twice.append(server)
+            _log.warning("a server sent more than one response; each request now gets a new connection", host=server[0])
+            return False
+        return connection.transport is not None and not _has_input(connection.transport)
 
     def _released(self, transport: asyncio.Transport) -> None:
         self._busy.discard(transport)

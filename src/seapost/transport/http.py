@@ -250,8 +250,8 @@ class HttpTransport:
             "user-agent": "seapost",
             ACCEPT_CODES: OPTIONAL_CODES,
         }
-        if (room := self._limits.response_bytes_per_delivery - FAILURE_BYTES_MAX) > 0:
-            headers[ERROR_TEXT_BYTES] = str(room)
+        if (capacity := self._limits.response_bytes_per_delivery - FAILURE_BYTES_MAX) > 0:
+            headers[ERROR_TEXT_BYTES] = str(capacity)
         if request.on_progress is not None:
             headers[PROGRESS] = "1"
         if self._signer is not None:

@@ -72,6 +72,7 @@ class DeliveryRequest:
         definitions: the canonical bytes of delivery sets that the consumer has asked for.
         revisions: the unrouted revisions that a projection has asked for.
         on_progress: takes the consumer's reports about a slow call. It is not part of the wire form.
+        has_tenant_limit: the destination has `tenant_concurrency`. It is not part of the wire form either.
     """
 
     destination: str
@@ -81,6 +82,7 @@ class DeliveryRequest:
     definitions: tuple[bytes, ...] = ()
     revisions: tuple[UnroutedRevision, ...] = field(default=(), kw_only=True)
     on_progress: OnProgress | None = field(default=None, compare=False, repr=False, kw_only=True)
+    has_tenant_limit: bool = field(default=False, compare=False, repr=False, kw_only=True)
 
 
 Receiver = Callable[[DeliveryRequest], Awaitable[Sequence[Outcome]]]
@@ -141,7 +143,13 @@ def pack(claims: Sequence[Claim], *, envelope_bytes_max: int | None = None) -> I
             definitions = tuple(dict.fromkeys(one for position in part if (one := claims[position].definition)))
             revisions = tuple(dict.fromkeys(one for position in part for one in claims[position].revisions))
             request = DeliveryRequest(
-                destination, consumer_name, deliveries, None, definitions, revisions=revisions[:REVISIONS_MAX]
+                destination,
+                consumer_name,
+                deliveries,
+                None,
+                definitions,
+                revisions=revisions[:REVISIONS_MAX],
+                has_tenant_limit=claims[0].tenant is not None,
             )
             yield Parcel(tuple(part), request)
 

@@ -22,7 +22,8 @@ REMEMBERED_MAX: Final = 10_000
 class Refusals:
     """What an endpoint has refused since it last accepted an event."""
 
-    def __init__(self) -> None:
+    def __init__(self, remembered_max: int | None = None) -> None:
+        self._remembered_max = remembered_max or REMEMBERED_MAX
         self._streaks: dict[Kind, set[object]] = {kind: set() for kind in _NEEDED}
         self._refused: dict[UUID, None] = {}  # oldest first
         self._limited: UUID | None = None
@@ -39,7 +40,7 @@ class Refusals:
         has_failed = {"limit": False, "gateway": claim.failure_count > 0, "gone": claim.attempt_number > 1}[kind]
         is_new = event_id not in self._refused and not has_failed
         self._refused[event_id] = None
-        if len(self._refused) > REMEMBERED_MAX:
+        if len(self._refused) > self._remembered_max:
             del self._refused[next(iter(self._refused))]
         if is_new and not self.is_general(kind):
             aggregate = orjson.loads(claim.envelope)["aggregate"]

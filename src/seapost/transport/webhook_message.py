@@ -5,10 +5,14 @@ from __future__ import annotations
 import base64
 import hmac
 import json
+import re
+import time
 from collections.abc import Sequence
 from typing import Final, Literal
 
+from seapost.model.delivery import Claim
 from seapost.model.errors import InvalidSetting
+from seapost.transport.exchange import Post
 
 Format = Literal["json", "cloudevents"]
 
@@ -16,6 +20,8 @@ MEDIA_TYPES: Final = {"json": "application/json", "cloudevents": "application/cl
 SECRET_PREFIX: Final = "whsec_"  # noqa: S105 - a marker
 SECRET_BYTES: Final = range(24, 65)
 SECRETS_MAX: Final = 8
+
+_HEADER_VALUE: Final = re.compile(r"[!-~]([ -~]{0,8000}[!-~])?")
 
 
 class WebhookSigner:
@@ -35,6 +41,31 @@ class WebhookSigner:
             "webhook-timestamp": str(timestamp),
             "webhook-signature": " ".join(f"v1,{signature}" for signature in signatures),
         }
+
+
+class Request:
+    """Builds the signed requests for one URL.
+
+    Args:
+        body: sent instead of the event.
+    """
+
+    def __init__(
+        self, url: str, signer: WebhookSigner, body_format: Format, authorization: str | None, body: bytes | None = None
+    ) -> None:
+        self._url, self._signer, self._body = url, signer, body
+        self._format: Format = body_format
+        self._headers = {"content-type": MEDIA_TYPES["json" if body else body_format], "user-agent": "seapost"}
+        if authorization is not None:
+            if not _HEADER_VALUE.fullmatch(authorization):
+                raise InvalidSetting("webhook_authorization: must be one line of printable ASCII.")
+            self._headers["authorization"] = authorization
+
+    def post(self, claim: Claim, timeout_seconds: float) -> Post:
+        """The request of an attempt that starts now."""
+        body = self._body or body_of(claim.envelope, self._format)
+        headers = self._headers | self._signer.headers(str(claim.fence.event_id), int(time.time()), body)
+        return Post(self._url, headers, body, timeout_seconds)
 
 
 def _key(secret: str) -> bytes:

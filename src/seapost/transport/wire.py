@@ -266,7 +266,7 @@ def encode_response(request: DeliveryRequest, outcomes: Sequence[Outcome], *, te
     """Write the body of the answer to `request`.
 
     Args:
-        text_bytes_max: room in each result for a failure's message and traceback. Give some only if the dispatcher
+        text_bytes_max: capacity in each result for a failure's message and traceback. Give some only if the dispatcher
             has asked for them: releases up to 0.3 refuse such a response.
     """
     return write_plain(

@@ -17,6 +17,7 @@ from seapost.store import completeness as store
 from seapost.store import projections
 from seapost.store.projections import AggregateKey, Gap
 from seapost.upkeep.archive.reading import sealed_archive
+from seapost.upkeep.archive.source import marked_envelopes
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -28,6 +29,8 @@ if TYPE_CHECKING:
 HOLES_MAX: Final = 200_000
 ASKED_TOGETHER: Final = 1_000
 NOTED_TOGETHER: Final = 5_000
+CANCELLED: Final = "seapost.cancelled@1"
+"""The type of a cancelled revision, as in `projection_revision_types`."""
 
 
 def fill_holes(local: Connection[Any], producer: Connection[Any], target: ProjectionTarget) -> None:
@@ -44,19 +47,21 @@ def fill_holes(local: Connection[Any], producer: Connection[Any], target: Projec
             _note(local, found)
         for archive in () if known else archives:
             with suppress(ArchiveUnreadable):  # the proof then names the awaited revisions
-                _note(
-                    local, _within(holes, sealed_archive(archive.location, archive.manifest_digest.hex()).envelopes())
-                )
+                envelopes = marked_envelopes(sealed_archive(archive.location, archive.manifest_digest.hex()))
+                _note(local, _within(holes, envelopes))
 
 
-def _within(holes: Sequence[Gap], envelopes: Iterable[bytes]) -> Iterable[UnroutedRevision]:
+def _within(holes: Sequence[Gap], envelopes: Iterable[tuple[bytes, bool]]) -> Iterable[UnroutedRevision]:
     ranges: defaultdict[AggregateKey, list[range]] = defaultdict(list)
     for hole in holes:
         ranges[hole.key].append(range(hole.expected, hole.seen))
-    for envelope in map(read_envelope, envelopes):
+    for text, is_cancelled in envelopes:
+        envelope = read_envelope(text)
         key = AggregateKey(envelope.producer, envelope.aggregate.kind, envelope.aggregate.id)
         if any(envelope.aggregate.revision in one for one in ranges.get(key, ())):
-            yield UnroutedRevision(*key, envelope.aggregate.revision, envelope.event_type)
+            yield UnroutedRevision(
+                *key, envelope.aggregate.revision, CANCELLED if is_cancelled else envelope.event_type
+            )
 
 
 def _note(local: Connection[Any], revisions: Iterable[UnroutedRevision]) -> None:

@@ -3,23 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, timedelta
 from functools import partial
 from hashlib import sha256
 from typing import Any, Final
 
-from psycopg import Connection, sql
+from psycopg import Connection, OperationalError, sql
 from psycopg.conninfo import make_conninfo
 
 from seapost.contracts.archive import SourceKind
 from seapost.database.sessions import connect
-from seapost.model.errors import SeapostError
+from seapost.model.errors import CannotSplit, EventsStay, SeapostError
 from seapost.store import archive as archives
+from seapost.store import deletion as deleted
 from seapost.store import horizons, retention
 from seapost.telemetry.metrics import release
-from seapost.upkeep import horizon
+from seapost.upkeep import deletion, horizon
 from seapost.upkeep.archive.custody import explained_loss
 from seapost.upkeep.archive.drill import Drill, throw_away_server
 from seapost.upkeep.archive.export import KINDS, Export
@@ -36,9 +37,9 @@ Outboxes = Callable[[], AbstractContextManager[Sequence[Connection[Any]]]]
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """The `[maintenance]` settings for one database."""
+    """The `[maintenance]` settings for one database. Without a `root`, events are deleted and not archived."""
 
-    root: Place
+    root: Place | None
     keep_days: int | None
     partition_days: int | None
     horizon_days: int | None
@@ -51,7 +52,7 @@ class MaintenanceReport:
 
     Attributes:
         skipped: another session was already doing maintenance.
-        archived, purged: numbers of events.
+        archived, purged: numbers of events. `purged` includes those deleted without an archive.
         drilled: archives that were verified, restored and approved.
         forgotten: purged events whose remaining rows were deleted at the horizon.
         problems: why steps failed. The next pass tries them again.
@@ -97,23 +98,37 @@ class Maintenance:
         """Run every step. `outboxes` connects to every database that may deliver to this one's consumers."""
         if not self._retention.lead():
             return MaintenanceReport(skipped=True)
-        self._store_policy()
-        steps: list[Callable[[], None]] = [self._retention.extend]
-        steps += [partial(step, kind) for kind in KINDS for step in (self._purge, self._list_retained)]
-        steps.append(partial(self._expire, outboxes))
+        steps: list[Callable[[], None]]
+        if (root := self._policy.root) is None:
+            assert self._policy.keep_days is not None  # noqa: S101 - it is delete_after_days
+            deleted.choose(self._connection, self._policy.keep_days, actor=self._actor)
+            steps = [self._delete, partial(self._expire_deleted, outboxes), self._rotate]
+        else:
+            self._store_policy()
+            steps = [self._retention.extend]
+            steps += [
+                partial(step, kind) for kind in KINDS for step in (partial(self._purge, root), self._list_retained)
+            ]
+            steps.append(partial(self._expire, outboxes, self._policy.horizon_days))
         for step in steps:
             self._checkpoint(None)
             try:
                 step()
             except (SeapostError, OSError) as error:
                 self._report.problems.append(str(error))
+            except OperationalError as error:
+                if root is not None:
+                    raise
+                self._report.problems.append(" ".join(str(error).split()))  # deletion goes on in the next database
         return self._report
 
     def _store_policy(self) -> None:
         stored = retention.settings(self._connection)
         keep_days = self._policy.keep_days or stored.keep_days
         partition_days = self._policy.partition_days or stored.partition_days
-        if (keep_days, partition_days) != (stored.keep_days, stored.partition_days):
+        if (keep_days, partition_days) != (stored.keep_days, stored.partition_days) or deleted.is_chosen(
+            self._connection
+        ):
             retention.set_(
                 self._connection,
                 partition_days=partition_days,
@@ -123,9 +138,50 @@ class Maintenance:
                 actor=self._actor,
             )
 
-    def _purge(self, kind: SourceKind) -> None:
+    def _delete(self) -> None:
+        kept: dict[str, deleted.Overdue] = {}
+        for count, stays in self._retention.delete():
+            self._report.purged += count
+            for one in stays:
+                first = kept.get(one.reason, one._replace(event_count=0))
+                kept[one.reason] = first._replace(event_count=first.event_count + one.event_count)
+            self._checkpoint(None)
+        for one in (*kept.values(), *(one for one in deleted.overdue(self._connection) if one.reason == "stream")):
+            lines = self._report.kept if one.reason in deletion.INTENDED else self._report.left_out
+            lines.append(deletion.describe(one))
+
+    def _rotate(self) -> None:
+        """Drop the partitions that deletion has emptied, and create the next.
+
+        If one keeps too many events, or the last cannot be split, none is added. The last then reuses its space.
+        """
+        with suppress(EventsStay, CannotSplit):
+            for kind in KINDS:
+                while self._retention.remove(kind) is not None:
+                    self._checkpoint(None)
+            self._retention.extend()
+
+    def _expire_deleted(self, outboxes: Outboxes) -> None:
+        """Unless the operator has chosen the horizon, nothing expires that an unknown producer may need."""
+        is_chosen, report = self._policy.horizon_days is not None, self._report
+        days = self._policy.horizon_days or deletion.default_horizon(retention.settings(self._connection).keep_days)
+        with outboxes() as connections:
+            needed, holding, silent = deletion.stream_horizon(connections, days)
+            report.kept += [f"receipts are kept for {needed} days: stream {one} owes an old event" for one in holding]
+            if silent and not is_chosen:
+                report.left_out += [
+                    f"no receipt expires until the producers of stream {one} say what they owe; upgrade them, or set "
+                    "maintenance.horizon_days above their longest delay"
+                    for one in silent
+                ]
+            else:
+                self._expire(partial(nullcontext, connections), needed, checks_producers=not is_chosen)
+        while deleted.expire_records(self._connection, days=days, actor=self._actor):
+            self._checkpoint(None)
+
+    def _purge(self, root: Place, kind: SourceKind) -> None:
         if any(one.source_kind == kind and one.due_border for one in retention.status(self._connection)):
-            self._archive(kind)
+            self._archive(root, kind)
         while (removal := self._retention.remove(kind)) is not None:
             self._report.purged += removal.left
             self._checkpoint(None)
@@ -142,8 +198,8 @@ class Maintenance:
             lines = self._report.kept if reason in INTENDED else self._report.left_out
             lines.append(f"{count} expired {kind} rows are not purged{example}: {reason}")
 
-    def _archive(self, kind: SourceKind) -> None:
-        connection, root = self._connection, self._policy.root
+    def _archive(self, root: Place, kind: SourceKind) -> None:
+        connection = self._connection
         # Whole days, so that a purge that stays blocked does not cause an archive per pass.
         today = horizons.now(connection).astimezone(UTC).replace(hour=0, minute=0, second=0, microsecond=0)
         before = today - timedelta(days=retention.settings(connection).keep_days)
@@ -166,8 +222,8 @@ class Maintenance:
         archives.approve(self._connection, source_id=source_id, evidence=evidence, approved_by=self._actor)
         self._report.drilled += 1
 
-    def _expire(self, outboxes: Outboxes) -> None:
-        connection, days, report = self._connection, self._policy.horizon_days, self._report
+    def _expire(self, outboxes: Outboxes, days: int | None, *, checks_producers: bool = False) -> None:
+        connection, report = self._connection, self._report
         expiry = horizon.Expiry(connection, days, actor=self._actor, checkpoint=self._checkpoint)
         report.forgotten += expiry.forget_events()
         purged, *consumers = horizons.horizons(connection, days)
@@ -177,6 +233,12 @@ class Maintenance:
             return
         with outboxes() as connections:
             for consumer in consumers:
+                if checks_producers and deletion.has_unknown_producer(connection, consumer, connections):
+                    report.left_out.append(
+                        f"receipts of {consumer.consumer} do not expire, because another outbox delivers to it; list "
+                        "that in maintenance.producer_dsns, or set maintenance.horizon_days above its longest delay"
+                    )
+                    continue
                 count, holders = expiry.expire_receipts(consumer, connections)
                 report.receipts_expired += count
                 for holder in holders:

@@ -3,6 +3,7 @@
 An event does not say which database it came from, and several databases may use one producer name. So one that no named
 database has is either lost, as in a restore, or from a database that is not named. It counts as lost only on evidence:
 
+- that database was restored, and the event is from the time that the restore skipped;
 - an earlier proof saw it in that database;
 - that database has given its revision to another event;
 - `destination reconcile` has found that database's lost events, up to this one.

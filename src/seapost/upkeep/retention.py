@@ -13,14 +13,16 @@ from __future__ import annotations
 import json
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from datetime import datetime
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import psycopg
 
 from seapost.model.errors import EventsInUse, InvalidSetting
+from seapost.store import deletion
 from seapost.store import retention as store
 from seapost.store.retention import FIRST, SourceStatus
 from seapost.upkeep.archive.custody import explained_loss
@@ -33,6 +35,7 @@ if TYPE_CHECKING:
 
 SOURCES: Final = ("event", "accepted_event")
 PAGE_DEFAULT: Final = 20_000
+DELETED_TOGETHER: Final = 1_000
 EXAMPLES_MAX: Final = 100
 LOCKED: Final = (psycopg.errors.LockNotAvailable, psycopg.errors.DeadlockDetected)
 
@@ -141,6 +144,14 @@ class Retention:
         while self._retrying(lambda: store.drop(self._connection, run_id)):
             pass
         return self._removal(run_id)
+
+    def delete(self) -> Iterator[tuple[int, list[deletion.Overdue]]]:
+        """Delete expired events without archiving them. Yields each batch's size, and the events that it kept."""
+        after: UUID | None = FIRST
+        while after is not None:
+            batch = partial(deletion.delete, self._connection, after, limit=DELETED_TOGETHER, actor=self._actor)
+            count, after, kept = self._retrying(batch)
+            yield count, kept
 
     def _removal(self, run_id: int) -> Removal:
         run = store.run(self._connection, run_id)

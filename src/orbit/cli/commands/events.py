@@ -10,6 +10,7 @@ from typing import Annotated, Final
 
 import typer
 
+from orbit.cli.commands import history, retention
 from orbit.cli.databases import Session, looking
 from orbit.cli.exit_codes import ExitCode
 from orbit.cli.options import DsnOption, JsonOption, dsn_of
@@ -213,3 +214,8 @@ def _session(process_id: int, application: str | None) -> str:
 
 def _whole(seconds: float | None) -> int | None:
     return None if seconds is None else round(seconds)
+
+
+_ = app.command("cleanup")(retention.cleanup)
+_ = app.command("verify")(history.verify)
+_ = app.command("export")(history.export)

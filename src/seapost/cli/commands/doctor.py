@@ -17,6 +17,7 @@ from seapost.runtime.cli.options import ConfigOption, ConsumerOption, DsnOption,
 from seapost.runtime.cli.output import Output
 from seapost.runtime.databases import examining
 from seapost.runtime.operator.audit import audit_findings, route_findings
+from seapost.runtime.operator.growth import growth_findings
 from seapost.runtime.settings import Settings, load_settings
 
 
@@ -60,6 +61,7 @@ def doctor(
             with output.progress("checking data consistency") if audit else output.quiet():
                 defects = await audit_findings(connection) if audit else []
             defects += await route_findings(connection)
+            defects += await growth_findings(connection, settings.maintenance)
             info = connection.info
             name = f"{info.dbname} at {info.host or 'a local socket'}:{info.port}"
             return name, examination, defects

@@ -21,12 +21,15 @@ def maintain(
         str | None, typer.Option("--archive-to", metavar="URL", help="Directory or s3:// URL for archives.")
     ] = None,
     keep_days: Annotated[int | None, typer.Option("--keep-days", help="Days to keep events in the database.")] = None,
+    delete_after_days: Annotated[
+        int | None, typer.Option("--delete-after-days", help="Delete events after this many days, without archives.")
+    ] = None,
     actor: ActorOption = None,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Create partitions, then archive, verify, drill and purge as the maintenance settings say.
+    """Delete old events, or archive, verify, drill and purge them, as the maintenance settings say.
 
     Covers the outbox and consumer databases. Safe to interrupt and to run concurrently.
 
@@ -39,6 +42,7 @@ def maintain(
             ("database", "dsn"): dsn,
             ("maintenance", "archive_to"): archive_to,
             ("maintenance", "keep_days"): keep_days,
+            ("maintenance", "delete_after_days"): delete_after_days,
         },
     )
     output = Output(as_json=as_json)

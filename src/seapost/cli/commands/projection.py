@@ -11,7 +11,15 @@ from typing import Annotated, Final
 import typer
 
 from seapost.cli.projection_cutovers import ProgressDisplay, RateOption, WorkersOption, abandon, cutover, emit, rollback
-from seapost.cli.projection_producers import PART, LocalOption, ProjectionArgument, connected, database_of, producers_of
+from seapost.cli.projection_producers import (
+    PART,
+    LocalOption,
+    ProjectionArgument,
+    connected,
+    database_of,
+    producers_of,
+    refuse_deleting,
+)
 from seapost.cli.projection_proofs import prove, status, waive
 from seapost.database.pool import open_sync_pool
 from seapost.projections.batch_reader import BATCH_DEFAULT, OnPoison, refusing_poison
@@ -77,6 +85,7 @@ def register(
     A projection's first version becomes active immediately.
     """
     found = load_projection(projection)
+    refuse_deleting(producers_of(consumer=consumer, dsn=dsn, config=config), found)
     with connected(database_of(consumer, dsn, config)) as connection:
         state = found.register(connection, actor=actor_name(actor))
     emit(Output(as_json=as_json), found, state=state)
@@ -109,6 +118,7 @@ def rebuild(
     Also reads the archives that it needs, and the producers that the settings name.
     """
     found = load_projection(projection)
+    refuse_deleting(producers_of(consumer=consumer, dsn=dsn, config=config, local=local), found)
     database = database_of(consumer, dsn, config)
     archives = [Archive(place) for url in places or () for place in places_at(open_place(url))]
     with connected(database) as connection:

@@ -32,6 +32,7 @@ from seapost.runtime.maintenance import session_dsn
 from seapost.runtime.settings import load_settings
 from seapost.store import retention as store
 from seapost.store.retention import Held, SourceStatus
+from seapost.upkeep import deletion
 from seapost.upkeep.retention import SOURCES, Removal, Retention, RetentionSettings, plan
 
 app = typer.Typer(
@@ -72,9 +73,17 @@ def plan_(
     with _connected(consumer, dsn, config) as connection, output.progress("checking expired events"):
         found = store.status(connection)
         decided = store.settings(connection)
-        removals = [one for source in found if (one := plan(connection, source)) is not None]
+        deleting = deletion.summary(connection)
+        removals = [one for source in found if not deleting and (one := plan(connection, source)) is not None]
         section = "consumer" if consumer else "database"
         horizons = horizon_report(connection, load_settings(file=config, flags={(section, "dsn"): dsn}), section)
+    periods = f"events are kept for {decided.keep_days} days, receipts for {decided.receipt_days}"
+    blocks = (
+        f"{periods} (set by: {decided.decided_by})",
+        _status_table(found),
+        *(block for one in removals for block in _removal_blocks(one, limit, "would be purged")),
+        *(() if removals else ("no events are old enough to purge",)),
+    )
     output.emit(
         {
             "settings": decided._asdict(),
@@ -82,11 +91,7 @@ def plan_(
             "removals": [_removal(one, limit) for one in removals],
             **horizons.document,
         },
-        f"events are kept for {decided.keep_days} days, receipts for {decided.receipt_days}"
-        f" (set by: {decided.decided_by})",
-        _status_table(found),
-        *(block for one in removals for block in _removal_blocks(one, limit, "would be purged")),
-        *(() if removals else ("no events are old enough to purge",)),
+        *(deleting or blocks),
         *horizons.blocks,
     )
     return ExitCode.DONE if horizons.is_complete else ExitCode.PARTIAL
@@ -243,7 +248,8 @@ def hold(
     until = None if until is None else until.replace(tzinfo=UTC)
     with _connected(consumer, dsn, config) as connection:
         hold_id = store.hold(connection, held, until=until, reason=reason, actor=actor_name(actor))
-    Output(as_json=as_json).emit({"hold": hold_id, "scope": held.scope}, f"placed hold {hold_id}")
+        note = "; it does not cover events that are already deleted" * bool(deletion.summary(connection) and not event)
+    Output(as_json=as_json).emit({"hold": hold_id, "scope": held.scope}, f"placed hold {hold_id}{note}")
     return ExitCode.DONE
 
 

@@ -11,6 +11,7 @@ import typer
 from pydantic.alias_generators import to_camel
 
 from seapost.cli.blocked_keys import blocked_document, blocked_table
+from seapost.cli.tenant_limits import limit_notes
 from seapost.model.health import Diagnosis, WorkerRecord
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption
@@ -79,7 +80,10 @@ def _document(report: Status) -> dict[str, object]:
         "countCeiling": COUNT_CEILING,
         "legacyRowsQuarantined": dict(report.set_aside),
         "streams": [one.to_json() | {"advice": one.advice or None} for one in report.streams],
+        "schedules": [one.to_json() for one in report.schedules],
         "routeDifferences": [one.to_json() for one in report.route_differences],
+        "cancelledInLastDay": report.cancelled,
+        "overdue": list(report.overdue),
         "projectionNotices": list(report.projection_notices),
         "destinations": [
             {
@@ -93,6 +97,8 @@ def _document(report: Status) -> dict[str, object]:
                 "quarantined": one.quarantined,
                 "quarantinedUnacknowledged": one.quarantined_unacknowledged,
                 "fairLanes": one.fair_lanes,
+                "tenantConcurrency": one.tenant_concurrency,
+                "tenantsAtLimit": list(one.tenants_at_limit),
                 "lanesDue": one.lanes_due,
                 "starvedSeconds": round(one.starved_seconds, 3),
                 "scheduled": one.scheduled,
@@ -170,11 +176,15 @@ def _blocks(report: Status) -> list[Block]:
             ],
         ),
     ]
-    blocks += _diagnoses(report) + _held(report) + _streams(report)
+    blocks += _diagnoses(report) + _held(report) + _streams(report) + _schedules(report)
+    if report.cancelled:
+        blocks += ["", f"events cancelled or replaced in the last 24 hours: {_count(report.cancelled)}"]
     for difference in report.route_differences:
         blocks += ["", f"routes: {difference.message}", f"  {difference.advice}"]
     for notice in report.projection_notices:
         blocks += ["", f"projections: {notice}"]
+    for notice in report.overdue:
+        blocks += ["", f"retention: {notice}"]
     if report.set_aside:
         blocks += [
             "",
@@ -201,6 +211,7 @@ def _held(report: Status) -> list[Block]:
         notes = [f"paused for {_duration((one.read_at - one.paused_at).total_seconds())}"] if one.paused_at else []
         notes += [f"{_count(one.scheduled)} scheduled for later"] if one.scheduled else []
         notes += [f"ordered, {_count(one.blocked)} waiting for their key"] if one.ordered else []
+        notes += limit_notes(one)
         if notes:
             blocks += ["", f"{one.destination}: {'; '.join(notes)}"]
         if keys := report.blocked_keys.get(one.destination):
@@ -219,6 +230,23 @@ def _streams(report: Status) -> list[Block]:
         for one in report.streams
     ]
     return ["", Table(headings, rows), *(f"{one.stream}: {one.advice}" for one in report.streams if one.advice)]
+
+
+def _schedules(report: Status) -> list[Block]:
+    named = {f"{one.application}/{one.name}": one for one in report.schedules}
+    rows = [
+        (
+            name,
+            one.cron,
+            one.timezone,
+            one.last_at,
+            one.next_at,
+            _duration(one.overdue_seconds) if one.is_late else None,
+        )
+        for name, one in named.items()
+    ]
+    table = Table(("periodic event", "cron", "time zone", "last tick", "next tick", "late by"), rows)
+    return ["", table, *(f"{name}: {one.advice}" for name, one in named.items() if one.advice)] if rows else []
 
 
 def _count(number: int) -> str:

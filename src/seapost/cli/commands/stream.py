@@ -11,20 +11,19 @@ import typer
 
 from seapost.cli.commands.redelivery import AuthorizationOption
 from seapost.cli.commands.start_redelivery import CaseOption, DryRunOption, SinceOption, UntilOption, YesOption
-from seapost.model.errors import SeapostError, UnknownDelivery
+from seapost.model.errors import InvalidArgument, SeapostError, UnknownDelivery
 from seapost.model.streams import SubscriptionStatus
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import (
     ActorOption,
     ConfigOption,
-    DestinationArgument,
     DsnOption,
     JsonOption,
     actor_name,
 )
 from seapost.runtime.cli.output import Output, Table
 from seapost.runtime.databases import Session, acting, looking
-from seapost.runtime.settings import load_settings
+from seapost.runtime.settings import Settings, load_settings
 from seapost.store import streams as store
 from seapost.streams import republish as republishing
 
@@ -41,6 +40,9 @@ class Problem(StrEnum):
     ORDER = "order"
     FORKED = "forked"
     REJECTED = "rejected"
+    MISSED = "missed"
+    START = "start"
+    RESTORED = "restored"
     SILENT = "silent"
     STOPPED = "stopped"
 
@@ -111,7 +113,12 @@ async def _details(connection: Session, stream: str) -> tuple[dict[str, object],
 
 @app.command()
 def republish(
-    destination: DestinationArgument,
+    destination: Annotated[
+        str | None, typer.Argument(metavar="[DESTINATION]", help="Name of the destination; or pass --stream.")
+    ] = None,
+    stream: Annotated[
+        str | None, typer.Option("--stream", metavar="NAME", help="Every destination that publishes to this stream.")
+    ] = None,
     subscriber: Annotated[
         str | None, typer.Option("--subscriber", metavar="NAME", help="The one that needs them; all if omitted.")
     ] = None,
@@ -133,20 +140,26 @@ def republish(
     """
     if case is None and not dry_run:
         raise typer.BadParameter("--case is required unless you pass --dry-run.")
+    if (destination is None) == (stream is None):
+        raise typer.BadParameter("Pass either DESTINATION or --stream.")
     settings, output = load_settings(file=config, flags={("database", "dsn"): dsn}), Output(as_json=as_json)
 
     async def run(case: str | None) -> republishing.Republished:
+        done = republishing.Republished()
         async with acting(settings.database) as connection:
-            return await republishing.republish(
-                connection,
-                destination,
-                since=since,
-                until=until,
-                case=case,
-                actor=actor_name(actor),
-                authorization=authorization,
-                subscriber=subscriber,
-            )
+            for name in [destination] if destination else await _publishers(connection, stream or "", settings):
+                done = await republishing.republish(
+                    connection,
+                    name,
+                    since=since,
+                    until=until,
+                    case=case,
+                    actor=actor_name(actor),
+                    authorization=authorization,
+                    subscriber=subscriber,
+                    done=done,
+                )
+        return done
 
     if not (yes or dry_run):
         audience = subscriber or "every subscriber, because --subscriber names none"
@@ -165,6 +178,13 @@ def republish(
     return ExitCode.DONE if done.is_complete else ExitCode.PARTIAL
 
 
+async def _publishers(connection: Session, stream: str, settings: Settings) -> list[str]:
+    configured = [name for name, entry in settings.destinations.items() if entry.address.stream == stream]
+    if names := await store.destinations(connection, stream, configured):
+        return names
+    raise InvalidArgument(f"No destination of this database publishes to {stream}. Run this at a producer.")
+
+
 @app.command()
 def dismiss(
     stream: Annotated[str, typer.Argument(metavar="STREAM", help="The stream's name.")],
@@ -180,7 +200,9 @@ def dismiss(
 
     gaps gives up the missing events, and lets their keys continue without them. late skips the late events, and order
     delivers them out of order. forked lets a restored producer's keys continue. rejected deletes the rejected messages.
-    silent stops expecting heartbeats from producers that are gone. stopped removes a subscription that has ended.
+    missed lets new routes go without their history. start goes on from now although the first start was earlier.
+    restored accepts that a restore of both sides may have lost events. silent stops expecting heartbeats from producers
+    that are gone. stopped removes a subscription that has ended, with the events that it holds.
     """
     settings, output = load_settings(file=config, flags={("database", "dsn"): dsn}), Output(as_json=as_json)
 
@@ -190,7 +212,8 @@ def dismiss(
 
     if not yes:
         verb, state = ("delivers", "late") if what is Problem.ORDER else ("dismisses", what.value)
-        _confirm(output, f"This {verb} all that `seapost stream status {stream}` reports as {state}.")
+        also = " It drops the events that the subscription holds." if what is Problem.STOPPED else ""
+        _confirm(output, f"This {verb} all that `seapost stream status {stream}` reports as {state}.{also}")
     count = asyncio.run(run())
     output.emit({"stream": stream, "what": what.value, "dismissed": count}, f"{count} dismissed.")
     return ExitCode.DONE

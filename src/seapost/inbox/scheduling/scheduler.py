@@ -8,6 +8,7 @@ A watchdog rolls back:
 - a shared transaction in which one handler stalls, so that the other events go on;
 - an `async def` handler that takes longer than a whole call;
 - a plain handler that does so, once such handlers hold more than half the connections and other events are waiting;
+  under a limit per tenant, however few they hold;
 - any step that exceeds the inbox's `handler_timeout_seconds`.
 """
 
@@ -186,8 +187,8 @@ class Scheduler:
             except Exception as error:  # noqa: BLE001 - `order` is application code
                 call.record(position, self._answers.failed(item.delivery, error))
                 continue
-            size_max = 1 if event_id.int in self._suspects else EVENTS_MAX
-            events.append(Pending(item, call, position, pace, order, partition, size_max))
+            is_alone = event_id.int in self._suspects or (call.has_tenant_limit and _outlives_split(inbox, item))
+            events.append(Pending(item, call, position, pace, order, partition, 1 if is_alone else EVENTS_MAX))
         return events
 
     def _prepared(self, event: Pending) -> None:
@@ -342,7 +343,7 @@ class Scheduler:
         is_starved = connected < len(watched) or (bool(self._backlog) and connected >= self._limit)
         self._idleness.observe([one for one in watched if not one.transaction.is_waiting], is_starved=is_starved)
         if is_starved:
-            for running in overdue[connected // 2 :]:
+            for running in [*overdue[connected // 2 :], *(one for one in overdue if one.call.has_tenant_limit)]:
                 self._abort(running)
         self._pump()
 
@@ -385,6 +386,11 @@ def _startable(events: list[Pending], first: Pending) -> list[Pending]:
         if not has_time or event.item.handler.prepare is None:
             event.answer(DEFERRED)
     return [event for event in events if not event.is_answered]
+
+
+def _outlives_split(inbox: Inbox, item: Accepted) -> bool:
+    """A plain handler's thread would run on beside its repeat, and so exceed a limit per tenant."""
+    return not (item.handler.is_async or item.handler.batch_max or isinstance(inbox, DecidingInbox))
 
 
 def _is_in_async_handler(running: Running) -> bool:

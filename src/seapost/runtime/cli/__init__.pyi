@@ -3,7 +3,7 @@ from .failures import Failure, failure_of, require_extras
 from .findings import AuditOption, examination_blocks
 from .options import JsonOption, LogLevelOption
 from .output import Block, Fields, Output, Table, inert, rendered, write_stderr, write_stdout
-from .program import leave, new_program, run_program
+from .program import add_commands, leave, new_program, run_program
 
 __all__ = [
     "AuditOption",
@@ -15,6 +15,7 @@ __all__ = [
     "LogLevelOption",
     "Output",
     "Table",
+    "add_commands",
     "examination_blocks",
     "failure_of",
     "inert",

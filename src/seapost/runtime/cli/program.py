@@ -6,17 +6,21 @@ A failure prints one line and no traceback; with `--json` it also prints one doc
 from __future__ import annotations
 
 import os
+import pkgutil
 import sys
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import Annotated, Final, NoReturn
+from typing import TYPE_CHECKING, Annotated, Final, NoReturn
 
 import typer
 from typer.main import get_command
 
-from seapost.runtime.cli.failures import Failure, debugging
 from seapost.runtime.cli.output import StdoutClosed, to_json, write_stderr, write_stdout
+from seapost.telemetry.version import release
+
+if TYPE_CHECKING:
+    from seapost.runtime.cli.failures import Failure
 
 DONE: Final = 0
 FAILED: Final = 1
@@ -40,10 +44,23 @@ def new_program(name: str, summary: str, epilog: str) -> typer.Typer:
     return app
 
 
+def add_commands(app: typer.Typer, package: str, commands: Mapping[str, str], arguments: Sequence[str] = ()) -> None:
+    """Import and add the commands that a command line needs: its own, none for `--version`, or else all.
+
+    Args:
+        commands: each name, and its function or `typer.Typer` as `module:attribute` within `package`.
+    """
+    first = arguments[0] if arguments else ""
+    for name in [first] if first in commands else [] if first == "--version" else commands:
+        found = pkgutil.resolve_name(f"{package}.{commands[name]}")
+        if isinstance(found, typer.Typer):
+            app.add_typer(found, name=name)
+        else:
+            _ = app.command(name)(found)
+
+
 def _version(context: typer.Context, asked: bool) -> None:
     if asked:
-        from seapost.telemetry.metrics import release  # noqa: PLC0415 - for this option alone
-
         write_stdout(f"{context.command.name} {release()}\n")
         raise typer.Exit
 
@@ -96,6 +113,8 @@ def leave(code: int) -> NoReturn:
 
 
 def _report(name: str, error: BaseException, failure: Failure, *, as_json: bool) -> int:
+    from seapost.runtime.cli.failures import debugging  # noqa: PLC0415 - loads psycopg
+
     if debugging():
         traceback.print_exception(error)
     write_stderr(f"{name}: {failure.message}")

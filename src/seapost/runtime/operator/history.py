@@ -12,6 +12,7 @@ from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
 from seapost.contracts.receipts import (
     ConsumerReceipt,
+    EndpointReceipt,
     ProjectionAppliedReceipt,
     PublishReceipt,
     Receipt,
@@ -31,6 +32,7 @@ from seapost.upkeep.archive.lookup import find_archived
 _BUILT_IN: Final[Mapping[str, tuple[type[Receipt], Mapping[str, str]]]] = {
     "ConsumerReceipt": (ConsumerReceipt, {"outcome": "applied"}),
     "WebhookReceipt": (WebhookReceipt, {"outcome": "endpoint_answered_2xx"}),
+    "EndpointReceipt": (EndpointReceipt, {"outcome": "endpoint_answered_2xx"}),
     "PublishReceipt": (PublishReceipt, {"outcome": "broker_acknowledged"}),
     "ProjectionAppliedReceipt": (ProjectionAppliedReceipt, {}),
 }

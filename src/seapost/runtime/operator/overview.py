@@ -10,8 +10,9 @@ from seapost.database.doctor.activity import SNAPSHOT_SECONDS
 from seapost.model.streams import SubscriptionStatus
 from seapost.runtime.databases import Session
 from seapost.runtime.operator.diagnosis import Evidence, diagnose
+from seapost.runtime.operator.growth import overdue_notices
 from seapost.runtime.operator.results import Status
-from seapost.store import health, inspection, quarantine, route_differences, status, streams
+from seapost.store import health, inspection, quarantine, route_differences, schedules, status, streams
 from seapost.store.destination import blocked_keys
 from seapost.store.status import DestinationRecord
 
@@ -41,6 +42,9 @@ async def read_status(connection: Session, destinations: Sequence[str], *, audit
         workers={name: one.workers for name, one in evidence.items()},
         diagnoses={name: diagnose(one) for name, one in evidence.items()},
         streams=subscriptions,
+        overdue=await overdue_notices(connection),
+        cancelled=await inspection.cancelled(connection),
+        schedules=await schedules.statuses(connection),
         route_differences=[one for one in differences if not destinations or one.destination in destinations],
     )
 

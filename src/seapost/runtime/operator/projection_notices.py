@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
+from datetime import timedelta
+from typing import Final
 
 from seapost.runtime.databases import Session
 from seapost.runtime.operator.connections import UNREADABLE, Readers
 from seapost.runtime.settings import Settings
 from seapost.store import projection_routes as store
+
+_SAME_STEP: Final = timedelta(seconds=1)
 
 
 async def read_notices(
@@ -23,18 +27,31 @@ async def read_notices(
         return []
     current, stopped = await store.current(connection, routed), await store.stopped(connection)
     stalled = await store.stalled(connection)
+    moved = {
+        name: at
+        for name, (at, source) in (await store.moved(connection)).items()
+        if not source.startswith(store.CUTOVER)
+    }
+    verified = await store.verified(connection, moved) if moved else {}
     if not settings.is_one_database:
         with suppress(*UNREADABLE):  # the state of the outbox does not depend on that database
             async with readers.connection("consumer") as consumer:
                 current |= await store.current(consumer, routed)
                 stopped |= await store.stopped(consumer)
                 stalled |= await store.stalled(consumer)
+                verified |= await store.verified(consumer, moved) if moved else {}
     notices = [
         f"Events are routed to version {' and '.join(sorted(versions))} of {name}, but its readers see version "
         f"{current[name]}, as after a restore or an interrupted cutover. Run `seapost projection cutover APP` with the "
         "version that they should see."
         for name, versions in routed.items()
         if name in current and current[name] not in versions
+    ]
+    notices += [
+        f"Version {current[name]} of {name} may lack events: the routes came to it after its readers, and without a "
+        "cutover, as after a restore. Run `seapost projection rebuild APP`, then `seapost projection prove APP`."
+        for name, at in verified.items()
+        if current.get(name) in routed.get(name, ()) and moved[name] > at + _SAME_STEP
     ]
     notices += [
         f"A cutover of {name} to version {version} holds back the active version. If its command has ended, run it "

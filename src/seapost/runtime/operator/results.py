@@ -25,6 +25,7 @@ from seapost.model.inspection import (
     RouteVersion,
 )
 from seapost.model.route_difference import RouteDifference
+from seapost.model.schedules import ScheduleStatus
 from seapost.model.streams import SubscriptionStatus
 from seapost.store.destination import BlockedKey
 from seapost.store.retention import Decided, SourceStatus
@@ -75,6 +76,9 @@ class Status:
         streams: the `state`, `lag`, `missing_events` and `advice` of each stream that this database subscribes to.
         route_differences: where running code differs from the active routes; each has a `message` and `advice`.
         projection_notices: why the readers of a projection may see no new events, each with its remedy.
+        overdue: the events that `delete_after_days` has not deleted in time, one line for each reason.
+        schedules: the `next_at`, `last_at`, `is_late` and `advice` of each periodic event.
+        cancelled: how many events the application has cancelled or replaced in the last 24 hours.
     """
 
     database: str
@@ -90,6 +94,9 @@ class Status:
     streams: Sequence[SubscriptionStatus] = ()
     route_differences: Sequence[RouteDifference] = ()
     projection_notices: Sequence[str] = ()
+    overdue: Sequence[str] = ()
+    schedules: Sequence[ScheduleStatus] = ()
+    cancelled: int = 0
 
 
 @dataclass(frozen=True, slots=True)

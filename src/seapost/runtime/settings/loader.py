@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import Any, TypeVar, cast
 
 from pydantic import BaseModel, TypeAdapter, ValidationError
-from pydantic_settings import BaseSettings, InitSettingsSource, SettingsConfigDict, TomlConfigSettingsSource
 
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.settings.environment import hint, settings_in
@@ -78,32 +77,15 @@ def read_layers(
     )
 
 
-class _Merged(BaseSettings):
-    """Takes its sources from the `layers` argument, highest priority first."""
-
-    model_config = SettingsConfigDict(case_sensitive=True)
-
-    given: dict[Place, Any]
-
-    @classmethod
-    def settings_customise_sources(  # pyright: ignore[reportIncompatibleMethodOverride]
-        cls, settings_cls: type[BaseSettings], init_settings: InitSettingsSource, **_: object
-    ) -> tuple[InitSettingsSource, ...]:
-        return tuple(InitSettingsSource(settings_cls, {"given": layer}) for layer in init_settings()["layers"])
-
-
 def merged(*layers: Layer) -> Layer:
     """The layers as one; the first that has a setting wins."""
-    return _Merged(layers=layers).given  # pyright: ignore[reportCallIssue]
+    return {place: given for layer in reversed(layers) for place, given in layer.items()}
 
 
 def file_layer(path: Path, known: Sequence[SettingField]) -> Layer:
     """The settings of a TOML file. Relative paths start at its directory."""
     try:
-        if path.is_file():
-            document = TomlConfigSettingsSource(BaseSettings, path)()
-        else:  # the library would silently skip a missing file or a pipe
-            document = tomllib.loads(path.read_text(encoding="utf-8"))
+        document = tomllib.loads(path.read_bytes().decode())
     except OSError as error:
         raise InvalidSetting(f"{path} cannot be read: {error.strerror}.") from None
     except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:

@@ -2,16 +2,26 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from pydantic import BaseModel, ConfigDict, Field, SecretStr
+
+DELETE_DAYS_MAX: Final = 3_660
 
 
 class MaintenanceSettings(BaseModel):
-    """The policy of `seapost maintain` and `seapost dispatch --maintain`."""
+    """The retention policy: `delete_after_days`, or `archive_to` with `seapost maintain` or `dispatch --maintain`."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
 
+    delete_after_days: int | None = Field(
+        default=None,
+        ge=1,
+        le=DELETE_DAYS_MAX,
+        description="Delete delivered events this many days after their append, without archives. Workers do it.",
+    )
     archive_to: str | None = Field(
-        default=None, min_length=1, description="Directory or `s3://` URL for archives. Required."
+        default=None, min_length=1, description="Directory or `s3://` URL for archives. Required unless deleting."
     )
     keep_days: int | None = Field(
         default=None, ge=1, le=36_600, description="Days to keep events. If unset, the stored value, at first 90."
@@ -23,7 +33,8 @@ class MaintenanceSettings(BaseModel):
         default=None,
         ge=2,
         le=36_600,
-        description="Days after delivery at which receipts expire and replay ends. Never, if unset.",
+        description="Days after delivery at which receipts expire and replay ends. If unset, never; with "
+        "`delete_after_days`, twice that and at least 30.",
     )
     producer_dsns: tuple[SecretStr, ...] = Field(
         default=(), description="Other outbox databases that deliver to these consumers. Horizons wait for them too."

@@ -27,7 +27,7 @@ class SubscriptionSettings(BrokerSettings):
         default=(), description="Event types to take, without versions; if empty, every type with a route."
     )
     destinations: tuple[Annotated[str, Field(min_length=1)], ...] = Field(
-        default=(), description="Take only the types routed to these destinations, and refuse to feed any other."
+        default=(), description="Take only the types routed to these destinations, and give them to no other."
     )
     producers: tuple[Annotated[str, Field(min_length=1)], ...] = Field(
         default=(), description="Names of the producers to expect; the state is `silent` while one is unheard."

@@ -6,7 +6,7 @@ recreate what they need and go on; noticing the loss is the caller's task.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Final, Literal, Protocol
@@ -70,10 +70,14 @@ class Unconfirmed:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Received:
-    """A fetched message, all of which is untrusted. `position` is as in `Confirmed`."""
+    """A fetched message, all of which is untrusted. `position` is as in `Confirmed`.
+
+    `offset` is the partition and the place in it, if the broker keeps history.
+    """
 
     message: Message
     position: str
+    offset: tuple[str, int] | None = None
 
 
 class Subscription(Protocol):
@@ -96,6 +100,17 @@ class Subscription(Protocol):
 
     async def lag(self) -> int:
         """About how many messages wait for the whole subscription. Zero is no proof that nothing is missing."""
+        ...
+
+    async def acknowledged(self) -> dict[str, int]:
+        """For each partition, the offset up to which the whole subscription has acknowledged its messages."""
+        ...
+
+    def reread(self, offsets: Mapping[str, int], limit: int) -> AsyncGenerator[Sequence[Message]]:
+        """What the broker still has of the delivered messages, in batches. It does not move the subscription.
+
+        Each partition is read from its offset, or else from the subscription's start.
+        """
         ...
 
     async def close(self) -> None:
@@ -123,6 +138,16 @@ class Broker(Protocol):
 
         Raises:
             BrokerUnavailable: it was not joined.
+        """
+        ...
+
+    async def recall(self, name: str) -> datetime | bool:
+        """Whether the subscription `name` was joined with a time, or has been read. That time, if the broker keeps it.
+
+        One that was only made in advance does not count. Nothing is created.
+
+        Raises:
+            BrokerUnavailable: it cannot tell.
         """
         ...
 

@@ -1,6 +1,6 @@
 """A stream on NATS JetStream: one subject, and one durable pull consumer for each subscription."""
 
-# pyright: reportUnknownMemberType=false
+# pyright: reportUnknownMemberType=false, reportUnknownArgumentType=false
 
 from __future__ import annotations
 
@@ -8,9 +8,10 @@ import asyncio
 import re
 import string
 import time
-from collections.abc import Sequence
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from datetime import datetime
 from pathlib import Path
 from typing import Final
 from urllib.parse import quote, unquote
@@ -111,6 +112,18 @@ class JetStreamBroker:
             await subscription.verify()
         return subscription
 
+    async def recall(self, name: str) -> datetime | bool:
+        """The consumer's start time, unless someone else has chosen it."""
+        address = self._connection.address
+        async with self._connection.calling():
+            try:
+                info = await self._connection.jetstream.consumer_info(address.stream, _durable(name))
+            except NotFoundError:
+                return False
+        if address.settings.nats_provision and info.config.opt_start_time:
+            return info.config.opt_start_time
+        return bool(info.delivered and info.delivered.consumer_seq)
+
     async def check(self, subscriber: str | None = None) -> str:
         """Try the role's subjects and limits, and describe the server and the stream."""
         description = await self._stream.check()
@@ -177,6 +190,43 @@ class _Subscription:
             info = await self._connection.jetstream.consumer_info(*self._names)
             return (info.num_pending or 0) + (info.num_ack_pending or 0)
 
+    async def acknowledged(self) -> dict[str, int]:
+        async with self._connection.calling():
+            if not await self.verify():
+                return {}
+            floor = (await self._connection.jetstream.consumer_info(*self._names)).ack_floor
+        return {"": floor.stream_seq} if floor and floor.consumer_seq else {}
+
+    async def reread(self, offsets: Mapping[str, int], limit: int) -> AsyncGenerator[Sequence[Message]]:
+        connection = self._connection
+        async with connection.calling():
+            if not await self.verify():
+                return
+            last = (await connection.jetstream.consumer_info(*self._names)).delivered
+            kept = (await connection.jetstream.stream_info(self._names[0])).state.first_seq
+        if last is None:
+            return
+        first = max(offsets.get("", last.stream_seq - last.consumer_seq + 1), kept, 1)
+        step, refusals = min(limit, max(FETCH_BYTES_MAX // connection.client.max_payload, 1)), connection.refusals
+        for at in range(first, last.stream_seq + 1, step):
+            async with connection.calling():
+                numbers = range(at, min(at + step, last.stream_seq + 1))
+                found = await asyncio.gather(*map(self._stored, numbers), return_exceptions=True)
+                if failure := next((one for one in found if isinstance(one, BaseException)), None):
+                    if at > first or connection.refusals == refusals:
+                        raise failure
+                    connection.report(f"nothing is read again without $JS.API.STREAM.MSG.GET.{self._names[0]}")
+                    return
+            yield [one for one in found if isinstance(one, Message)]
+
+    async def _stored(self, sequence: int) -> Message | None:
+        try:
+            raw = await self._connection.jetstream.get_msg(self._names[0], sequence)
+        except NotFoundError:
+            return None
+        is_own = raw.subject == self._connection.address.subject("stream")
+        return _message(raw.data or b"", raw.headers) if is_own else None
+
     async def close(self) -> None:
         with suppress(errors.Error, OSError):
             await self._give_back()
@@ -229,8 +279,13 @@ def _escaped(name: str, value: str) -> str:
 
 
 def _received(raw: Msg) -> Received:
-    headers = {name.lower(): value for name, value in (raw.headers or {}).items()}
+    sequence = raw.metadata.sequence.stream
+    return Received(_message(raw.data, raw.headers), str(sequence), ("", sequence))
+
+
+def _message(body: bytes, given: Mapping[str, str] | None) -> Message:
+    headers = {name.lower(): value for name, value in (given or {}).items()}
     headers = {name: unquote(value) if name.startswith("ce-") else value for name, value in headers.items()}
     if content_type := headers.pop(_CONTENT_TYPE_ATTRIBUTE, None):
         headers[CONTENT_TYPE] = content_type
-    return Received(Message.of(raw.data, headers), str(raw.metadata.sequence.stream))
+    return Message.of(body, headers)

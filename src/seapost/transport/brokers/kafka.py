@@ -94,6 +94,14 @@ class KafkaBroker:
             raise
         return subscription
 
+    async def recall(self, name: str) -> bool:
+        """Whether the group has committed an offset."""
+        subscription = KafkaSubscription(self._topic, f"{self._topic}:{name}", self._options, None)
+        try:
+            return await subscription.has_committed()
+        finally:
+            await subscription.close()
+
     async def check(self, subscriber: str | None = None) -> str:
         """Ask for the role's permissions, and describe the topic."""
         partitions = await asyncio.to_thread(self._ensure_topic, is_trial=True, subscriber=subscriber)

@@ -6,9 +6,9 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import asynccontextmanager, suppress
 from datetime import datetime
 from typing import Any, Final, TypeVar
 
@@ -42,6 +42,7 @@ CONSUMER: Final = {
     "topic.metadata.refresh.interval.ms": 30_000,
 }
 
+_START: Final = "start"
 _PASSING: Final = frozenset(
     {
         *("_TIMED_OUT", "_TIMED_OUT_QUEUE", "REQUEST_TIMED_OUT", "_TRANSPORT", "_MAX_POLL_EXCEEDED"),
@@ -71,6 +72,10 @@ class KafkaSubscription:
     async def join(self) -> None:
         """Join the group if the topic exists."""
         await self._call(self._join)
+
+    async def has_committed(self) -> bool:
+        """Look at the group's offsets without joining it."""
+        return any(one.offset >= 0 for one in await self._call(self._committed))
 
     async def fetch(self, limit: int, wait_seconds: float) -> list[Received]:
         """Poll in short steps, so that the thread is soon free after a cancellation."""
@@ -102,6 +107,55 @@ class KafkaSubscription:
         """The distance between the committed offsets and the ends of the partitions, as last measured."""
         return await self._meter.read()
 
+    async def acknowledged(self) -> dict[str, int]:
+        """The committed offsets, except those that only record the start."""
+        async with self._aside() as call:
+            committed = await call(self._committed)
+        return {str(one.partition): one.offset - 1 for one in committed if one.offset > 0 and one.metadata != _START}
+
+    async def reread(self, offsets: Mapping[str, int], limit: int) -> AsyncGenerator[Sequence[Message]]:
+        """All partitions at once, so that events stay near their manifests."""
+        lasts = await self.acknowledged()
+        async with self._aside() as call:
+            left = await call(lambda consumer: self._assign(consumer, offsets, lasts))
+            while left:
+                yield await call(lambda consumer: self._poll_up_to(consumer, left, limit))
+
+    @asynccontextmanager
+    async def _aside(self) -> AsyncGenerator[Callable[[Callable[[Consumer], Any]], Awaitable[Any]]]:
+        """Calls on a client outside the group, whose requests do not wait behind a rebalance."""
+        options = self._options | {"enable.partition.eof": True}
+        aside = KafkaSubscription(self._topic, str(options["group.id"]), options, self._since)
+        try:
+            aside._problems = self._problems
+            yield aside._call
+        finally:
+            await aside.close()
+
+    def _assign(self, consumer: Consumer, firsts: Mapping[str, int], lasts: Mapping[str, int]) -> dict[int, int]:
+        """Return the last offset of each partition that has something to read."""
+        starts = {int(one): firsts.get(one, 0) for one, last in lasts.items() if firsts.get(one, 0) <= last}
+        if self._since is not None and (unread := [one for one in starts if str(one) not in firsts]):
+            starts |= self._offsets_at(consumer, self._since, unread)
+        consumer.assign([TopicPartition(self._topic, partition, offset) for partition, offset in starts.items()])
+        return {partition: lasts[str(partition)] for partition in starts}
+
+    def _poll_up_to(self, consumer: Consumer, left: dict[int, int], limit: int) -> list[Message]:
+        """Remove the partitions from `left` as they end."""
+        records, messages = consumer.consume(limit, POLL_SECONDS), list[Message]()
+        if not records and self._problems.is_down:
+            raise KafkaException(KafkaError(KafkaError.BROKER_NOT_AVAILABLE, self._problems.explain()))
+        for record in records:
+            error, partition, offset = record.error(), record.partition() or 0, record.offset() or 0
+            if error is not None and error.name() != "_PARTITION_EOF":
+                raise KafkaException(error)
+            if error is None and offset <= left.get(partition, -1):
+                messages.append(_message(record))
+            if partition in left and (error is not None or offset >= left[partition]):
+                del left[partition]
+                consumer.pause([TopicPartition(self._topic, partition)])
+        return messages
+
     async def close(self) -> None:
         """Leave the group. Without a broker that takes a while, and goes on in the background."""
         self._meter.close()
@@ -131,11 +185,14 @@ class KafkaSubscription:
             with suppress(KafkaException):
                 consumer.close()
 
+    def _committed(self, consumer: Consumer) -> list[TopicPartition]:
+        return committed_offsets(consumer, self._topic, partitions_of(consumer, self._topic)[0])
+
     def _join(self, consumer: Consumer) -> bool:
         """A new group first commits its start, so that it also holds for partitions from which nothing is read."""
         if self._is_joined:
             return True
-        if not (committed := committed_offsets(consumer, self._topic, partitions_of(consumer, self._topic)[0])):
+        if not (committed := self._committed(consumer)):
             if time.monotonic() - self._reported_at > REPORT_SECONDS:
                 self._reported_at = time.monotonic()
                 reason = f"the topic {self._topic} does not exist; its first publisher creates it"
@@ -143,13 +200,15 @@ class KafkaSubscription:
             return False
         if self._since is not None and all(one.offset < 0 for one in committed):
             ends = {one.partition: self._watermarks(consumer, one.partition)[1] for one in committed}
-            since_ms = max(int(self._since.timestamp() * 1000), 0)
-            asked = [TopicPartition(self._topic, partition, since_ms) for partition in ends]
-            found = checked(consumer.offsets_for_times(asked, timeout=CALL_SECONDS))
-            self._commit(consumer, ends | {one.partition: one.offset for one in found if one.offset >= 0})
+            self._commit(consumer, ends | self._offsets_at(consumer, self._since, list(ends)), _START)
         consumer.subscribe([self._topic])
         self._is_joined = True
         return True
+
+    def _offsets_at(self, consumer: Consumer, since: datetime, partitions: Sequence[int]) -> dict[int, int]:
+        asked = [TopicPartition(self._topic, one, max(int(since.timestamp() * 1000), 0)) for one in partitions]
+        found = checked(consumer.offsets_for_times(asked, timeout=CALL_SECONDS))
+        return {one.partition: one.offset for one in found if one.offset >= 0}
 
     def _poll(self, consumer: Consumer, limit: int, seconds: float) -> list[Received]:
         if held := self._first_held():
@@ -165,7 +224,10 @@ class KafkaSubscription:
                     continue
                 raise KafkaException(error)
             partition, offset = record.partition() or 0, record.offset() or 0
-            self._held[Received(_message(record), f"{partition}-{offset}")] = partition, offset
+            self._held[Received(_message(record), f"{partition}-{offset}", (str(partition), offset))] = (
+                partition,
+                offset,
+            )
             self._ends[partition] = offset + 1
         return list(self._held)
 
@@ -178,8 +240,8 @@ class KafkaSubscription:
             raise KafkaException(KafkaError(KafkaError.REQUEST_TIMED_OUT))
         return marks
 
-    def _commit(self, consumer: Consumer, offsets: dict[int, int]) -> None:
-        positions = [TopicPartition(self._topic, partition, offset) for partition, offset in offsets.items()]
+    def _commit(self, consumer: Consumer, offsets: dict[int, int], note: str = "") -> None:
+        positions = [TopicPartition(self._topic, partition, offset, note) for partition, offset in offsets.items()]
         checked(consumer.commit(offsets=positions, asynchronous=False))
 
 

@@ -9,7 +9,7 @@ import asyncio
 import re
 import ssl
 import time
-from collections.abc import AsyncGenerator, Generator, Sequence
+from collections.abc import AsyncGenerator, Generator, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -192,15 +192,27 @@ class RabbitBroker:
                 results[index] = result
         return results
 
-    async def subscribe(self, name: str, start: Start) -> Subscription:  # noqa: ARG002 - there is no history
-        """Declare the queue and bind it."""
-        subscription = _Subscription(_Link(self._address), f"{self._address.exchange}:{name}")
+    async def subscribe(self, name: str, start: Start) -> Subscription:
+        """Declare the queue and bind it. There is no history, so the start only decides whether it is marked."""
+        queue = f"{self._address.exchange}:{name}"
+        subscription = _Subscription(_Link(self._address), queue, is_marked=start != "beginning")
         try:
             await subscription.lag()
         except asyncio.CancelledError:
             await subscription.close()
             raise
         return subscription
+
+    async def recall(self, name: str) -> bool:
+        """Whether the queue exists, and the exchange of the same name that tells it from one made in advance."""
+        link, queue = _Link(self._address), f"{self._address.exchange}:{name}"
+        async with aclosing(link), link.calling():
+            with suppress(exceptions.ChannelNotFoundEntity):
+                channel = await link.reach()
+                await channel.declare_queue(queue, passive=True)
+                await channel.get_exchange(queue)
+                return True
+        return False
 
     async def check(self, subscriber: str | None = None) -> str:
         """Log in, try the role's calls, and describe the exchange and the queue."""
@@ -262,8 +274,8 @@ class RabbitBroker:
 
 
 class _Subscription:
-    def __init__(self, link: _Link, name: str) -> None:
-        self._link, self._name = link, name
+    def __init__(self, link: _Link, name: str, *, is_marked: bool) -> None:
+        self._link, self._name, self._is_marked = link, name, is_marked
         self._arrived: asyncio.Queue[AbstractIncomingMessage] = asyncio.Queue()
         self._held: dict[Received, AbstractIncomingMessage] = {}
         self._consumer: tuple[AbstractChannel, str] | None = None
@@ -301,6 +313,13 @@ class _Subscription:
             ready = (await self._declare()).declaration_result.message_count or 0
             return ready + (self._arrived.qsize() + len(self._held) if await self._is_consuming() else 0)
 
+    async def acknowledged(self) -> dict[str, int]:
+        return {}
+
+    async def reread(self, offsets: Mapping[str, int], limit: int) -> AsyncGenerator[Sequence[Message]]:  # noqa: ARG002
+        """A queue deletes what is acknowledged."""
+        yield []
+
     async def close(self) -> None:
         await self._link.aclose()
 
@@ -336,6 +355,8 @@ class _Subscription:
             queue, is_foreign = await (await self._link.reach()).declare_queue(self._name, passive=True), True
         self._is_foreign = is_foreign
         await queue.bind(await self._link.exchange(declare=True), routing_key="")
+        if self._is_marked:
+            await (await self._link.channel()).declare_exchange(self._name, durable=True, internal=True)
         self._verified_at = time.monotonic()
         return queue
 

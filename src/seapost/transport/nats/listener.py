@@ -185,18 +185,18 @@ class NatsListener:
                 self._has_failed = True
                 return b"{}"
         request = decode_request(body, body_bytes_max=BODY_BYTES_MAX)
-        room = TEXT_BYTES_MAX if TEXT_MARK in channel.peer.result().rpartition(".")[2] else 0
+        capacity = TEXT_BYTES_MAX if TEXT_MARK in channel.peer.result().rpartition(".")[2] else 0
 
         def report(progress: Progress) -> None:
             slot.observe(request, progress)
-            for line in encode_progress(request, progress, text_bytes_max=room):
+            for line in encode_progress(request, progress, text_bytes_max=capacity):
                 self._spawn(self._send(channel, Kind.PROGRESS, line))
 
         on_progress = report if channel.peer.result().endswith(PROGRESS_SUFFIX) else None
         async with asyncio.timeout(seconds + MARGIN_SECONDS_MAX):
             outcomes = await self._receive(replace(request, timeout_seconds=seconds, on_progress=on_progress))
         self._has_failed |= all(isinstance(outcome, Retryable) for outcome in outcomes)
-        return encode_response(request, outcomes, text_bytes_max=room)
+        return encode_response(request, outcomes, text_bytes_max=capacity)
 
     async def _send(self, channel: Channel, kind: Kind, body: bytes = b"") -> None:
         try:

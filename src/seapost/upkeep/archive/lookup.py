@@ -11,7 +11,8 @@ from uuid import UUID
 
 import orjson
 
-from seapost.model.errors import ArchiveUnreadable
+from seapost.model.errors import ArchiveUnreadable, UnknownEvent
+from seapost.store import deletion
 from seapost.store import redelivery as store
 from seapost.store.status import AttemptRecord, DeliveryRecord, EventRecord
 from seapost.upkeep.archive.reading import sealed_events
@@ -34,6 +35,7 @@ async def find_archived(connection: store.Connection, event_id: UUID) -> Archive
 
     Raises:
         ArchiveUnreadable: the event was not found, and one of them is missing or damaged.
+        UnknownEvent: it was deleted without an archive.
     """
     unreadable: ArchiveUnreadable | None = None
     for file in await store.archive_files(connection, event_id):
@@ -56,6 +58,9 @@ async def find_archived(connection: store.Connection, event_id: UUID) -> Archive
         return result
     if unreadable is not None:
         raise unreadable
+    if (is_deleted := await deletion.is_deleted(connection, event_id)) is not False:
+        doubt = "" if is_deleted else ", if it ever existed,"
+        raise UnknownEvent(f"Event {event_id}{doubt} was deleted by maintenance.delete_after_days.")
     return None
 
 
@@ -74,6 +79,7 @@ def _time(text: str | None) -> datetime | None:
 def _event(envelope: bytes, facts: _Document, version: str) -> EventRecord:
     document = orjson.loads(envelope)
     aggregate, tenant, correlation = document["aggregate"], document["tenant"], document["correlation"]
+    cancellation = facts.get("cancellation", {})
     return EventRecord(
         event_id=UUID(document["eventId"]),
         event_type=document["eventType"],
@@ -99,6 +105,8 @@ def _event(envelope: bytes, facts: _Document, version: str) -> EventRecord:
         created_at=datetime.fromisoformat(facts["createdAt"]),
         mandatory_count=len(facts["deliveries"]),
         published_at=_time(facts.get("publishedAt")),
+        cancelled_at=_time(cancellation.get("cancelledAt")),
+        replaced_by=UUID(cancellation["replacedBy"]) if "replacedBy" in cancellation else None,
     )
 
 
@@ -130,7 +138,7 @@ def _delivery(
         expected_receipt_schema_version=route.receipt_version,
         required_projection_name=route.projection_name,
         required_projection_version=route.projection_version,
-        status="acknowledged" if ack else "retired",
+        status="acknowledged" if ack else "cancelled" if event.cancelled_at else "retired",
         created_at=datetime.fromisoformat(delivery["createdAt"]),
         available_at=None,
         lease_owner=None,

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from seapost.contracts.archive import ArchiveFile, ArchiveManifest
 from seapost.model.errors import ArchiveUnreadable, ContractError
+from seapost.store import deletion
 from seapost.upkeep.archive.lines import DEFINITIONS, MANIFEST, decompressed, parts_of
 from seapost.upkeep.archive.places import open_place
 
@@ -84,6 +85,8 @@ def lines_of(place: Place, file: ArchiveFile) -> Iterator[bytes]:
 
 def sealed_archive(location: str, manifest_sha256: str | None) -> Archive:
     """Open the archive that was sealed with this manifest digest, or raise `ArchiveUnreadable`."""
+    if location == deletion.LOCATION:
+        raise ArchiveUnreadable("Events were deleted without an archive, by maintenance.delete_after_days.")
     archive = Archive(open_place(location))
     if archive.manifest_sha256 != manifest_sha256:
         raise ArchiveUnreadable(f"{location} does not match the sealed archive.")

@@ -194,7 +194,7 @@ class _Verification:
         retired = {one.destination for one in facts.redeliveries or () if one.outcome == "retired"}
         for delivery in facts.deliveries:
             if delivery.acknowledgement is None:
-                if delivery.destination not in retired:
+                if delivery.destination not in retired and facts.cancellation is None:
                     raise ArchiveUnreadable(
                         f"The delivery to {delivery.destination} has no acknowledgement and was not retired."
                     )

@@ -19,8 +19,8 @@ from seapost.store.redelivery import Candidate, RouteRecord
 
 EVENTS_LISTED_MAX: Final = 100
 
-_LEFT_OUT: Final = frozenset({"conflict", "quarantined", "renamed", "unreadable", "version_not_routed"})
-_COMPARED: Final = frozenset({"received", "conflict", "expired", "missing", "unreadable"})
+_LEFT_OUT: Final = frozenset({"conflict", "deleted", "quarantined", "renamed", "unreadable", "version_not_routed"})
+_COMPARED: Final = frozenset({"received", "conflict", "expired", "missing", "unreadable", "deleted"})
 
 
 class Findings:
@@ -29,6 +29,8 @@ class Findings:
     def __init__(self, kind: JobKind, selection: Selection) -> None:
         # To a reconciliation, `expired` means applied long ago.
         self._left_out = _LEFT_OUT if kind == "reconcile" else _LEFT_OUT | {"expired"}
+        if kind == "replay" and selection.event_ids is not None:
+            self._left_out |= {"cancelled"}
         self.unmatched = {UUID(str(one)) for one in selection.event_ids or ()}
         self._counts = Counter[str]()
         self._events = defaultdict[str, list[UUID]](list)
@@ -113,7 +115,7 @@ class Comparison:
             return
         if since is not None and int(since.timestamp() * 1000) > horizon.int >> 80:
             return
-        if self._oldest is not None and self._oldest.state not in {"missing", "unreadable"}:
+        if self._oldest is not None and self._oldest.state not in {"missing", "unreadable", "deleted"}:
             return
         for route in {one.owner: one for one in routes}.values():
             if (await store.compare(self._consumer, route, {horizon: b""})).get(horizon) in {"expired", "conflict"}:

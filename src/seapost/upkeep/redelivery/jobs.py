@@ -90,7 +90,7 @@ async def preview_redelivery(
     if kind == "retire" and findings.unmatched:  # what is already retired is done
         scope = store.Scope("reconcile", {"destination": destination}, await store.now(connection))
         settled = await store.candidates(connection, scope, list(findings.unmatched))
-        findings.examine([one for one in settled if one.state == "retired"])
+        findings.examine([one for one in settled if one.state in {"retired", "cancelled"}])
     problems = findings.problems()
     return replace(
         preview, problems=problems, conflicts=problems["conflict"].event_ids if "conflict" in problems else []
@@ -217,6 +217,8 @@ async def _batch(connection: store.Connection, scan: Scan, job: RedeliveryJob, a
         raise RedeliveryRefused(
             "The consumer's receipt horizon has moved since the preview; cancel the job and start another."
         )
+    if "deleted" not in job.preview.get("problems", ()) and any(one.state == "deleted" for one in found):
+        raise RedeliveryRefused("Events have been deleted since the preview; cancel the job and start another.")
     selected = [one for one in found if one.is_selected]
     destinations, heads_only = {one.destination for one in selected}, job.kind == "redeliver"
     capacity = None if job.kind == "retire" else await store.capacity(connection, destinations, heads_only=heads_only)

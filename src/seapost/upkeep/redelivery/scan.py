@@ -9,6 +9,7 @@ import orjson
 
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
 from seapost.model.errors import ArchiveUnreadable, InvalidArgument
+from seapost.store import deletion
 from seapost.store import redelivery as store
 from seapost.store.redelivery import Candidate
 from seapost.upkeep.redelivery.archived import ArchivedEvents
@@ -49,6 +50,8 @@ class Scan:
 
     async def _replay(self, event: Candidate, members: dict[tuple[str, str, str], int]) -> Candidate:
         """An expired event that was acknowledged is no omission for a replay of undelivered events."""
+        if event.archive_id == deletion.ARCHIVE_ID and (event.is_selected or event.state == "expired"):
+            return event._replace(state="deleted", is_selected=False)
         if event.state == "expired" and event.archive_id is not None and self.scope.selection.get("undelivered"):
             resolved = await self._resolve(event, members)
             return event if resolved.is_selected else resolved
@@ -65,7 +68,9 @@ class Scan:
         compared = {one.event_id: one for one in await _compare(consumer, routes, found)}
         purged: list[Candidate] = []
         for one in found:
-            if one.archive_id is not None and compared[one.event_id].is_selected:
+            if one.archive_id == deletion.ARCHIVE_ID and compared[one.event_id].is_selected:
+                purged.append(one._replace(state="deleted", is_selected=False))
+            elif one.archive_id is not None and compared[one.event_id].is_selected:
                 try:
                     _ = await self.archives.read(one)
                     purged.append(await self._resolve(one, members) if one.state == "archived" else one)

@@ -1,0 +1,71 @@
+from .contracts.envelope import Aggregate, Correlation, PreparedEvent, Tenant, new_event_id
+from .contracts.events import Event, EventPart
+from .contracts.fields import Id64
+from .contracts.receipt_registry import ReceiptRegistry
+from .inbox.deciding import Arrived, Conflicting, Deciding, DecidingInbox, read_decided
+from .inbox.endpoint_lookup import EndpointLookup
+from .inbox.inbox import Inbox
+from .inbox.metadata import Received
+from .model.delivery_set import ProjectionTarget
+from .model.errors import (
+    AppendOutsideTransaction,
+    ContractError,
+    EventConflict,
+    EventNotRoutable,
+    NoActiveDeliverySet,
+    Reject,
+    Retry,
+    SeapostError,
+)
+from .outbox.append import append, append_async, append_many, append_many_async, prepare
+from .outbox.application import Application, Destination
+from .outbox.cancel import Cancellation, Replacement, cancel, cancel_async, replace, replace_async
+from .outbox.ingest import ingest, ingest_async
+from .projections.projection import Projection
+from .transport.webhook_endpoint import WebhookEndpoint
+
+__all__ = [
+    "Aggregate",
+    "AppendOutsideTransaction",
+    "Application",
+    "Arrived",
+    "Cancellation",
+    "Conflicting",
+    "ContractError",
+    "Correlation",
+    "Deciding",
+    "DecidingInbox",
+    "Destination",
+    "EndpointLookup",
+    "Event",
+    "EventConflict",
+    "EventNotRoutable",
+    "EventPart",
+    "Id64",
+    "Inbox",
+    "NoActiveDeliverySet",
+    "PreparedEvent",
+    "Projection",
+    "ProjectionTarget",
+    "ReceiptRegistry",
+    "Received",
+    "Reject",
+    "Replacement",
+    "Retry",
+    "SeapostError",
+    "Tenant",
+    "WebhookEndpoint",
+    "append",
+    "append_async",
+    "append_many",
+    "append_many_async",
+    "cancel",
+    "cancel_async",
+    "ingest",
+    "ingest_async",
+    "new_event_id",
+    "prepare",
+    "read_decided",
+    "replace",
+    "replace_async",
+]

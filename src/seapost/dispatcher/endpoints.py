@@ -1,0 +1,243 @@
+"""The webhook transport of a destination whose endpoints the application looks up (WHK-02..06).
+
+Each delivery passes two gates: that of its tenant or key for the lookup, and that of its endpoint for the request.
+Every failure is marked `per_endpoint`, so none opens the destination's circuit breaker, holds it or pauses it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from typing import Final
+from urllib.parse import urlsplit
+from uuid import NAMESPACE_OID, UUID, uuid5
+
+from seapost.contracts.canonical import encode
+from seapost.contracts.envelope import SINGLE_TENANT, read_envelope
+from seapost.contracts.events import Event
+from seapost.contracts.receipt_registry import ENDPOINT_RECEIPT
+from seapost.dispatcher import policy
+from seapost.dispatcher.gates import Capacity, Gate, Gates, Turn
+from seapost.dispatcher.settings import DestinationSettings
+from seapost.inbox.endpoint_finder import Finder, LookupFailed, Question
+from seapost.inbox.failures import UNREACHABLE, HandlerTimedOut, outcome_of
+from seapost.model.causes import NO_HANDLER
+from seapost.model.delivery import Claim
+from seapost.model.errors import Reject, Retry
+from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
+from seapost.telemetry.logging import describe_error
+from seapost.transport.deadline import NOT_SENT, Deadline
+from seapost.transport.exchange import Client
+from seapost.transport.progress import OnProgress, reporting
+from seapost.transport.webhook_endpoint import InvalidEndpoint, WebhookEndpoint, request_for
+from seapost.transport.webhook_message import Format
+from seapost.transport.webhook_peer import Call, OnGone, Peer, misrouted, report
+
+REQUESTS_MAX: Final = 512
+IDLE_CONNECTIONS_MAX: Final = 256
+REQUESTS_FIRST: Final = 4
+ENDPOINTS_MAX: Final = 5_000
+GROUPS_MAX: Final = 1_000
+
+
+@dataclass(frozen=True, slots=True)
+class EndpointOptions:
+    """The destination's webhook settings, and how many lookups may run at once."""
+
+    body_format: Format
+    concurrency: int
+    on_gone: OnGone
+    lookups_max: int
+
+
+@dataclass(slots=True)
+class _Batch:
+    """The state of one `deliver`. It keeps its lane while a delivery waits for capacity that all endpoints share.
+
+    Attributes:
+        running: the deliveries that are being looked up or sent, or wait for their endpoint.
+        queued: those that wait for their lookup.
+    """
+
+    deadline: Deadline
+    outcomes: dict[UUID, Outcome] = field(default_factory=dict[UUID, Outcome])
+    running: dict[UUID, float] = field(default_factory=dict[UUID, float])
+    queued: dict[UUID, Gate] = field(default_factory=dict[UUID, Gate])
+
+    def look(self) -> tuple[Mapping[UUID, Outcome], Mapping[UUID, float]]:
+        """The progress to report. The backlog of a stuck endpoint counts as started, so that it holds no lane."""
+        return self.outcomes, self.running | {one: 0.0 for one, gate in self.queued.items() if gate.is_background}
+
+    def record(self, claim: Claim, outcome: Outcome) -> None:
+        """Store an outcome, in a form that affects no other endpoint."""
+        if isinstance(outcome, Retryable):
+            reached = outcome.code is not ErrorCode.TIMEOUT  # or it would become a suspect, and those share one lane
+            outcome = replace(outcome, reached=reached, gone=False, per_endpoint=True)
+        self.outcomes[claim.fence.event_id] = outcome
+
+
+class EndpointsTransport:
+    """Looks up the endpoint of each event, and posts the event to it.
+
+    Args:
+        finders: the event class and lookup of each event type and schema version.
+    """
+
+    def __init__(
+        self,
+        settings: DestinationSettings,
+        finders: Mapping[tuple[str, str], tuple[type[Event], Finder]],
+        client: Client,
+        options: EndpointOptions,
+    ) -> None:
+        self._settings, self._finders, self._client, self._options = settings, finders, client, options
+        self._on_gone: OnGone = "retry" if options.on_gone == "retry" else "pause"
+        self._rng = random.Random()
+        self._lookups = Capacity(settings, running_max=options.lookups_max, window_first=1, window_max=REQUESTS_FIRST)
+        requests = Capacity(
+            settings, running_max=REQUESTS_MAX, window_first=REQUESTS_FIRST, window_max=options.concurrency
+        )
+        self._groups = Gates[None](self._lookups, GROUPS_MAX)
+        self._endpoints = Gates[tuple[Peer, asyncio.Lock]](requests, ENDPOINTS_MAX)
+
+    async def aclose(self) -> None:
+        """Close the connections."""
+        await self._client.aclose()
+
+    async def deliver(
+        self, claims: Sequence[Claim], *, timeout_seconds: float, on_progress: OnProgress | None = None
+    ) -> Sequence[Outcome]:
+        """Return one outcome per claim within `timeout_seconds`."""
+        batch = _Batch(Deadline(timeout_seconds))
+        with suppress(TimeoutError), reporting(on_progress, batch.look):
+            async with asyncio.timeout_at(batch.deadline.at), asyncio.TaskGroup() as group:
+                for claim in claims:
+                    _ = group.create_task(self._deliver(batch, claim))
+        unsent = replace(NOT_SENT, per_endpoint=True)
+        return [batch.outcomes.get(claim.fence.event_id, unsent) for claim in claims]
+
+    async def _deliver(self, batch: _Batch, claim: Claim) -> None:
+        try:
+            if isinstance(asked := self._question(claim), tuple):
+                group, _ = self._groups.get(asked[1].group, lambda: None)
+                if (endpoint := await self._find(batch, group, *asked)) is not None:
+                    await self._send(batch, group, *asked, endpoint)
+            else:
+                batch.record(claim, asked)
+        except Exception as error:  # noqa: BLE001 - what one endpoint causes must not cancel the others' requests
+            batch.record(claim, _failure(claim, error, "lookup"))
+        finally:
+            batch.running.pop(claim.fence.event_id, None)
+
+    def _question(self, claim: Claim) -> tuple[Finder, Question] | Outcome:
+        member = claim.member
+        if member.receipt_type != ENDPOINT_RECEIPT.name:
+            return misrouted(claim)
+        if (known := self._finders.get((member.event_type, member.schema_version))) is None:
+            return NonRetryable(ErrorCode.SCHEMA_UNKNOWN, NO_HANDLER)
+        envelope = read_envelope(claim.envelope)
+        try:
+            event = known[0].decode_received(envelope.payload, encode(envelope.payload))
+        except Exception as error:  # noqa: BLE001 - the class's validators are application code
+            reason = f"the payload does not match {known[0].__name__}"
+            return NonRetryable(ErrorCode.SCHEMA_INVALID, report(claim, reason, error=describe_error(error)))
+        owner = (
+            (envelope.aggregate.kind, envelope.aggregate.id) if envelope.tenant == SINGLE_TENANT else envelope.tenant
+        )
+        return known[1], Question(claim, envelope, event, uuid5(NAMESPACE_OID, repr(owner)))
+
+    async def _find(self, batch: _Batch, gate: Gate, finder: Finder, question: Question) -> WebhookEndpoint | None:
+        """The endpoint; otherwise the delivery has its outcome, or no time is left."""
+        claim = question.claim
+        batch.queued[claim.fence.event_id] = gate
+        async with gate.turn() as turn:
+            del batch.queued[claim.fence.event_id]
+            if turn is None:
+                batch.record(claim, _waiting(gate, "lookup_waiting", None))
+                return None
+            if not batch.deadline.allows_another_request():
+                return None
+            batch.running[claim.fence.event_id] = time.monotonic()
+            try:
+                endpoint = await finder.find(question)
+            except LookupFailed as failed:
+                turn.succeeded, turn.is_retry = not isinstance(failed.error, HandlerTimedOut), claim.failure_count > 0
+                batch.record(claim, _failure(claim, failed.error, "lookup"))
+                return None
+            turn.succeeded = True
+        if endpoint is None:
+            batch.record(claim, Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, "no_endpoint"))
+        return endpoint
+
+    async def _send(
+        self, batch: _Batch, group: Gate, finder: Finder, question: Question, endpoint: WebhookEndpoint
+    ) -> None:
+        claim, name = question.claim, str(endpoint.id)
+        request = request_for(endpoint, self._options.body_format)
+        gate, (peer, reporting_gone) = self._endpoints.get(
+            (name, urlsplit(endpoint.url)[:2]),  # a new host starts afresh
+            lambda: (Peer(self._client, self._on_gone, name), asyncio.Lock()),
+        )
+        group.is_background = gate.is_stuck
+        call, event_id = Call(batch.deadline.timeout_seconds), claim.fence.event_id
+        async with gate.turn(lambda: batch.running.pop(event_id)) as turn:
+            batch.running[event_id] = time.monotonic()
+            if not (
+                turn and await peer.pace(lambda: batch.deadline.allows_another_request() and not gate.breaker.held)
+            ):
+                batch.record(claim, _waiting(gate, "endpoint_waiting", f"endpoint {name}: not sent yet"))
+                return
+            try:
+                await peer.send(claim, request, call, 0)
+            finally:  # also at the deadline
+                peer.revise(call)
+                outcome = call.outcomes[0]
+                self._judge(gate, turn, claim, outcome)
+                if not (is_gone := isinstance(outcome, Retryable) and outcome.gone):
+                    batch.record(claim, outcome)
+            if is_gone and isinstance(outcome, Retryable):
+                gate.turn_away()  # they must be looked up again
+                if finder.lookup.on_gone is None:
+                    batch.record(claim, replace(outcome, counted=True))
+                    return
+                try:
+                    async with reporting_gone, self._lookups.slots:
+                        await finder.report_gone(question, endpoint)
+                    turn.succeeded = None  # the application's table decides from here on
+                except LookupFailed as failed:
+                    reference = _failure(claim, failed.error, "on_gone").reference
+                    outcome = replace(outcome, reference=reference)
+                gate.turn_away()
+                batch.record(claim, outcome)
+
+    def _judge(self, gate: Gate, turn: Turn, claim: Claim, outcome: Outcome) -> None:
+        """Tell the endpoint's circuit breaker what the request has shown."""
+        turn.succeeded, turn.is_retry = True, claim.failure_count > 0
+        if seconds := policy.hold_seconds(self._settings, [outcome], self._rng):
+            gate.breaker.hold(seconds)
+            turn.succeeded = None
+        elif isinstance(outcome, Retryable) and (outcome.code is ErrorCode.TIMEOUT or not outcome.reached):
+            turn.succeeded = False
+
+
+def _waiting(gate: Gate, reference: str, message: str | None) -> Retryable:
+    """Not `deferred`, which would shrink the batches of all endpoints."""
+    return Retryable(ErrorCode.CAPACITY_PROTECTED, reference, gate.return_seconds(), counted=False, message=message)
+
+
+def _failure(claim: Claim, error: BaseException, label: str) -> Retryable | NonRetryable:
+    """The outcome of an application's exception. Its message may quote a secret, so no setting shows it."""
+    name = "TimeoutError" if isinstance(error, HandlerTimedOut) else type(error).__name__
+    reason = error.message if isinstance(error, InvalidEndpoint) else f"{label} failed with {name}"
+    reference = report(claim, reason, f"{label}-{name}", error=describe_error(error))
+    if isinstance(error, Retry | Reject):
+        outcome = outcome_of(error, reference, with_traceback=False)
+        assert isinstance(outcome, Retryable | NonRetryable)  # noqa: S101 - an exception is no acknowledgement
+        return outcome
+    return Retryable(
+        ErrorCode.DEPENDENCY_UNAVAILABLE, reference, counted=not isinstance(error, UNREACHABLE), message=reason
+    )

@@ -1,0 +1,68 @@
+"""The state of a periodic event, worded alike for logs, commands and the console."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Final
+
+LATE_SECONDS: Final = 60
+
+
+@dataclass(frozen=True, slots=True)
+class ScheduleStatus:
+    """One periodic event.
+
+    Attributes:
+        next_at: the first tick that has not been appended.
+        last_at: the last tick that has; None before the first.
+        failure: why the tick at `next_at` could not be appended.
+        overdue_seconds: how long that tick has been due.
+        is_running: whether a process has looked at this schedule in the last minute.
+        is_removed: whether the applied code lacks it, so that it ends with the processes that run it.
+    """
+
+    application: str
+    name: str
+    cron: str
+    timezone: str
+    next_at: datetime
+    last_at: datetime | None
+    failure: str | None
+    overdue_seconds: float
+    is_running: bool
+    is_removed: bool
+
+    @property
+    def is_late(self) -> bool:
+        """Whether a tick has failed, or has been due for more than a minute."""
+        return self.failure is not None or self.overdue_seconds > LATE_SECONDS
+
+    @property
+    def advice(self) -> str | None:
+        """Why ticks are not appended and what to do, with commands in backticks."""
+        if not self.is_running:
+            return (
+                f"No process runs it. Pass the application {self.application} to a `Worker` or to `seapost dispatch "
+                "--app APP`. If its code has dropped this schedule, run `seapost migrate --app APP`; if the "
+                "application itself is gone, `seapost routes apply APP --exclusive`."
+            )
+        if self.failure is not None:
+            return f"Its tick fails, and is tried again: {self.failure}"
+        if self.is_removed:
+            return "It has been removed, and ends with the last process that has it."
+        return "A process is appending its missed ticks." if self.is_late else None
+
+    def to_json(self) -> dict[str, object]:
+        """The state as a JSON object."""
+        return {
+            "application": self.application,
+            "name": self.name,
+            "cron": self.cron,
+            "timezone": self.timezone,
+            "nextAt": self.next_at,
+            "lastAt": self.last_at,
+            "late": self.is_late,
+            "running": self.is_running,
+            "advice": self.advice,
+        }

@@ -1,0 +1,135 @@
+"""Appends the ticks of periodic events, each once (PER-01)."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from hashlib import sha256
+from typing import TYPE_CHECKING, Final, Literal
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+from seapost.contracts.envelope import Correlation, new_event_id
+from seapost.contracts.events import Event
+from seapost.contracts.identifiers import check_name
+from seapost.model.errors import ContractError, EventConflict
+from seapost.outbox.append import EventOptions, batch_of, prepare
+from seapost.outbox.cron import Cron
+from seapost.store import schedules as store
+
+if TYPE_CHECKING:
+    from seapost.contracts.envelope import Tenant
+    from seapost.contracts.events import EventRegistry
+    from seapost.store.delivery_set import Connection
+
+Missed = Literal["all", "latest"]
+EventSource = Event | Callable[[datetime], Event]
+
+_RANDOM_BITS: Final = 62
+
+
+@dataclass(frozen=True, slots=True)
+class Schedule:
+    """A periodic event of an application, whose event classes are `events`. See `Application.periodic`."""
+
+    application: str
+    name: str
+    cron: Cron
+    event: EventSource
+    missed: Missed
+    tenant: Tenant | None
+    events: EventRegistry
+
+    def __post_init__(self) -> None:
+        """Reject what could never be appended."""
+        _ = check_name(self.name, "/name")
+        if self.missed not in ("all", "latest"):
+            raise ContractError('missed must be "all" or "latest"', pointer="/missed", rule="missed")
+        if isinstance(self.event, Event):
+            _ = self._prepare(self.event, datetime.now(UTC), new_event_id(), None)
+        elif not callable(self.event) or isinstance(self.event, type) or inspect.iscoroutinefunction(self.event):
+            message = "event must be an instance of an event, or a synchronous function of the tick that returns one"
+            raise ContractError(message, pointer="/event", rule="wrong_type")
+
+    @property
+    def identity(self) -> store.Identity:
+        """Its key in the database."""
+        return self.application, self.name
+
+    def require_declared(self, event: object) -> Event:
+        """The event, if the application declares its class. Routes may follow `periodic`, so that cannot check it."""
+        if not isinstance(event, Event):
+            message = f"The function of {self.name} must return an event, not {type(event).__name__}"
+            raise ContractError(message, pointer="/event", rule="wrong_type")
+        if (event.event_type, event.event_schema_version) not in self.events:
+            message = f"{self.name} appends {event.event_type}, which {self.application} does not route"
+            raise ContractError(message, pointer="/event", rule="unrouted")
+        return event
+
+    def check(self) -> None:
+        """Raise ContractError if its event is known and not declared."""
+        if isinstance(self.event, Event):
+            _ = self.require_declared(self.event)
+
+    async def declare(self, connection: Connection, occasion: store.Occasion) -> store.Stored:
+        """Record it, and return what the database has."""
+        cron = self.cron
+        first = cron.after(await store.now(connection))
+        return await store.declare(
+            connection, self.identity, cron=cron.expression, timezone=cron.timezone, next_at=first, occasion=occasion
+        )
+
+    def due(self, stored: store.Stored) -> tuple[datetime, datetime]:
+        """The tick to append and the one after it. They follow the stored expression, as in every other process."""
+        cron, tick = Cron(stored.cron, stored.timezone), stored.next_at.astimezone(UTC)
+        if self.missed == "latest":
+            tick = cron.latest(tick, stored.now.astimezone(UTC))
+        return tick, cron.after(tick)
+
+    async def build(self, stored: store.Stored) -> Event:
+        """The event of the tick that is due. The application's function runs in a thread."""
+        if stored.is_outdated:
+            message = (
+                f"the database was restored to when this schedule was {stored.cron:.60} {stored.timezone:.40}, and "
+                "does not know when that changed. Run that expression once to catch up by it, or rename the schedule "
+                "to start it from now."
+            )
+            raise ContractError(message, pointer="/cron", rule="restored")
+        if isinstance(self.event, Event):
+            return self.require_declared(self.event)
+        local = self.due(stored)[0].astimezone(ZoneInfo(stored.timezone))
+        return self.require_declared(await asyncio.to_thread(self.event, local))
+
+    async def append(self, connection: Connection, stored: store.Stored, event: Event) -> None:
+        """Append the tick that is due, unless another process has. The connection must be in autocommit mode."""
+        tick, following = self.due(stored)
+
+        async def send(event_id: UUID) -> None:
+            envelope, generated = self._prepare(event, tick, event_id, stored if self.missed == "all" else None)
+            times = {"due_at": stored.next_at, "tick_at": tick, "next_at": following}
+            _ = await store.tick(connection, self.identity, **times, envelope=envelope, generated=generated)
+
+        try:
+            await send(_event_id(stored.seed, tick))
+        except EventConflict:  # the tick is older than the retention horizon, which refuses IDs of its time
+            await send(new_event_id())
+
+    def _prepare(self, event: Event, tick: datetime, event_id: UUID, series: store.Stored | None) -> tuple[bytes, int]:
+        """A restore must repeat a tick's revision too, so the schedule counts them. Skipped ticks would change it."""
+        key, revision = (f"{self.name}/{series.seed.hex[:12]}", series.ticks + 1) if series else (None, None)
+        options: EventOptions = {"event_id": event_id, "occurred_at": tick, "correlation": Correlation(str(event_id))}
+        if self.tenant is not None:
+            options["tenant"] = self.tenant
+        batch = batch_of([prepare(event, key=key, revision=revision, **options)])
+        return batch.envelopes[0], batch.generated[0] if batch.generated else 0
+
+
+def _event_id(seed: UUID, tick: datetime) -> UUID:
+    """A UUIDv7 that a restored database gives this tick again, so that consumers recognize the repeat."""
+    milliseconds = round(tick.timestamp()) * 1000
+    bits = int.from_bytes(sha256(seed.bytes + str(milliseconds).encode()).digest())
+    low, high = bits % (1 << _RANDOM_BITS), (bits >> _RANDOM_BITS) % (1 << 12)
+    return UUID(int=milliseconds << 80 | 7 << 76 | high << 64 | 2 << _RANDOM_BITS | low)

@@ -1,0 +1,42 @@
+"""Reports events that outlive the retention policy, and a database that has none."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Final
+
+import psycopg
+
+from seapost.database.doctor import Finding, FindingKind
+from seapost.runtime.databases import Session
+from seapost.runtime.settings import MaintenanceSettings
+from seapost.store import deletion as store
+from seapost.upkeep.deletion import describe
+
+_OLD: Final = timedelta(days=7)
+_IDLE: Final = timedelta(days=1)
+
+
+async def overdue_notices(connection: Session) -> list[str]:
+    """The events that `delete_after_days` has not deleted in time, one line for each reason."""
+    return [describe(one) for one in await store.overdue_async(connection)]
+
+
+async def growth_findings(connection: Session, given: MaintenanceSettings) -> list[Finding]:
+    """At most one warning. A damaged schema or a role that may not inspect is reported anyway."""
+    try:
+        found = await store.growth(connection)
+    except (psycopg.ProgrammingError, psycopg.errors.InvalidFunctionDefinition):
+        return []
+    if found.deletes:
+        if found.idle is None or found.idle < _IDLE:
+            return []
+        text = "no pass of maintenance.delete_after_days has finished for a day; run a worker with it, and read its log"
+    elif given.delete_after_days is not None and found.needs_archives:
+        text = "maintenance.delete_after_days will be refused: a projection or application needs the history"
+    elif found.has_archives or given.archive_to or given.delete_after_days or found.age is None or found.age < _OLD:
+        return []
+    else:
+        remedy = "archive_to" if found.needs_archives else "delete_after_days, or maintenance.archive_to"
+        text = f"this database has grown for {found.age.days} days with no retention policy; set maintenance.{remedy}"
+    return [Finding(FindingKind.WARNING, "retention", text)]

@@ -1,0 +1,93 @@
+"""Periodic events (`functions/schedule/`)."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple
+
+from seapost.model.schedules import ScheduleStatus
+from seapost.store.calls import call_async, records_async
+
+if TYPE_CHECKING:
+    from datetime import datetime
+    from uuid import UUID
+
+    from seapost.store.delivery_set import Connection
+
+Occasion = Literal["apply", "start", "run"]
+Identity = tuple[str, str]
+"""The names of an application and of its schedule."""
+
+_DECLARE: Final = "select * from seapost.schedule_declare_v1(%s, %s, %s, %s, %s, %s)"
+_REMOVE: Final = "select seapost.schedule_remove_v1(%s, %s::text[], %s, %s)"
+_TICK: Final = "select seapost.schedule_tick_v1(%s, %s, %s, %s, %s, %s, %s::int)"
+
+
+class Stored(NamedTuple):
+    """A schedule as the database has it, with the database's time."""
+
+    cron: str
+    timezone: str
+    next_at: datetime
+    seed: UUID
+    ticks: int
+    now: datetime
+    is_outdated: bool
+
+    @property
+    def seconds(self) -> float:
+        """The time until the next tick; zero or less if it is due."""
+        return self.next_at.timestamp() - self.now.timestamp()  # subtracting local times would ignore a clock change
+
+
+async def now(connection: Connection) -> datetime:
+    """The database's time, by which ticks are due."""
+    [(moment,)] = await call_async(connection, "select seapost.clock_now()")
+    return moment
+
+
+async def declare(
+    connection: Connection, identity: Identity, *, cron: str, timezone: str, next_at: datetime, occasion: Occasion
+) -> Stored:
+    """Record a schedule. The database may keep another expression for now."""
+    [row] = await call_async(connection, _DECLARE, (*identity, cron, timezone, next_at, occasion))
+    return Stored(*row)
+
+
+async def remove(connection: Connection, application: str, *, kept: list[str], exclusive: bool, actor: str) -> None:
+    """Remove the application's other schedules."""
+    _ = await call_async(connection, _REMOVE, (application, kept, exclusive, actor))
+
+
+async def tick(
+    connection: Connection,
+    identity: Identity,
+    *,
+    due_at: datetime,
+    tick_at: datetime,
+    next_at: datetime,
+    envelope: bytes,
+    generated: int,
+) -> bool:
+    """Append a tick and move the schedule on; False if another process has."""
+    [(is_own,)] = await call_async(connection, _TICK, (*identity, due_at, tick_at, next_at, envelope, generated))
+    return is_own
+
+
+async def fail(connection: Connection, identity: Identity, *, due_at: datetime, why: str) -> None:
+    """Record why the tick that is due could not be appended."""
+    _ = await call_async(connection, "select seapost.schedule_fail_v1(%s, %s, %s, %s)", (*identity, due_at, why))
+
+
+async def advance(connection: Connection, seconds: float | None) -> float | None:
+    """Put all schedules ahead, with None to the first next tick, and return the seconds. For tests only."""
+    [(advanced,)] = await call_async(connection, "select seapost.schedule_advance(%s::float8)", (seconds,))
+    return advanced
+
+
+async def statuses(connection: Connection) -> list[ScheduleStatus]:
+    """All periodic events."""
+    query = (
+        "select application, name, cron, timezone, next_at, last_at, failure, overdue_seconds, is_running,"
+        " is_removed from seapost.schedules order by 1, 2"
+    )
+    return await records_async(connection, ScheduleStatus, query)

@@ -1,0 +1,74 @@
+"""The endpoint that an application's lookup returns for one event (WHK-02)."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass, field
+from typing import Final
+from uuid import UUID
+
+from seapost.model.errors import AddressRefused, InvalidSetting
+from seapost.transport.address import PUBLIC_ONLY
+from seapost.transport.webhook_message import SECRETS_MAX, Format, Request, WebhookSigner
+
+ID_LENGTH_MAX: Final = 200
+
+
+class InvalidEndpoint(InvalidSetting):
+    """A field of a webhook endpoint is invalid. The message quotes no value, so it may be logged and stored."""
+
+
+@dataclass(frozen=True, slots=True)
+class WebhookEndpoint:
+    """Where to send one event. Constructing it validates the fields, so it can also check a customer's input.
+
+    Attributes:
+        id: the application's ID of the endpoint. Limits apply per ID, and it appears in logs and failed attempts.
+        url: an `http` or `https` URL without user name or password. Its address is checked at each connection.
+        secrets: `whsec_` secrets. Each signs the request; list two during a rotation.
+        authorization: the value of the `Authorization` header.
+        body: a JSON object to send instead of the standard body.
+
+    Raises:
+        InvalidSetting: a field is invalid.
+    """
+
+    id: str | int | UUID
+    url: str = field(repr=False)
+    secrets: Sequence[str] = field(repr=False)
+    _: KW_ONLY
+    authorization: str | None = field(default=None, repr=False)
+    body: Mapping[str, object] | None = field(default=None, repr=False)
+
+    def __post_init__(self) -> None:
+        """Validate the fields."""
+        _ = request_for(self, "json")
+
+
+def request_for(endpoint: WebhookEndpoint, body_format: Format) -> Request:
+    """The builder of an endpoint's requests; raises `InvalidEndpoint`."""
+    name, secrets = endpoint.id, endpoint.secrets
+    if not isinstance(name, str | int | UUID) or not 0 < len(str(name)) <= ID_LENGTH_MAX:
+        raise InvalidEndpoint(f"id: must be an integer, a UUID or a string of 1 to {ID_LENGTH_MAX} characters.")
+    if not isinstance(endpoint.url, str):
+        raise InvalidEndpoint("url: must be a string.")
+    if not isinstance(secrets, list | tuple) or not all(isinstance(secret, str) for secret in secrets):
+        raise InvalidEndpoint(f"secrets: must be a list of 1 to {SECRETS_MAX} strings.")
+    if not isinstance(endpoint.authorization, str | None):
+        raise InvalidEndpoint("authorization: must be a string or None.")
+    body = None if endpoint.body is None else _encoded(endpoint.body)
+    try:
+        url = PUBLIC_ONLY.check_url(endpoint.url)
+        return Request(url, WebhookSigner(secrets), body_format, endpoint.authorization, body)
+    except AddressRefused as error:
+        raise InvalidEndpoint(f"url: {error.message.removeprefix('The destination URL ')}.") from None
+    except InvalidSetting as error:
+        raise InvalidEndpoint(error.message.removeprefix("webhook_")) from None
+
+
+def _encoded(body: Mapping[str, object]) -> bytes:
+    try:
+        return json.dumps({**body}, ensure_ascii=False, separators=(",", ":"), allow_nan=False).encode()
+    except (TypeError, ValueError, RecursionError):
+        raise InvalidEndpoint("body: must be a mapping of JSON values, such as `event.to_json()`.") from None
