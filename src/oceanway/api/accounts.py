@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from oceanway.api.store import Session
+import re
+
+from oceanway.api.store import Row, Session
 from oceanway.billing import admission as billing
 from oceanway.client.models.accounts import Account, Case, Credit, Entry, LowBalance, NewAccount, Refund, TopUp, Void
 from oceanway.contracts.errors import NotFound
 
 
 def create_account(session: Session, new: NewAccount) -> Account:
-    """Create an account unless it exists."""
+    """Create an account unless it exists, and book the payments that were kept for it."""
     billing.open_account(session.connection, session.stored(new.id), new.currency)
+    session.call("payment_book_kept_v1", session.stored(new.id))
     return read_account(session, new.id)
 
 
@@ -23,6 +26,8 @@ def read_account(session: Session, account: str) -> Account:
 
 def list_accounts(session: Session, after: str, limit: int) -> list[Account]:
     """A page of accounts, in the order of their IDs."""
+    if session.only_account is not None:
+        return [read_account(session, session.only_account)] if session.only_account > after else []
     rows = session.call("account_list_v1", session.stored(""), after, limit)
     return [Account(**session.shown(row, "id")) for row in rows]
 
@@ -65,7 +70,14 @@ def list_entries(session: Session, account: str, offset: int, limit: int) -> lis
     """A page of an account's funding entries, in the order of posting."""
     read_account(session, account)
     rows = session.call("account_entries_v1", session.stored(account), offset, limit)
-    return [Entry(**session.shown(row, *(name for name in ("reference", "origin") if row[name]))) for row in rows]
+    return [_entry(session, row) for row in rows]
+
+
+def _entry(session: Session, row: Row) -> Entry:
+    # The references that api.account_take_back writes.
+    if found := re.fullmatch(r"\|((?:chargeback|refund)(?:_reversed)?)\|(.+)", row["reference"] or ""):
+        row["reason"], row["reference"] = found.groups()
+    return Entry(**session.shown(row, *(name for name in ("reference", "origin") if row[name])))
 
 
 def list_cases(session: Session, offset: int, limit: int) -> list[Case]:

@@ -13,6 +13,7 @@ from oceanway.api.keys import Key, find_key
 from oceanway.api.problems import REJECTIONS, problem, problem_of
 from oceanway.api.routes import router
 from oceanway.api.store import OUTAGES
+from oceanway.api.stripe_endpoint import PATH, StripeEndpoint
 from seapost.database import AsyncPool, SyncPool, is_read_only
 from seapost.server import TITLES, Refusal, problem_response
 from seapost.telemetry.logging import get_logger
@@ -20,7 +21,7 @@ from seapost.telemetry.logging import get_logger
 _log = get_logger(__name__)
 
 
-def create_app(pool: SyncPool, fast_pool: AsyncPool | None = None) -> FastAPI:
+def create_app(pool: SyncPool, fast_pool: AsyncPool | None = None, stripe: StripeEndpoint | None = None) -> FastAPI:
     """The API on a pool of connections to billing's database. A `Forwarder` must run for runs to be billed.
 
     With `fast_pool`, whose connections must autocommit, plain calls take the `FastPath`.
@@ -31,6 +32,7 @@ def create_app(pool: SyncPool, fast_pool: AsyncPool | None = None) -> FastAPI:
     if fast_pool is not None:
         app.add_middleware(FastPath, fast_pool, known, _respond)
     app.include_router(router)
+    app.post(PATH, include_in_schema=False)((stripe or StripeEndpoint(pool)).receive)
     for kind in (*REJECTIONS, HTTPException, RequestValidationError, Refusal, *OUTAGES, IntegrityError, Exception):
         app.add_exception_handler(kind, _respond)
 

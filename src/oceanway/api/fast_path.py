@@ -73,9 +73,18 @@ class FastPath:
         guard = digest, names.tenant, keys.Scope.METER.value
         if run_id is None:
             new = Admission.model_validate(body)
-            rows = (
-                [] if new.own_run else await self._call("call_admit_v1", guard, *runs.admission_arguments(names, new))
-            )
+            if new.own_run:
+                return None
+            if new.estimate:
+                books = await self._call(
+                    "price_book_read_v1", guard, names.stored(new.price_book), new.price_book_version
+                )
+                if not books:
+                    return None
+                hold = runs.estimated(new, books[0]["version"], books[0]["prices"])
+            else:
+                hold = None
+            rows = await self._call("call_admit_v1", guard, *runs.admission_arguments(names, new, hold))
         else:
             closure, stored = Closure.model_validate(body), names.stored(_ID.validate_python(run_id))
             found = await self._call("run_prices_v2", guard, stored)

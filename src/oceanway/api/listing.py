@@ -15,7 +15,7 @@ from oceanway.api import runs
 from oceanway.api.accounts import read_account
 from oceanway.api.store import Session
 from oceanway.client.models.fields import Instant, Tags, TagValue
-from oceanway.client.models.runs import RunPage, State, TagTotal, TagTotals
+from oceanway.client.models.runs import Listed, RunPage, TagTotal, TagTotals
 from oceanway.contracts.errors import InvalidValue
 
 TOTALS_MAX: Final = 10_000
@@ -35,12 +35,12 @@ class Selection:
     tags: Sequence[str]
 
 
-def list_runs(session: Session, selection: Selection, state: State | None, after: str | None, limit: int) -> RunPage:
+def list_runs(session: Session, selection: Selection, state: Listed | None, after: str | None, limit: int) -> RunPage:
     """A page of runs, newest first."""
     at, run_id = (None, None) if after is None else _position(after)
     position = at, run_id and session.stored(run_id)
     rows = session.call("run_list_v1", *_arguments(session, selection), state, *position, limit + 1)
-    page = [runs.shown(session, row) for row in rows[:limit]]
+    page = runs.visible(session, rows[:limit])
     if len(rows) <= limit:
         return RunPage(runs=page, next=None)
     cursor = urlsafe_b64encode(_POSITION.dump_json((page[-1].occurred_at, page[-1].id)))
@@ -64,7 +64,7 @@ def _position(cursor: str) -> tuple[datetime, str]:
 
 
 def _arguments(session: Session, selection: Selection) -> tuple[object, ...]:
-    account, start, end = selection.account, selection.start, selection.end
+    account, start, end = session.only_account or selection.account, selection.start, selection.end
     if start and end and end <= start:
         raise InvalidValue("end", "must be later than start")
     if account is not None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from oceanway.client.errors import LIMIT_EXCEEDED
 from oceanway.client.models import Problem
 from oceanway.contracts.errors import InvalidArgument, NotCovered, NotFound, OwnerConflict
 
@@ -43,4 +44,7 @@ def problem(status: int, detail: str | None = None) -> Problem:
 
 def problem_of(error: Exception) -> Problem:
     """The problem for one of `REJECTIONS`."""
+    if isinstance(error, NotCovered) and error.detail == "spending_limit":
+        kind = {"type": LIMIT_EXCEEDED, "title": "Spending limit exceeded"}
+        return problem(402, error.message).model_copy(update=kind)
     return problem(next(status for kind, status in _STATUSES.items() if isinstance(error, kind)), str(error))

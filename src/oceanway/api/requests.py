@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass, replace
 from decimal import Decimal
 from hashlib import sha256
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, Final, TypeVar, get_type_hints
 
 from fastapi import Depends, Header, HTTPException, Request, Response
 from fastapi.routing import APIRoute
@@ -38,7 +38,7 @@ class Caller:
     def execute(self, action: Callable[[Session], ResultT]) -> ResultT:
         """Run the action in a transaction."""
         with self.pool.connection() as connection, connection.transaction():
-            return action(Session(connection, self.key.tenant))
+            return action(Session(connection, self.key.tenant, self.key.account))
 
     def respond(self, action: Callable[[Session], object]) -> Response:
         """Run the action once per idempotency key. The response is stored in the action's transaction."""
@@ -76,7 +76,11 @@ def read_json(content: bytes) -> object:
 
 
 class AuthenticatedRoute(APIRoute):
-    """Checks the key before reading the body."""
+    """Checks the key before reading the body. A key for one account passes only to routes with an `AccountReader`."""
+
+    def __init__(self, path: str, endpoint: Callable[..., object], **options: Any) -> None:
+        self._is_for_accounts = AccountReader in get_type_hints(endpoint, include_extras=True).values()
+        super().__init__(path, endpoint, **options)
 
     def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
         """Wrap FastAPI's handler."""
@@ -84,6 +88,8 @@ class AuthenticatedRoute(APIRoute):
 
         async def guarded(request: Request) -> Response:
             request.state.caller = await run_in_threadpool(_authenticate, request)
+            if (account := request.state.caller.key.account) is not None and not self._is_for_accounts:
+                raise _outside(account)
             read = _JsonRequest(request.scope, request.receive)
             if request.method == "POST":
                 read.content = await read_body(request, bytes_max=BODY_BYTES_MAX, seconds_max=BODY_SECONDS_MAX)
@@ -130,6 +136,20 @@ async def _reader(request: Request) -> Caller:
     return _authorize(request, Scope.READ)
 
 
+async def _account_reader(request: Request) -> Caller:
+    caller: Caller = request.state.caller
+    if caller.key.account is None:
+        return _authorize(request, Scope.READ)
+    named = {request.path_params.get("account", caller.key.account), *request.query_params.getlist("account")}
+    if named != {caller.key.account}:
+        raise _outside(caller.key.account)  # whether or not the other account exists
+    return caller
+
+
+def _outside(account: str) -> HTTPException:
+    return HTTPException(403, f"The API key can only read the balances, calls and statements of {account}.")
+
+
 _IdempotencyKey = Annotated[
     str | None,
     Header(pattern=r"^[ -~]{1,255}$", description="Repeats within 24 hours return the first successful response."),
@@ -146,5 +166,7 @@ def _writer(scope: Scope) -> Callable[..., Awaitable[Caller]]:
 
 
 Reader = Annotated[Caller, Depends(_reader)]
+AccountReader = Annotated[Caller, Depends(_account_reader)]
+"""Also accepts a key for one account. A route that names no `account` must keep to `Session.only_account`."""
 Meter = Annotated[Caller, Depends(_writer(Scope.METER))]
 Manager = Annotated[Caller, Depends(_writer(Scope.MANAGE))]

@@ -21,7 +21,7 @@ from oceanway.api.prices import PriceBooks
 from oceanway.api.store import Names, Row, Session
 from oceanway.billing import admission as billing
 from oceanway.client.models import Admission, Closure, PriceBook, Run, Usage
-from oceanway.contracts import money, usage
+from oceanway.contracts import estimates, money, usage
 from oceanway.contracts.errors import InvalidValue, NotCovered, NotFound, OwnerConflict
 from oceanway.contracts.facts.admission import RunAdmissionManifest
 from oceanway.contracts.subject import RunFields
@@ -30,6 +30,7 @@ from seapost.contracts import write_timestamp
 
 WORKSPACE: Final = "oceanway.api"
 STEP: Final = "call"
+HOLD_MIN: Final = Decimal("1e-9")
 ID_REUSED: Final = "id: already used with different content"
 
 
@@ -57,28 +58,41 @@ def fingerprint(*content: object) -> bytes:
     return sha256(json.dumps(content, sort_keys=True).encode()).digest()
 
 
-def admission_arguments(names: Names, new: Admission) -> tuple[str, bytes, *tuple[object, ...]]:
+def estimated(new: Admission, version: str, prices: Mapping[str, Decimal | str]) -> tuple[str, Decimal]:
+    """A version and the hold for an estimate at its prices. A hold is never 0, so that debt refuses the call."""
+    cost = estimates.highest_cost(new.estimate or {}, {unit: Decimal(price) for unit, price in prices.items()})
+    return version, max(cost, HOLD_MIN)
+
+
+def admission_arguments(
+    names: Names, new: Admission, hold: tuple[str, Decimal] | None
+) -> tuple[str, bytes, *tuple[object, ...]]:
     """The arguments of `call_admit_v1`, which start with the stored ID and the fingerprint."""
-    terms = "run", new.account, new.price_book, new.price_book_version, money.text(new.reserve)
+    asked = usage.canonical(new.estimate or {}) if new.reserve is None else money.text(new.reserve)
+    terms = "run", new.account, new.price_book, new.price_book_version, asked
     content = fingerprint(*terms, new.tags) if new.tags else fingerprint(*terms)
-    book = names.stored(new.price_book), new.price_book_version
-    hold = new.reserve, new.expires_in_seconds
-    return names.stored(new.id), content, names.stored(new.account), *book, *hold, new.tags and Jsonb(new.tags)
+    priced = names.stored(new.price_book), *(hold or (new.price_book_version, new.reserve)), new.expires_in_seconds
+    return names.stored(new.id), content, names.stored(new.account), *priced, new.tags and Jsonb(new.tags)
 
 
 def admit(session: Session, new: Admission) -> Run:
     """Reserve funds for a run, or return the run that an identical request created."""
-    run_id, content, *terms = admission_arguments(session, new)
+    books, hold = PriceBooks(session), None
+    if new.estimate:
+        book = books.find(new)
+        hold = estimated(new, book.version, book.prices)
+    run_id, content, *terms = admission_arguments(session, new, hold)
+    amount = hold[1] if hold else new.reserve or HOLD_MIN
     if not new.own_run:
         for row in session.call("call_admit_v1", run_id, content, *terms):
             return shown(session, row)
     # Without `own_run`, this is a repeat, or one of the following checks names the mistake.
-    (claim,) = session.call("record_claim_v1", [run_id], [content], [run_id], [new.reserve])
+    (claim,) = session.call("record_claim_v1", [run_id], [content], [run_id], [amount])
     if claim["fingerprint"] != content:
         raise OwnerConflict(ID_REUSED)
     if claim["is_new"]:
-        book = PriceBooks(session).find(new)
-        now, reserve = datetime.now(UTC), new.reserve if any(book.prices.values()) else Decimal(0)
+        book = books.find(new)
+        now, reserve = datetime.now(UTC), amount if any(book.prices.values()) else Decimal(0)
         create(session, [NewRun(new.id, new.account, book, reserve, now, None, new.expires_in_seconds, new.tags)])
     return read_run(session, new.id)
 
@@ -214,7 +228,15 @@ def read_run(session: Session, run_id: str) -> Run:
 
 def read_runs(session: Session, run_ids: Sequence[str]) -> list[Run]:
     """The runs that exist, with their bills."""
-    return [shown(session, row) for row in session.call("run_read_v2", [session.stored(one) for one in run_ids])]
+    return visible(session, session.call("run_read_v2", [session.stored(one) for one in run_ids]))
+
+
+def visible(session: Session, rows: Sequence[Row]) -> list[Run]:
+    """Rows of `run_read_v2` as the key may see them. What is meant for operators is kept from an account's key."""
+    if session.only_account is not None:
+        own = session.stored(session.only_account)
+        rows = [row | {"error": None, "window_run": None} for row in rows if row["account"] == own]
+    return [shown(session, row) for row in rows]
 
 
 def shown(names: Names, row: Row) -> Run:
@@ -225,6 +247,6 @@ def shown(names: Names, row: Row) -> Run:
 
 
 def _missing(session: Session, run_id: str) -> Exception:
-    if session.call("record_is_known_v1", session.stored(run_id))[0]["value"]:
+    if session.only_account is None and session.call("record_is_known_v1", session.stored(run_id))[0]["value"]:
         return OwnerConflict(f"run: {run_id} is settled and purged; only the statement has its amount")
     return NotFound(f"run: {run_id} does not exist")

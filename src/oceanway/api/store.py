@@ -45,11 +45,12 @@ class Names:
 
 
 class Session(Names):
-    """A transaction on behalf of a tenant."""
+    """A transaction on behalf of a tenant, or of the one account that its key may read."""
 
-    def __init__(self, connection: Connection[Any], tenant: str) -> None:
+    def __init__(self, connection: Connection[Any], tenant: str, only_account: str | None = None) -> None:
         super().__init__(tenant)
         self.connection = connection
+        self.only_account = only_account
 
     def call(self, function: LiteralString, *arguments: object) -> list[Row]:
         """The rows of a function."""

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from oceanway.api.schema import api_tree
 from oceanway.billing.schema import billing_tree
 from oceanway.contracts.alerts import WEBHOOK, BalanceLow
+from oceanway.contracts.payments import PaymentReported
 from oceanway.core.schema import core_tree
 from oceanway.execution.schema import execution_tree
 from oceanway.gateway.schema import gateway_tree
@@ -53,13 +54,15 @@ def trees_of(database: Database) -> list[SqlTree]:
     return [*trees, api_tree()] if database is Database.BILLING else trees
 
 
-def release(view: str | None = None, *, has_webhook: bool = False) -> Application:
+def release(view: str | None = None, *, has_webhook: bool = False, has_stripe: bool = False) -> Application:
     """The routes that all five databases activate. `view` is the version of the operations projection."""
     from oceanway.contracts.release import application
 
     routes = application() if view is None else application(("operations", view))
     if has_webhook:
         routes.route(BalanceLow, Destination(WEBHOOK, webhook=True))
+    if has_stripe:
+        routes.event(PaymentReported)
     return routes
 
 
@@ -79,11 +82,12 @@ def receipts() -> ReceiptRegistry:
     return RECEIPTS
 
 
-def events_of(database: Database, *, has_webhook: bool = False) -> list[type[Event]]:
+def events_of(database: Database, *, has_webhook: bool = False, has_stripe: bool = False) -> list[type[Event]]:
     """The events that the owners of a database write."""
     from oceanway.contracts.events import EVENTS
 
-    return [event for event in (*EVENTS, *[BalanceLow] * has_webhook) if event.event_producer == database]
+    events = (*EVENTS, *[BalanceLow] * has_webhook, *[PaymentReported] * has_stripe)
+    return [event for event in events if event.event_producer == database]
 
 
 def inboxes_of(owner: str, reader: Reader, versions: Sequence[str] = ()) -> list[Inbox]:

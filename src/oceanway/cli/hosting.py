@@ -22,6 +22,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 from oceanway.api.app import create_app
 from oceanway.api.forwarder import DATABASES, Forwarder
 from oceanway.api.keys import find_key
+from oceanway.api.stripe_endpoint import StripeEndpoint
 from oceanway.cli import dispatching, serving, working
 from oceanway.cli.composition import events_of, release
 from oceanway.cli.monitoring import exported
@@ -56,7 +57,9 @@ def wait_for_databases(settings: Settings, wait_seconds: float) -> None:
     """Wait until the databases that the API writes to are reachable, and check their release."""
     for database in DATABASES:
         dsn = settings.process_dsn(process_of(Kind.DRIVE, database))
-        wait_for_release(dsn, release(), events_of(database), wait_seconds=wait_seconds, stop=Event())
+        has_stripe = bool(settings.stripe.secrets)
+        written = events_of(database, has_stripe=has_stripe)
+        wait_for_release(dsn, release(has_stripe=has_stripe), written, wait_seconds=wait_seconds, stop=Event())
 
 
 async def run(
@@ -178,8 +181,9 @@ async def _open_api(settings: Settings) -> AsyncGenerator[tuple[FastAPI, list[Wo
         lease, age = settings.work.lease_seconds, settings.policy.window_seconds
         forwarder = Forwarder(pools, lease=timedelta(seconds=lease), window_age=timedelta(seconds=age))
         pace = Pace(batch=settings.work.batch, linger_seconds=settings.work.linger_seconds, idle_seconds_max=0.2)
+        secrets = [one.get_secret_value() for one in settings.stripe.secrets]
         yield (
-            create_app(requests, fast),
+            create_app(requests, fast, StripeEndpoint(requests, secrets, test_mode=settings.stripe.test_mode)),
             [WorkLoop("forward", forwarder.step, pace), WorkLoop("purge", forwarder.purge, _PURGE)],
         )
 

@@ -11,13 +11,15 @@ from typing import TYPE_CHECKING, Any
 from psycopg import conninfo
 
 from oceanway.cli.composition import projections_of, release, trees_of
+from oceanway.contracts.alerts import BalanceLow
+from oceanway.contracts.payments import PaymentReported
 from oceanway.contracts.release import check_definition
 from oceanway.installation.databases import drop_obsolete, ensure_databases, install, is_unused
 from oceanway.installation.grant_keys import ensure_grant_keys, read_public_key
 from oceanway.installation.keys import ensure_keys
 from oceanway.installation.layout import LOGIN_PREFIX, OWNERS, Database
 from oceanway.installation.logins import ensure_logins, other_installation
-from oceanway.installation.release import VERSION, current_view, routes_webhook, version_of
+from oceanway.installation.release import VERSION, active_event_types, current_view, version_of
 from oceanway.installation.settings import LOGIN_PREFIX_LENGTH_MAX, load_settings
 from seapost.database import SECRET_PARAMETERS
 from seapost.errors import InvalidSetting
@@ -57,8 +59,12 @@ def prepare(
     view = current_view(made.get(Database.CORE) or settings.dsn(Database.CORE))
     dsns = {one: made.get(one) or settings.dsn(one) for one in Database}
     # The route stays when the setting is removed, because an earlier version cannot be activated again.
-    has_webhook = settings.webhook.url is not None or any(routes_webhook(dsn) for dsn in dsns.values())
-    application, version = release(view, has_webhook=has_webhook), version_of(view, has_webhook=has_webhook)
+    active = {event_type for dsn in dsns.values() for event_type in active_event_types(dsn)}
+    options = {
+        "has_webhook": settings.webhook.url is not None or BalanceLow.event_type in active,
+        "has_stripe": bool(settings.stripe.secrets) or PaymentReported.event_type in active,
+    }
+    application, version = release(view, **options), version_of(view, **options)
 
     def set_up(database: Database) -> Installed:
         projections = projections_of(OWNERS[database], application)

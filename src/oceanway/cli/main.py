@@ -7,61 +7,63 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
 
-from oceanway.cli.commands import (
-    accounts,
-    bench,
-    cases,
-    console,
-    demo,
-    doctor,
-    gate,
-    init,
-    keys,
-    prices,
-    processes,
-    prove,
-    runs,
-    status,
-    timeline,
-    up,
-    usage,
-)
+import typer
+
 from oceanway.cli.exit_codes import ExitCode
-from oceanway.cli.failures import failure_of
-from seapost.runtime.cli import leave, new_program, run_program
+from seapost.runtime.cli import add_commands, leave, new_program, run_program
 
-app = new_program(
-    "oceanway",
-    "A metering and billing pipeline for prepaid usage, built on Seapost.",
-    "OCEANWAY_… variables override the TOML settings file.",
-)
+if TYPE_CHECKING:
+    from seapost.runtime.cli import Failure
+
+COMMANDS: Final = {
+    "up": "up:up",
+    "import": "usage:import_file",
+    "statement": "accounts:statement",
+    "runs": "runs:runs",
+    "account": "accounts:account_app",
+    "payment": "payments:payment_app",
+    "period": "accounts:period_app",
+    "limit": "limits:limit_app",
+    "prices": "prices:prices_app",
+    "key": "keys:key_app",
+    "init": "init:init",
+    "api": "up:api",
+    "console": "console:console",
+    "serve": "processes:serve",
+    "dispatch": "processes:dispatch",
+    "work": "processes:work",
+    "status": "status:status",
+    "doctor": "doctor:doctor",
+    "prove": "prove:prove",
+    "timeline": "timeline:timeline",
+    "case": "cases:case_app",
+    "late": "cases:late_app",
+    "apply": "gate:apply",
+    "gate": "gate:gate_app",
+    "demo": "demo:demo",
+    "bench": "bench:bench",
+}
+"""In the order of the help, with their places in `commands`. Only the requested one is imported."""
 
 
-app.command("up")(up.up)
-app.command("import")(usage.import_file)
-app.command("statement")(accounts.statement)
-app.command("runs")(runs.runs)
-app.add_typer(accounts.account_app, name="account")
-app.add_typer(accounts.period_app, name="period")
-app.add_typer(prices.prices_app, name="prices")
-app.add_typer(keys.key_app, name="key")
-app.command("init")(init.init)
-app.command("api")(up.api)
-app.command("console")(console.console)
-app.command("serve")(processes.serve)
-app.command("dispatch")(processes.dispatch)
-app.command("work")(processes.work)
-app.command("status")(status.status)
-app.command("doctor")(doctor.doctor)
-app.command("prove")(prove.prove)
-app.command("timeline")(timeline.timeline)
-app.add_typer(cases.case_app, name="case")
-app.add_typer(cases.late_app, name="late")
-app.command("apply")(gate.apply)
-app.add_typer(gate.gate_app, name="gate")
-app.command("demo")(demo.demo)
-app.command("bench")(bench.bench)
+def program(arguments: Sequence[str] = ()) -> typer.Typer:
+    """The program with the commands that a command line needs; by default with all."""
+    app = new_program(
+        "oceanway",
+        "A metering and billing pipeline for prepaid usage, built on Seapost.",
+        "OCEANWAY_… variables override the TOML settings file.",
+    )
+    add_commands(app, "oceanway.cli.commands", COMMANDS, arguments)
+    return app
+
+
+def __getattr__(name: str) -> typer.Typer:
+    """`app` is the program with all commands."""
+    if name == "app":
+        return globals().setdefault(name, program())
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def main() -> None:
@@ -71,4 +73,11 @@ def main() -> None:
 
 def run(arguments: Sequence[str]) -> ExitCode:
     """Run one command line; returns its exit code and raises nothing."""
-    return ExitCode(run_program(app, "oceanway", arguments, failure_of))
+    return ExitCode(run_program(program(arguments), "oceanway", arguments, failure_of))
+
+
+def failure_of(error: BaseException) -> Failure:
+    """Describe an exception. Only a command that fails imports what that takes."""
+    from oceanway.cli import failures  # noqa: PLC0415
+
+    return failures.failure_of(error)

@@ -19,7 +19,7 @@ MODULES = (catch_up, consumer, consumers, finalization, hosting, main, projector
 
 def _prepare() -> None:
     """Load everything once. Create no thread, connection or random state, because forks would share it."""
-    _ = (release(), receipts())
+    _ = (release(), receipts(), main.program())
     for contract in _below(Contract):
         _ = contract.model_rebuild()  # otherwise each process would build the model at its first use
     _ = gc.collect()

@@ -2,7 +2,15 @@
 
 from oceanway.client.async_client import AsyncClient, AsyncMeteredCall
 from oceanway.client.client import Client, MeteredCall
-from oceanway.client.errors import ApiError, Conflict, InsufficientFunds, InvalidRequest, NotFound, Unavailable
+from oceanway.client.errors import (
+    ApiError,
+    Conflict,
+    InsufficientFunds,
+    InvalidRequest,
+    LimitExceeded,
+    NotFound,
+    Unavailable,
+)
 from oceanway.client.models import (
     Account,
     Adjustment,
@@ -21,6 +29,8 @@ from oceanway.client.models import (
     TagTotals,
     UsageRecord,
 )
+from oceanway.client.models.limits import SpendingLimit
+from oceanway.client.models.payments import UnbookedPayment
 
 __all__ = [
     "Account",
@@ -35,6 +45,7 @@ __all__ = [
     "Import",
     "InsufficientFunds",
     "InvalidRequest",
+    "LimitExceeded",
     "Line",
     "MeteredCall",
     "NotFound",
@@ -44,9 +55,11 @@ __all__ = [
     "Run",
     "RunPage",
     "SimilarRecords",
+    "SpendingLimit",
     "Statement",
     "TagTotal",
     "TagTotals",
     "Unavailable",
+    "UnbookedPayment",
     "UsageRecord",
 ]

@@ -12,12 +12,13 @@ from typing import Any, Self
 from oceanway.client import calls, operations
 from oceanway.client.accounts import AsyncAccountMethods
 from oceanway.client.errors import ApiError, Conflict, InvalidRequest
+from oceanway.client.limits import AsyncLimitMethods
 from oceanway.client.models import (
-    Outcome,
     Run,
 )
-from oceanway.client.models.runs import RunPage, State, TagTotal
+from oceanway.client.models.runs import Ending, Listed, RunPage, TagTotal
 from oceanway.client.operations import Amount, ResultT
+from oceanway.client.payments import AsyncPaymentMethods
 from oceanway.client.prices import AsyncPriceMethods
 from oceanway.client.records import AsyncRecordMethods
 from oceanway.client.transport import AsyncTransport
@@ -25,7 +26,7 @@ from oceanway.client.transport import AsyncTransport
 _Send = Callable[[object], Awaitable[Run]]
 
 
-class AsyncClient(AsyncAccountMethods, AsyncPriceMethods, AsyncRecordMethods):
+class AsyncClient(AsyncAccountMethods, AsyncPaymentMethods, AsyncLimitMethods, AsyncPriceMethods, AsyncRecordMethods):
     """A client for one asyncio event loop. Use it as an async context manager to close its connections.
 
     The arguments and methods are those of `Client`.
@@ -60,19 +61,27 @@ class AsyncClient(AsyncAccountMethods, AsyncPriceMethods, AsyncRecordMethods):
         account: str,
         price_book: str,
         *,
-        reserve: Amount,
+        reserve: Amount | None = None,
+        estimate: Mapping[str, Amount] | None = None,
         run_id: str | None = None,
         version: str | None = None,
         expires_in_seconds: int = 3_600,
         own_run: bool = False,
         tags: Mapping[str, str] | None = None,
     ) -> Run:
-        """Reserve funds for a run, or raise `InsufficientFunds`. With `own_run` it does not join a spending window."""
+        """Reserve funds for a run, or raise `InsufficientFunds`. With `own_run` it does not join a spending window.
+
+        Args:
+            reserve: the amount to hold.
+            estimate: instead, the request's limits, such as `{"input_tokens": 1200, "output_tokens": max_tokens}`.
+                The most that they can cost is held.
+        """
         return await self._api.send(
             operations.admit(
                 account,
                 price_book,
                 reserve=reserve,
+                estimate=estimate,
                 run_id=run_id,
                 version=version,
                 expires_in_seconds=expires_in_seconds,
@@ -92,7 +101,7 @@ class AsyncClient(AsyncAccountMethods, AsyncPriceMethods, AsyncRecordMethods):
         """Replace a run's usage, before or after it is billed."""
         return await self._api.send(operations.correct(run_id, usage, idempotency_key))
 
-    async def close_run(self, run_id: str, usage: object = None, *, outcome: Outcome = "succeeded") -> Run:
+    async def close_run(self, run_id: str, usage: object = None, *, outcome: Ending = "succeeded") -> Run:
         """End a run, so that it is billed and the rest of its reservation is released."""
         return await self._api.send(operations.close_run(run_id, usage, outcome))
 
@@ -102,7 +111,8 @@ class AsyncClient(AsyncAccountMethods, AsyncPriceMethods, AsyncRecordMethods):
         account: str,
         price_book: str,
         *,
-        reserve: Amount,
+        reserve: Amount | None = None,
+        estimate: Mapping[str, Amount] | None = None,
         run_id: str | None = None,
         version: str | None = None,
         expires_in_seconds: int = 3_600,
@@ -114,6 +124,7 @@ class AsyncClient(AsyncAccountMethods, AsyncPriceMethods, AsyncRecordMethods):
             account,
             price_book,
             reserve=reserve,
+            estimate=estimate,
             run_id=run_id,
             version=version,
             expires_in_seconds=expires_in_seconds,
@@ -162,7 +173,7 @@ class AsyncClient(AsyncAccountMethods, AsyncPriceMethods, AsyncRecordMethods):
         end: date | None = None,
         *,
         tags: Mapping[str, str] | None = None,
-        state: State | None = None,
+        state: Listed | None = None,
         after: str | None = None,
         limit: int = 100,
     ) -> RunPage:

@@ -11,18 +11,19 @@ from typing import Self
 from oceanway.client import calls, operations
 from oceanway.client.accounts import AccountMethods
 from oceanway.client.errors import ApiError, Conflict, InvalidRequest
+from oceanway.client.limits import LimitMethods
 from oceanway.client.models import (
-    Outcome,
     Run,
 )
-from oceanway.client.models.runs import RunPage, State, TagTotal
+from oceanway.client.models.runs import Ending, Listed, RunPage, TagTotal
 from oceanway.client.operations import Amount
+from oceanway.client.payments import PaymentMethods
 from oceanway.client.prices import PriceMethods
 from oceanway.client.records import RecordMethods
 from oceanway.client.transport import Transport
 
 
-class Client(AccountMethods, PriceMethods, RecordMethods):
+class Client(AccountMethods, LimitMethods, PaymentMethods, PriceMethods, RecordMethods):
     """A thread-safe client. Use it as a context manager to close its connections.
 
     Args:
@@ -52,19 +53,27 @@ class Client(AccountMethods, PriceMethods, RecordMethods):
         account: str,
         price_book: str,
         *,
-        reserve: Amount,
+        reserve: Amount | None = None,
+        estimate: Mapping[str, Amount] | None = None,
         run_id: str | None = None,
         version: str | None = None,
         expires_in_seconds: int = 3_600,
         own_run: bool = False,
         tags: Mapping[str, str] | None = None,
     ) -> Run:
-        """Reserve funds for a run, or raise `InsufficientFunds`. With `own_run` it does not join a spending window."""
+        """Reserve funds for a run, or raise `InsufficientFunds`. With `own_run` it does not join a spending window.
+
+        Args:
+            reserve: the amount to hold.
+            estimate: instead, the request's limits, such as `{"input_tokens": 1200, "output_tokens": max_tokens}`.
+                The most that they can cost is held.
+        """
         return self._api.send(
             operations.admit(
                 account,
                 price_book,
                 reserve=reserve,
+                estimate=estimate,
                 run_id=run_id,
                 version=version,
                 expires_in_seconds=expires_in_seconds,
@@ -84,7 +93,7 @@ class Client(AccountMethods, PriceMethods, RecordMethods):
         """Replace a run's usage, before or after it is billed."""
         return self._api.send(operations.correct(run_id, usage, idempotency_key))
 
-    def close_run(self, run_id: str, usage: object = None, *, outcome: Outcome = "succeeded") -> Run:
+    def close_run(self, run_id: str, usage: object = None, *, outcome: Ending = "succeeded") -> Run:
         """End a run, so that it is billed and the rest of its reservation is released."""
         return self._api.send(operations.close_run(run_id, usage, outcome))
 
@@ -94,7 +103,8 @@ class Client(AccountMethods, PriceMethods, RecordMethods):
         account: str,
         price_book: str,
         *,
-        reserve: Amount,
+        reserve: Amount | None = None,
+        estimate: Mapping[str, Amount] | None = None,
         run_id: str | None = None,
         version: str | None = None,
         expires_in_seconds: int = 3_600,
@@ -114,6 +124,7 @@ class Client(AccountMethods, PriceMethods, RecordMethods):
             account,
             price_book,
             reserve=reserve,
+            estimate=estimate,
             run_id=run_id,
             version=version,
             expires_in_seconds=expires_in_seconds,
@@ -158,7 +169,7 @@ class Client(AccountMethods, PriceMethods, RecordMethods):
         end: date | None = None,
         *,
         tags: Mapping[str, str] | None = None,
-        state: State | None = None,
+        state: Listed | None = None,
         after: str | None = None,
         limit: int = 100,
     ) -> RunPage:

@@ -23,6 +23,10 @@ class InsufficientFunds(ApiError):
     """The balance does not cover the reservation. Nothing was reserved."""
 
 
+class LimitExceeded(InsufficientFunds):
+    """A spending limit on one of the call's tags does not cover the reservation. Nothing was reserved."""
+
+
 class NotFound(ApiError):
     """The tenant has no such account, price book or run."""
 
@@ -39,6 +43,8 @@ class Unavailable(ApiError):
     """The API did not answer in time. The request may have been applied; repeating it with the same ID is safe."""
 
 
+LIMIT_EXCEEDED: Final = "urn:oceanway:problem:spending-limit-exceeded"
+"""The problem type that tells `LimitExceeded` from other responses with status 402."""
 BY_STATUS: Final[dict[int, type[ApiError]]] = {
     402: InsufficientFunds,
     404: NotFound,

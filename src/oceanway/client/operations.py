@@ -18,10 +18,9 @@ from pydantic import BaseModel, TypeAdapter
 from oceanway.client.errors import InvalidRequest
 from oceanway.client.models import (
     BATCH_MAX,
-    Outcome,
     Run,
 )
-from oceanway.client.models.runs import RunPage, State, TagTotals
+from oceanway.client.models.runs import Ending, Listed, RunPage, TagTotals
 from oceanway.contracts.errors import InvalidValue
 from oceanway.contracts.providers.responses import usage_of
 
@@ -47,7 +46,8 @@ def admit(
     account: str,
     price_book: str,
     *,
-    reserve: Amount,
+    reserve: Amount | None,
+    estimate: Mapping[str, Amount] | None,
     run_id: str | None,
     version: str | None,
     expires_in_seconds: int,
@@ -61,6 +61,7 @@ def admit(
         price_book=price_book,
         price_book_version=version,
         reserve=reserve,
+        **({} if estimate is None else {"estimate": estimate}),
         expires_in_seconds=expires_in_seconds,
         **own_run_field(is_set=own_run),
         **({"tags": tags} if tags else {}),
@@ -81,7 +82,7 @@ def correct(run_id: str, usage: object, idempotency_key: str | None) -> Operatio
     return Operation(path, Run.model_validate_json, json_body(usage=_usage(usage)), headers=headers)
 
 
-def close_run(run_id: str, usage: object, outcome: Outcome) -> Operation[Run]:
+def close_run(run_id: str, usage: object, outcome: Ending) -> Operation[Run]:
     """POST /runs/{run}/close."""
     return Operation(
         f"runs/{path_segment(run_id)}/close", Run.model_validate_json, json_body(usage=_usage(usage), outcome=outcome)
@@ -99,7 +100,7 @@ def runs(run_ids: Sequence[str]) -> list[Operation[list[Run]]]:
     return [Operation("runs/lookup", _RUNS.validate_json, json_body(ids=batch)) for batch in batches]
 
 
-def list_runs(selection: Query, state: State | None, after: str | None, limit: int) -> Operation[RunPage]:
+def list_runs(selection: Query, state: Listed | None, after: str | None, limit: int) -> Operation[RunPage]:
     """GET /runs."""
     return Operation(
         "runs", RunPage.model_validate_json, query=selection | _given(state=state, after=after, limit=limit)

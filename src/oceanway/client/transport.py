@@ -17,7 +17,7 @@ import certifi
 import httpx2
 from pydantic import ValidationError
 
-from oceanway.client.errors import BY_STATUS, ApiError, Unavailable
+from oceanway.client.errors import BY_STATUS, LIMIT_EXCEEDED, ApiError, LimitExceeded, Unavailable
 from oceanway.client.models import Problem
 from oceanway.client.operations import Operation, ResultT
 from seapost.errors import InvalidSetting
@@ -156,7 +156,11 @@ def _unreachable(request: httpx2.Request, error: httpx2.TransportError) -> Unava
 def _rejection(response: httpx2.Response) -> ApiError:
     status = response.status_code
     kind = Unavailable if status in RETRIED_STATUSES else BY_STATUS.get(status, ApiError)
-    return kind(_message(response), status=status)
+    try:
+        problem = Problem.model_validate_json(response.content)
+    except ValidationError:
+        return kind(f"Unexpected HTTP status {status}.", status=status)
+    return (LimitExceeded if problem.type == LIMIT_EXCEEDED else kind)(problem.detail or problem.title, status=status)
 
 
 def _credentials(url: str | None, key: str | None) -> tuple[str, str]:
@@ -175,11 +179,3 @@ def _credentials(url: str | None, key: str | None) -> tuple[str, str]:
     if not (key and key.isascii() and key.isprintable()):
         raise InvalidSetting("OCEANWAY_API_KEY: must be a key from `oceanway key create`.")
     return url, key
-
-
-def _message(response: httpx2.Response) -> str:
-    try:
-        problem = Problem.model_validate_json(response.content)
-    except ValidationError:
-        return f"Unexpected HTTP status {response.status_code}."
-    return problem.detail or problem.title

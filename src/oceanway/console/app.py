@@ -26,6 +26,7 @@ from seapost.errors import InvalidSetting
 _ACCOUNT_PAGES: Final = {
     "/account/calls": books.calls,
     "/account/statement": books.statement,
+    "/account/limits": books.limits,
     "/account/payments": books.payments,
 }
 
@@ -57,6 +58,7 @@ def create_console(
             section("Prices", "list", {"/prices": books.price_books}),
             section("Imports", "inbox", {"/imports": books.import_list}),
             section("Stuck runs", "clock", {"/stuck": pages.stuck}),
+            section("Unbooked", "wallet", {"/unbooked": pages.unbooked_payments}),
             section("Cases", "alert", {"/cases": pages.cases}),
         ]
         for name in Database:

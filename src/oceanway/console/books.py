@@ -11,6 +11,7 @@ from starlette.responses import Response
 
 from oceanway.api import imports, listing, prices, statements
 from oceanway.api.accounts import list_entries
+from oceanway.api.limits import list_limits
 from oceanway.api.store import DEFAULT_TENANT, Session
 from oceanway.client.models.accounts import Month
 from oceanway.client.models.runs import State
@@ -65,6 +66,13 @@ def payments(settings: Settings, visit: Visit) -> Response:
     with _account(settings, visit) as (session, account):
         found = list_entries(session, account, pages.offset(visit), pages.PAGE_SIZE + 1)
     return _page(visit, "payments", found)
+
+
+def limits(settings: Settings, visit: Visit) -> Response:
+    """An account's spending limits."""
+    with _account(settings, visit) as (session, account):
+        found = list_limits(session, account, pages.offset(visit), pages.PAGE_SIZE + 1)
+    return _page(visit, "limits", found)
 
 
 def price_books(settings: Settings, visit: Visit) -> Response:

@@ -10,6 +10,7 @@ from psycopg import Connection
 from starlette.responses import Response
 
 from oceanway.api.accounts import read_account
+from oceanway.api.payments import unbooked
 from oceanway.console import store
 from oceanway.console.sessions import api_session, reading
 from oceanway.console.spend import aligned, exact, read_spend
@@ -29,6 +30,7 @@ def overview(settings: Settings, visit: Visit) -> Response:
     with reading(settings, Database.BILLING) as billing:
         spend = read_spend(billing, visit.get("period"))
         opened = store.cases(billing, "", CASES_COUNTED_MAX + 1)
+        _, unbooked_count = unbooked(billing, None, 0, 1)
         try:
             found, problem = _stuck(settings, billing, PREVIEW_SIZE), None
         except Problem as error:
@@ -37,6 +39,7 @@ def overview(settings: Settings, visit: Visit) -> Response:
         "oceanway/overview.html",
         spend=spend,
         stuck=found,
+        unbooked_count=unbooked_count,
         problem=problem,
         cases=opened[:PREVIEW_SIZE],
         case_count=f"{CASES_COUNTED_MAX}+" if opened[CASES_COUNTED_MAX:] else len(opened),
@@ -102,6 +105,15 @@ def cases(settings: Settings, visit: Visit) -> Response:
         found = store.cases(billing, visit.get("cursor") or "", PAGE_SIZE + 1)
     following = found[PAGE_SIZE - 1].case_id if found[PAGE_SIZE:] else None
     return visit.render("oceanway/cases.html", cases=found[:PAGE_SIZE], next=following, money=exact)
+
+
+def unbooked_payments(settings: Settings, visit: Visit) -> Response:
+    """The payments from Stripe that need an operator."""
+    start = offset(visit)
+    with reading(settings, Database.BILLING) as billing:
+        found, total = unbooked(billing, None, start, PAGE_SIZE)
+    following = start + PAGE_SIZE if total > start + PAGE_SIZE else None
+    return visit.render("oceanway/unbooked.html", rows=found, next=following, money=exact)
 
 
 def offset(visit: Visit) -> int:

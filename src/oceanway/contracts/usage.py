@@ -62,7 +62,7 @@ _READERS: Final[tuple[tuple[frozenset[str], Callable[[Fields], Counts]], ...]] =
     (cohere.MARKERS, cohere.read),
     (chat.MARKERS | top_level.PROVIDER_FIELDS, chat.read),
 )
-_PROMPT_UNIT: Final = re.compile(r"(input|cached|cache_write|ephemeral|tool_use)_(.+_)?tokens")
+PROMPT_UNIT: Final = re.compile(r"(input|cached|cache_write|ephemeral|tool_use)_(.+_)?tokens")
 _FIRST_READ: Final = {
     WHOLE_RESPONSE: re.compile(
         r"(web_search|google_maps)_(requests|prompts)|(file_search|image_generation|retrieval)_requests"
@@ -180,7 +180,7 @@ def _reader(usage: Mapping[str, Any], own_names: set[str]) -> Callable[[Fields],
 
 
 def _prompt_units(quantities: Quantities) -> Decimal:
-    return money.total(quantity for unit, quantity in quantities.items() if _PROMPT_UNIT.fullmatch(unit))
+    return money.total(quantity for unit, quantity in quantities.items() if PROMPT_UNIT.fullmatch(unit))
 
 
 def require_tier(usage: Mapping[str, Any], units: Collection[str], earlier: Callable[[], Quantities | None]) -> None:
@@ -219,7 +219,7 @@ def _names_tiered_unit(usage: Mapping[str, Any], units: Collection[str]) -> bool
 def require_one_request(quantities: Quantities, units: Collection[str], context_tokens: int) -> None:
     """Reject quantities at long-context prices that exceed the model's context. The sum hides each request's length."""
     used = {name: tiers.Tiered.of(name) for name in quantities}
-    prompt = money.total(quantities[name] for name, one in used.items() if _PROMPT_UNIT.fullmatch(one.unit))
+    prompt = money.total(quantities[name] for name, one in used.items() if PROMPT_UNIT.fullmatch(one.unit))
     if prompt > context_tokens:
         unit = min(name for name in used if name in tiers.tiered_units(units) and used[name].above)
         rule = f"has {prompt:,f} input tokens, more than the model's context of {context_tokens:,}, so it is a sum"

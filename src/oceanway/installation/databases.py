@@ -56,6 +56,8 @@ def install(
         SeapostError: as `seapost.database.installer.migrate` and `activate_release`.
     """
     reports = [migrate(dsn, guards=GuardLevel.STRICT, roles="separate"), *(migrate(dsn, tree=tree) for tree in trees)]
+    with connect(dsn) as connection:
+        store.require_archives(connection)
     for consumer in {tree.schema for tree in trees}.intersection(DESTINATIONS.values()):
         with connect(dsn) as connection:  # every time, because upgrading Seapost recreates its views
             store.grant_receipt_reads(connection, f"oceanway_{consumer}_reader")

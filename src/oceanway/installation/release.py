@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any, Final
 
 from psycopg import Connection
 
-from oceanway.contracts.alerts import WEBHOOK
 from oceanway.contracts.release import PROJECTION
 from oceanway.installation import store
 from oceanway.installation.errors import ReleaseIncomplete
@@ -31,17 +30,18 @@ ACTOR: Final = "oceanway.installation"
 RETIRED: Final = "retired"
 
 
-def version_of(view: str, *, has_webhook: bool = False) -> str:
+def version_of(view: str, *, has_webhook: bool = False, has_stripe: bool = False) -> str:
     """The release version that routes to this version of the operations view: `1`, then `1.2` and so on."""
-    return (VERSION if view == PROJECTION[1] else f"{VERSION}.{view}") + ".webhook" * has_webhook
+    base = VERSION if view == PROJECTION[1] else f"{VERSION}.{view}"
+    return base + ".webhook" * has_webhook + ".stripe" * has_stripe
 
 
-def routes_webhook(dsn: str) -> bool:
-    """Whether the database's active definition has the seller's webhook."""
+def active_event_types(dsn: str) -> set[str]:
+    """The event types of the database's active definition."""
     with connect(part_dsn(dsn, "release", program="oceanway")) as connection:
         candidate = store.active_candidate(connection) if store.is_installed(connection) else None
-    members = () if candidate is None else DeliverySetDefinition.from_candidate(candidate).members
-    return any(one.destination == WEBHOOK for one in members)
+    events = () if candidate is None else DeliverySetDefinition.from_candidate(candidate).applicable_events
+    return {event.key()[0] for event in events}
 
 
 def current_view(dsn: str) -> str:

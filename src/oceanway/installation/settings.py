@@ -7,6 +7,7 @@ The file is the one that OCEANWAY_CONFIG names, `oceanway.toml` otherwise. Error
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Annotated, Any, ClassVar, Final, Self
@@ -204,6 +205,21 @@ class WebhookSettings(_Section):
         return self
 
 
+class StripeSettings(_Section):
+    """Stripe's webhook endpoint. Off unless `secrets` is set; `oceanway init` and the API need the setting."""
+
+    secrets: tuple[SecretStr, ...] = Field(
+        default=(), description="The endpoint's `whsec_` signing secrets. List two during a rotation."
+    )
+    test_mode: bool = Field(default=False, description="Also book test-mode events, which move no real money.")
+
+    @model_validator(mode="after")
+    def _are_signing_secrets(self) -> Self:
+        if not all(re.fullmatch(r"whsec_[!-~]+", one.get_secret_value()) for one in self.secrets):
+            raise ValueError("secrets must be signing secrets, which start with whsec_ and have no spaces")
+        return self
+
+
 class Settings(_Section):
     """All settings of an installation."""
 
@@ -217,6 +233,7 @@ class Settings(_Section):
     policy: PolicySettings = PolicySettings()
     retention: RetentionSettings = RetentionSettings()
     webhook: WebhookSettings = WebhookSettings()
+    stripe: StripeSettings = StripeSettings()
 
     def dispatched(self, database: Database) -> tuple[str, ...]:
         """The destinations that a database's dispatcher delivers to."""

@@ -90,6 +90,11 @@ def grant_receipt_reads(connection: Connection[Any], role: str) -> None:
     _ = connection.execute(sql.SQL("grant select on seapost.delivery_set_members to {}").format(name))
 
 
+def require_archives(connection: Connection[Any]) -> None:
+    """Make Seapost refuse to delete this database's events without archiving them."""
+    _ = connection.execute("select seapost.retention_require_archives_v1('OceanWay')")
+
+
 def confine(connection: Connection[Any], database: str, members: list[str]) -> None:
     """Let only these login roles, and the database's owner, connect to the database."""
     name = sql.Identifier(database)

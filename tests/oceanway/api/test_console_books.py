@@ -30,6 +30,7 @@ def stage(api, client):
     client.grant_credit("acme", 5, reference="welcome", expires_at=datetime(2999, 1, 1, tzinfo=UTC))
     for name in ("a", "b"):
         client.close_run(client.admit("acme", "mini", reserve="0.01", run_id=name, tags={"project": MARKUP}).id, USAGE)
+    client.set_limit("acme", "0.0004", tag="project")
     api.settle()
 
 
@@ -68,6 +69,9 @@ async def test_the_pages_show_what_the_api_does(api, client, tenant, console, mo
     february = await read(browser, "/account/statement", id=account, month="2025-02")
     assert "Adjustments -0.000198 Closing balance -0.00003" in february
     assert [row[2] for row in await all_rows(browser, "/account/payments", id=account)] == ["1.00", "-0.25", "5.00"]
+    [default, used] = await all_rows(browser, "/account/limits", id=account)
+    assert (default[0], used[0]) == ("project, each value default", f"project={MARKUP} default reached")
+    assert used[2:7] == ["0.0004", "2", "0.000456", "0.00", "0.00"]
     assert "Credit left 4.999" in await read(browser, "/account", id=account)
     assert "output_tokens 0.0000006 USD" in await read(browser, "/prices", tenant=tenant)
     assert "billed 1 0 0.000228 USD" in await read(browser, "/imports", tenant=tenant)

@@ -106,6 +106,7 @@ class Machine:
         self.api, self.client, self.books, self.site, self.rng = api, client, books, site, rng
         self.months, self.imports, self.records = [f"2025-{n:02}" for n in range(1, 13)], [], {}
         self.count, self.top_ups, self.funds, self.last = 0, [], books.funds, None
+        self.chargebacks = []
 
     def _name(self):
         self.count += 1
@@ -141,6 +142,18 @@ class Machine:
             with pytest.raises(Conflict, match="voided"):
                 self.client.top_up("shop", TOP_UP, reference=self.top_ups.pop())
 
+    def chargeback(self):
+        """It is never refused."""
+        self.chargebacks.append(self._name())
+        self.client.chargeback("shop", TOP_UP / 2, reference=self.chargebacks[-1])
+        self.books.pay(datetime.now(UTC), -TOP_UP / 2)
+
+    def win_dispute(self):
+        """The oldest."""
+        if self.chargebacks:
+            self.client.reverse_chargeback("shop", self.chargebacks.pop(0))
+            self.books.pay(datetime.now(UTC), TOP_UP / 2)
+
     def grant(self):
         """Credit, which may end before earlier credit."""
         name, end = self._name(), datetime.now(UTC) + timedelta(days=1_000, seconds=self.rng.randrange(10**6))
@@ -171,8 +184,18 @@ class Machine:
         """The call stays open."""
         name, own_run = self._name(), self.rng.random() < 0.3
         admit = partial(self.client.admit, "shop", "large", run_id=name, own_run=own_run, tags=self._tags(name))
-        if self._is_covered(self.funds.free, HOLD, lambda: admit(reserve=HOLD)):
+        if self._is_covered(min(self.funds.free, self.books.allowed(name)), HOLD, lambda: admit(reserve=HOLD)):
             self.funds.holds[name] = HOLD
+
+    def limit(self):
+        """Sets, changes or removes the limit of a project, or the default."""
+        project, limits = self.rng.choice(["search", None]), self.books.limits
+        name = {"tag": "project", "value": project, "period": "year"}
+        if project in limits and self.rng.random() < 0.3:
+            assert self.client.remove_limit("shop", **name).amount == limits.pop(project)
+        else:
+            limits[project] = Decimal(self.rng.randrange(40)) / 100
+            self.client.set_limit("shop", limits[project], time_zone="UTC", new_tag=True, **name)
 
     def finish(self):
         """The cost may exceed the reservation and the balance."""
@@ -187,6 +210,7 @@ class Machine:
     def record(self):
         """Past usage, perhaps of a closed month, as an import."""
         at = datetime(2025, 1, 1, tzinfo=UTC) + timedelta(hours=self.rng.randrange(24 * 80))
+        at = self.rng.choice([at, at, datetime.now(UTC)])
         name, usage = self._name(), self._usage()
         tags = self._tags(name)
         record = UsageRecord(id=name, account="shop", price_book="large", usage=usage, occurred_at=at, tags=tags)
@@ -288,7 +312,7 @@ class Machine:
 
 WEIGHTS = {"top_up": 3, "refund": 1, "admit": 2, "finish": 5, "record": 5, "repeat": 1, "correct": 12, "undo": 2}
 WEIGHTS |= {"forward": 4, "post": 3, "settle": 1, "close": 1, "purge": 1, "void": 1, "grant": 3, "end_credit": 2}
-WEIGHTS |= {"overspend": 4, "recover": 3}
+WEIGHTS |= {"overspend": 4, "recover": 3, "chargeback": 2, "win_dispute": 2, "limit": 2}
 
 
 @pytest.fixture(scope="module")
@@ -308,7 +332,7 @@ def test_random_operations(api, client, books, site, seed, collect_debt, request
     rng = random.Random(seed)
     machine = Machine(api, client, books, site, rng)
     steps = rng.choices(list(WEIGHTS), list(WEIGHTS.values()), k=80)
-    for step in ["top_up", "grant", *steps[:50], "purge", "purge_runs", *steps[50:], "settle"]:
+    for step in ["top_up", "grant", "limit", *steps[:50], "purge", "purge_runs", *steps[50:], "settle"]:
         print(f"seed {seed}: {step}")  # noqa: T201
         getattr(machine, step)()
         books.check(api, client)

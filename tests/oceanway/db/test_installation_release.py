@@ -12,7 +12,9 @@ from oceanway.installation.errors import ReleaseIncomplete
 from oceanway.installation.release import activate_release, check_release
 from seapost import Application, Event
 from seapost.database.installer import GuardLevel, SqlTree, migrate
+from seapost.errors import RetentionBlocked
 from seapost.model.errors import DeliverySetConflict
+from seapost.runtime import load_settings, maintain
 from seapost.testing.databases import DatabaseServer, TestDatabase
 
 MIGRATION = "create table harbour.berth (berth text primary key);\n"
@@ -146,3 +148,10 @@ def test_databases_are_made_once_and_all_alike(database_server: DatabaseServer) 
         report = migrate(database.dsn, guards=GuardLevel.STRICT)
         assert (report.changed, report.guard_level) == (False, "strict")
         database_server.drop(database)
+
+
+def test_an_installed_database_refuses_to_delete_events_without_archives(prepared: TestDatabase) -> None:
+    """Whatever a `seapost.toml` beside it says."""
+    values = {"database": {"dsn": prepared.dsn}, "maintenance": {"delete_after_days": 7}}
+    with pytest.raises(RetentionBlocked, match="OceanWay needs the history"):
+        maintain(settings=load_settings(values, environment={}))

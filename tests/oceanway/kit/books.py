@@ -31,7 +31,19 @@ class Books:
     def __init__(self, tenant):
         self.calls, self.payments, self.closed = {}, [], {}
         self.tenant, self.projects, self.funds, self.is_purged = tenant, {}, Funds(), False
-        self.collect_debt, self.has_collected = True, False
+        self.collect_debt, self.has_collected, self.limits = True, False, {}
+
+    def used(self, project):
+        """What a project has spent this year, and what it holds."""
+        year, names = datetime.now(UTC).year, {name for name, one in self.projects.items() if one == project}
+        spent = sum(price(at, usage) for name, (at, usage) in self.calls.items() if name in names and at.year == year)
+        return spent, sum(hold for name, hold in self.funds.holds.items() if name in names)
+
+    def allowed(self, name):
+        """The largest hold that the limits admit for a new call."""
+        project = self.projects[name]
+        limit = project and self.limits.get(project, self.limits.get(None))
+        return Decimal("inf") if limit is None else limit - sum(self.used(project))
 
     def cost(self, month=None):
         """Of the calls up to the end of a month."""
@@ -116,6 +128,9 @@ class Books:
         for name, (at, usage) in self.calls.items():
             totals[self.projects.get(name)] += price(at, usage)
         assert {one.value: one.total for one in client.totals("project", "shop") if one.total} == totals
+        limited = {one.value: (one.spent, one.held) for one in client.limits("shop")}
+        for project in ("search", "chat") if None in self.limits else self.limits:
+            assert limited.get(project, (0, 0)) == self.used(project)
         assert {month: client.statement("shop", period=month) for month in self.closed} == self.closed
         assert not any(count for name, count in api.prove()._asdict().items() if name.startswith("wrong"))
 

@@ -52,7 +52,7 @@ class Funds:
         return dict(found)
 
     def deposit(self, amount):
-        """A top-up, or if negative, a refund or void."""
+        """A top-up, or if negative, a refund, void or chargeback. Only a chargeback can make cash negative."""
         self.pots[CASH] += amount
 
     def grant(self, name, amount, end):
@@ -120,7 +120,7 @@ class Funds:
             earlier += self.pots[name]
 
     def _expire(self, name, amount):
-        gone = max(min(amount, self.free + sum(self.debts.values())), 0)
+        gone = max(min(amount, self.free + sum(self.debts.values()) - min(self.pots[CASH], 0)), 0)
         self.pots[name] -= gone
         self.expired += gone
 
@@ -136,7 +136,7 @@ class Funds:
                 self._take(part, name, part.amount)
 
     def _take(self, part, source, amount):
-        if taken := min(amount, self.pots[source]):
+        if (taken := min(amount, self.pots[source])) > 0:
             self.parts.insert(self.parts.index(part), Part(part.call, source, taken))
             self.pots[source] -= taken
             part.amount -= taken

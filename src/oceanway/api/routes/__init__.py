@@ -4,8 +4,8 @@ from typing import Final
 
 from fastapi import APIRouter
 
-from oceanway.api.routes import accounts, corrections, prices, records, runs
+from oceanway.api.routes import accounts, corrections, limits, payments, prices, records, runs
 
 router: Final = APIRouter()
-for _area in (accounts, prices, runs, corrections, records):
+for _area in (accounts, payments, limits, prices, runs, corrections, records):
     router.include_router(_area.router)

@@ -8,7 +8,7 @@ from typing import Annotated, Final
 from fastapi import Query, Response
 
 from oceanway.api import accounts, statements
-from oceanway.api.requests import Manager, Reader
+from oceanway.api.requests import AccountReader, Manager, Reader
 from oceanway.api.routes.base import Bound, Limit, Offset, new_router
 from oceanway.client.models import Id
 from oceanway.client.models import accounts as models
@@ -32,13 +32,13 @@ def create_account(caller: Manager, body: models.NewAccount) -> Response:
 
 
 @router.get("/accounts", response_model=list[models.Account])
-def list_accounts(caller: Reader, after: _After = "", limit: Limit = 100) -> Response:
+def list_accounts(caller: AccountReader, after: _After = "", limit: Limit = 100) -> Response:
     """List accounts in the order of their IDs. Scope: `read`."""
     return caller.respond(lambda session: accounts.list_accounts(session, after, limit))
 
 
 @router.get("/accounts/{account}", response_model=models.Account)
-def read_account(caller: Reader, account: Id) -> Response:
+def read_account(caller: AccountReader, account: Id) -> Response:
     """Read an account's balances. Scope: `read`."""
     return caller.respond(lambda session: accounts.read_account(session, account))
 
@@ -97,7 +97,7 @@ def list_periods(caller: Reader, offset: Offset = 0, limit: Limit = 100) -> Resp
 
 @router.get("/accounts/{account}/statement", response_model=models.Statement)
 def read_statement(
-    caller: Reader, account: Id, start: Bound = None, end: Bound = None, period: _Month = None
+    caller: AccountReader, account: Id, start: Bound = None, end: Bound = None, period: _Month = None
 ) -> Response:
     """Read the statement of a month, or the present figures between two times. Scope: `read`."""
     return caller.respond(lambda session: statements.read_statement(session, account, start, end, period))
@@ -105,7 +105,7 @@ def read_statement(
 
 @router.get("/accounts/{account}/statement.csv", response_class=CsvResponse)
 def read_statement_csv(
-    caller: Reader, account: Id, start: Bound = None, end: Bound = None, period: _Month = None
+    caller: AccountReader, account: Id, start: Bound = None, end: Bound = None, period: _Month = None
 ) -> Response:
     """Read a statement as CSV. Scope: `read`."""
     statement = caller.execute(lambda session: statements.read_statement(session, account, start, end, period))

@@ -7,19 +7,19 @@ from typing import Annotated, Final
 from fastapi import Depends, Query, Response
 
 from oceanway.api import listing, runs
-from oceanway.api.requests import Meter, Reader
+from oceanway.api.requests import AccountReader, Meter
 from oceanway.api.routes.base import Bound, Limit, new_router
 from oceanway.client import models
 from oceanway.client.models import Id
 from oceanway.client.models.fields import TagName, TagValue
-from oceanway.client.models.runs import RunPage, RunReport, State, TagTotals
+from oceanway.client.models.runs import Listed, RunPage, RunReport, TagTotals
 
 router: Final = new_router()
 
 
 @router.post("/runs", response_model=models.Run)
 def admit(caller: Meter, body: models.Admission) -> Response:
-    """Reserve funds for a run; 402 if they are insufficient. Scope: `meter`."""
+    """Reserve funds for a run; 402 if they are insufficient, or a spending limit is reached. Scope: `meter`."""
     return caller.respond(lambda session: runs.admit(session, body))
 
 
@@ -37,26 +37,30 @@ _Selected = Annotated[listing.Selection, Depends(_selection)]
 
 @router.get("/runs", response_model=RunPage)
 def list_runs(
-    caller: Reader, selection: _Selected, state: State | None = None, after: str | None = None, limit: Limit = 100
+    caller: AccountReader,
+    selection: _Selected,
+    state: Listed | None = None,
+    after: str | None = None,
+    limit: Limit = 100,
 ) -> Response:
     """List runs, newest first. Purged ones are left out. Scope: `read`."""
     return caller.respond(lambda session: listing.list_runs(session, selection, state, after, limit))
 
 
 @router.get("/totals", response_model=TagTotals)
-def total_by_tag(caller: Reader, by: TagName, selection: _Selected, after: TagValue | None = None) -> Response:
+def total_by_tag(caller: AccountReader, by: TagName, selection: _Selected, after: TagValue | None = None) -> Response:
     """Total runs by the values of a tag, including purged ones. Scope: `read`."""
     return caller.respond(lambda session: listing.total_by_tag(session, selection, by, after))
 
 
 @router.post("/runs/lookup", response_model=list[models.Run])
-def read_runs(caller: Reader, body: models.Lookup) -> Response:
+def read_runs(caller: AccountReader, body: models.Lookup) -> Response:
     """Read several runs. Unknown IDs are left out. Scope: `read`."""
     return caller.respond(lambda session: runs.read_runs(session, body.ids))
 
 
 @router.get("/runs/{run}", response_model=models.Run)
-def read_run(caller: Reader, run: Id) -> Response:
+def read_run(caller: AccountReader, run: Id) -> Response:
     """Read a run and its bill. Scope: `read`."""
     return caller.respond(lambda session: runs.read_run(session, run))
 

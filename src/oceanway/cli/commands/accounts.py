@@ -71,7 +71,7 @@ def create(
 def show(account: _Account, as_json: JsonOption = False) -> ExitCode:
     """Show an account's balances, with its top-ups, refunds, voids, credit and expiries."""
     [found, *entries] = _documents(_send(lambda client: [client.account(account), *client.entries(account)]))
-    names = ("occurred_at", "kind", "amount", "reference", "origin", "expires_at")
+    names = ("occurred_at", "kind", "reason", "amount", "reference", "origin", "expires_at")
     Output(as_json=as_json).emit(found | {"entries": entries}, _fields(found), _table(names, entries))
     return ExitCode.DONE
 
@@ -100,6 +100,33 @@ def refund(
         lambda client: client.refund(account, amount, reference=reference, top_up=top_up, occurred_at=occurred_at),
         as_json=as_json,
     )
+
+
+@account_app.command("chargeback")
+def chargeback(
+    account: _Account,
+    amount: _Amount,
+    reference: _Reference,
+    top_up: Annotated[str | None, typer.Option(metavar="REFERENCE", help="The disputed top-up.")] = None,
+    occurred_at: _Date = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Record that a bank has taken a payment back. The account owes what it had spent of it."""
+    return _show(
+        lambda client: client.chargeback(account, amount, reference=reference, top_up=top_up, occurred_at=occurred_at),
+        as_json=as_json,
+    )
+
+
+@account_app.command("reverse-chargeback")
+def reverse_chargeback(
+    account: _Account,
+    reference: Annotated[str, typer.Argument(metavar="REFERENCE", help="Reference of the chargeback.")],
+    occurred_at: _Date = None,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Return a chargeback whose dispute was won."""
+    return _show(lambda client: client.reverse_chargeback(account, reference, occurred_at=occurred_at), as_json=as_json)
 
 
 @account_app.command("void")

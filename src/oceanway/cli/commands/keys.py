@@ -22,24 +22,35 @@ key_app = typer.Typer(help="Manage the keys of the HTTP API.", no_args_is_help=T
 
 @key_app.command("create")
 def create(
-    scope: Annotated[list[keys.Scope], typer.Option(help="What the key may do. Repeatable.")],
+    scope: Annotated[list[keys.Scope] | None, typer.Option(help="What the key may do. Repeatable.")] = None,
+    account: Annotated[
+        str | None, typer.Option(metavar="ID", help="Instead, only read this account's balances, calls and statements.")
+    ] = None,
     tenant: Annotated[str, typer.Option(help="Namespace of accounts, price books and runs.")] = DEFAULT_TENANT,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
     """Create a key and print it. It cannot be shown again."""
+    if account is None and not scope:
+        raise typer.BadParameter("is required without --account", param_hint="--scope")
+    if account is not None and set(scope or ()) - {keys.Scope.READ}:
+        raise typer.BadParameter("a key for one account can only read", param_hint="--scope")
     with _connect(config) as connection:
-        key = keys.create_key(connection, tenant, scope)
+        if account is None:
+            key = keys.create_key(connection, tenant, scope or ())
+        else:
+            key = keys.create_account_key(connection, account, tenant)
     Output(as_json=as_json).emit({"id": key.partition(".")[0], "key": key}, key)
     return ExitCode.DONE
 
 
 @key_app.command("list")
 def list_keys(config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
-    """List key IDs with their tenants and scopes."""
+    """List key IDs with their tenants, scopes and accounts."""
     with _connect(config) as connection:
-        rows = [(key.id, key.tenant, key.scopes, key.created_at, key.revoked_at) for key in keys.list_keys(connection)]
-    names = ("id", "tenant", "scopes", "created", "revoked")
+        found = keys.list_keys(connection)
+    rows = [(key.id, key.tenant, key.scopes, key.created_at, key.revoked_at, key.account) for key in found]
+    names = ("id", "tenant", "scopes", "created", "revoked", "account")
     Output(as_json=as_json).emit({"keys": [dict(zip(names, row, strict=True)) for row in rows]}, Table(names, rows))
     return ExitCode.DONE
 

@@ -22,6 +22,7 @@ class State(StrEnum):
     OPEN = "open"
     PENDING = "pending"
     SETTLED = "settled"
+    EXPIRED = "expired"
 
 
 def runs(
@@ -33,7 +34,9 @@ def runs(
     tag: Annotated[
         list[str] | None, typer.Option(metavar="NAME=VALUE", help="Only runs with this tag. Repeatable.")
     ] = None,
-    state: Annotated[State | None, typer.Option(help="Only runs in this state.")] = None,
+    state: Annotated[
+        State | None, typer.Option(help="Only runs in this state; `expired` lists those whose usage is unknown.")
+    ] = None,
     limit: Annotated[int | None, typer.Option(min=1, max=1_000, help="Runs per page. Default: 100.")] = None,
     after: Annotated[str | None, typer.Option(metavar="CURSOR", help="Continue after an earlier page.")] = None,
     by: Annotated[str | None, typer.Option(metavar="NAME", help="Show totals by this tag instead.")] = None,

@@ -8,10 +8,12 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from oceanway.cli.commands import payments
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import Database, Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
+from oceanway.upkeep.store import session
 from oceanway.upkeep.stuck import stuck_runs
 from seapost.database import RoleTimeouts, SessionOptions, connect_async, part_dsn
 from seapost.runtime.cli import Output, Table
@@ -31,16 +33,21 @@ def status(
     as_json: JsonOption = False,
     limit: Annotated[int, typer.Option("--limit", min=1, max=100_000, help="Maximum stuck runs to list.")] = 100,
 ) -> ExitCode:
-    """Show pending, leased and quarantined deliveries per database and destination, and stuck runs.
+    """Show pending, leased and quarantined deliveries per database and destination, stuck runs and unbooked payments.
 
-    Exits with 7 if there is a stuck run, or a quarantined delivery that no operator has acknowledged.
+    Exits with 7 if there is a stuck run, an unbooked payment, or a quarantined delivery that no operator has
+    acknowledged.
     """
+    from oceanway.api.payments import unbooked  # noqa: PLC0415 - for this command alone
+
     settings = load_settings(config)
     output = Output(as_json=as_json)
     records = asyncio.run(_read_destinations(settings))
     rows = [_row(database, record) for database, found in records.items() for record in found]
     stuck = stuck_runs(settings, limit)
     runs = [astuple(one) for one in stuck.runs]
+    with session(settings, Kind.AUDIT, Database.BILLING) as billing:
+        kept, kept_count = unbooked(billing, None, 0, limit)
     document = {
         "destinations": [
             dict(
@@ -50,10 +57,14 @@ def status(
         ],
         "stuckRuns": [dict(zip(STUCK_KEYS, run, strict=True)) for run in runs],
         "stuckRunCount": stuck.total,
+        "unbookedPayments": [one.model_dump(mode="json", exclude={"reported_at"}) for one in kept],
+        "unbookedPaymentCount": kept_count,
     }
     listed = [Table(STUCK_COLUMNS, runs), f"{len(runs)} of {stuck.total} stuck runs, oldest first"] if runs else []
+    if kept:
+        listed += [payments.table(kept), f"{len(kept)} of {kept_count} unbooked payments; see `oceanway payment`"]
     output.emit(document, Table(COLUMNS, rows), *listed)
-    return ExitCode.CHECK_FAILED if runs or any(row[4] for row in rows) else ExitCode.DONE
+    return ExitCode.CHECK_FAILED if runs or kept or any(row[4] for row in rows) else ExitCode.DONE
 
 
 async def _read_destinations(settings: Settings) -> dict[Database, list[DestinationRecord]]:

@@ -44,7 +44,7 @@ def _past(value: datetime) -> datetime:
 
 
 Month = Annotated[str, Field(pattern=r"^(19[7-9]|2[0-9]{2})[0-9]-(0[1-9]|1[0-2])$", examples=["2026-01"])]
-_EntryDate = Annotated[
+EntryDate = Annotated[
     Annotated[Instant, AfterValidator(_past)] | None, Field(description="Its date on statements. By default, now.")
 ]
 
@@ -61,7 +61,7 @@ class TopUp(RequestBody):
 
     amount: PositiveAmount
     reference: Name = Field(description="Identifies the payment. Each reference is credited once per tenant.")
-    occurred_at: _EntryDate = None
+    occurred_at: EntryDate = None
 
 
 class Refund(RequestBody):
@@ -70,7 +70,7 @@ class Refund(RequestBody):
     amount: PositiveAmount
     reference: Name = Field(description="Identifies the refund. Each reference is posted once per tenant.")
     top_up: Name | None = Field(default=None, description="The reference of a top-up, which then limits the amount.")
-    occurred_at: _EntryDate = None
+    occurred_at: EntryDate = None
 
 
 class Void(RequestBody):
@@ -85,7 +85,7 @@ class Credit(RequestBody):
     amount: PositiveAmount
     reference: Name = Field(description="Identifies the grant. Each reference is posted once per tenant.")
     expires_at: Instant | None = Field(default=None, description="By default, never.")
-    occurred_at: _EntryDate = None
+    occurred_at: EntryDate = None
 
 
 class LowBalance(RequestBody):
@@ -103,6 +103,10 @@ class Entry(ResponseBody):
     origin: str | None = Field(description="The reference of the top-up or credit that it takes back.")
     occurred_at: datetime
     expires_at: datetime | None
+    reason: str | None = Field(
+        default=None,
+        description="If a bank or Stripe moved the cash: `chargeback`, `refund`, or either with `_reversed`.",
+    )
 
 
 class NewPeriod(RequestBody):

@@ -69,6 +69,7 @@ Number = Annotated[Decimal, PlainSerializer(money.text, return_type=str, when_us
 Amount = Annotated[Number, _parsed(money.parse_amount)]
 PositiveAmount = Annotated[Number, _parsed(partial(money.parse_amount, positive=True))]
 Price = Annotated[Number, _parsed(money.parse_price)]
+Quantity = Annotated[Number, _parsed(money.parse_quantity)]
 Usage = Annotated[
     dict[str, Any],
     Field(

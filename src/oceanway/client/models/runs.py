@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Literal
+from typing import Literal, Self
 
-from pydantic import Field
+from pydantic import Field, model_validator
 
 from oceanway.client.models.fields import (
     BATCH_MAX,
@@ -15,13 +15,18 @@ from oceanway.client.models.fields import (
     Outcome,
     OwnRun,
     PositiveAmount,
+    Quantity,
     RequestBody,
     ResponseBody,
     Tags,
+    Unit,
     Usage,
 )
 
 State = Literal["open", "pending", "settled"]
+Listed = Literal[State, "expired"]
+"""`expired` lists the runs that ended without usage, and that no record has billed since."""
+Ending = Literal[Outcome, "expired"]
 
 
 class Priced(RequestBody):
@@ -37,9 +42,22 @@ class Priced(RequestBody):
 class Admission(Priced):
     """A run that is about to start."""
 
-    reserve: PositiveAmount
+    reserve: PositiveAmount | None = Field(default=None, description="The amount to hold. Send it or `estimate`.")
+    estimate: dict[Unit, Quantity] | None = Field(
+        default=None,
+        min_length=1,
+        max_length=64,
+        description="The request's limits by unit. The most that they can cost is held.",
+        examples=[{"input_tokens": 1200, "output_tokens": 500}],
+    )
     expires_in_seconds: int = Field(default=3_600, ge=1, le=7 * 86_400, strict=True)
     own_run: OwnRun = False
+
+    @model_validator(mode="after")
+    def _has_one_hold(self) -> Self:
+        if (self.reserve is None) == (self.estimate is None):
+            raise ValueError("must have either reserve or estimate")
+        return self
 
 
 class Report(RequestBody):
@@ -57,7 +75,7 @@ class RunReport(Report):
 class Closure(RequestBody):
     """The end of a run, optionally with a report that replaces the earlier ones."""
 
-    outcome: Outcome = "succeeded"
+    outcome: Ending = Field(default="succeeded", description="`expired`: the usage is unknown, and needs review.")
     usage: Usage | None = None
 
 

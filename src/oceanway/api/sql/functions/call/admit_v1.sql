@@ -1,7 +1,8 @@
 -- Purpose: claims a new ID, stores an open call and holds its reservation. Uses the version in effect if p_version
 --   is null. A call of a free model holds nothing.
 -- Locks: the ID, so a concurrent duplicate waits; then the account.
--- Errors: OW001 a run that bypassed the API has the ID; OW008 the balance, less open debt, does not cover the amount.
+-- Errors: OW001 a run that bypassed the API has the ID; OW008 the balance, less open debt, does not cover the amount,
+--   or as limit_check.
 -- Returns: the call; no row, with nothing changed, if the ID is taken, or account and price book do not exist or match.
 create or replace function api.call_admit_v1(
     p_call text, p_fingerprint bytea, p_account text, p_price_book text, p_version text, p_reserve numeric,
@@ -39,6 +40,10 @@ begin
     if not billing.account_hold(p_account, p_reserve, true) then
         raise exception using errcode = 'OW008',
             message = format('account: insufficient funds for %s %s', trim_scale(p_reserve), v_book.currency);
+    end if;
+    if p_tags is not null and exists (select from api.spending_limit as l where l.account = p_account) then
+        perform api.limit_check(p_account, p_tags, p_reserve);
+        perform api.limit_count(p_account, p_tags, now(), 1, 0, p_reserve);
     end if;
     return query select * from api.call_read(p_call);
 end $$;

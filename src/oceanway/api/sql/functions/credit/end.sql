@@ -20,8 +20,7 @@ begin
     loop
         v_kept := case when coalesce(v_credit.held, 0) = 0 then 0
             else greatest(least(v_credit.held, api.credit_holds(p_account, v_credit.ends_at) - v_earlier), 0) end;
-        select greatest(least(v_credit.unspent - v_kept, a.available), 0)
-        into v_expired from billing.account as a where a.billing_account_id = p_account;
+        v_expired := greatest(least(v_credit.unspent - v_kept, api.credit_unreserved(p_account)), 0);
         if v_expired > 0 then
             -- No caller's reference starts with `|`.
             perform billing.account_post('|expiry|' || gen_random_uuid(), p_account, 'expiry', -v_expired,

@@ -16,9 +16,8 @@ begin
     for v_account in
         (select c.account from api.credit as c
          where not c.is_ended and c.ends_at <= now()
-           and (c.unspent = 0 or c.held is null or exists (
-               select from api.account_read_v1(c.account) as b
-               where b.available > 0 and api.credit_holds(c.account, c.ends_at) < (
+           and (c.unspent = 0 or c.held is null or (
+               api.credit_unreserved(c.account) > 0 and api.credit_holds(c.account, c.ends_at) < (
                    select sum(k.unspent) from api.credit as k where k.account = c.account and k.ends_at <= c.ends_at)))
          order by c.ends_at limit p_limit)
         union

@@ -1,4 +1,4 @@
--- Purpose: the valid key with this digest.
+-- Purpose: the valid key with this digest, unless it is for one account.
 -- Locks: none.
 -- Errors: none.
 create or replace function api.key_find_v1(p_digest bytea)
@@ -9,5 +9,5 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
     select k.key_id, k.tenant, k.scopes, k.created_at, k.revoked_at
-    from api.key as k where k.secret_digest = p_digest and k.revoked_at is null
+    from api.key as k where k.secret_digest = p_digest and k.revoked_at is null and k.account is null
 $$;

@@ -1,6 +1,7 @@
 -- Purpose: closes a call or run, or confirms its outcome.
 -- Locks: the call or run; then as call_close or run_charge.
--- Errors: OW001 the run has another outcome, or is purged; OW003 a successful run without usage.
+-- Errors: OW001 the run has another outcome, is purged, or would expire with usage; OW003 a successful run without
+--   usage.
 create or replace function api.run_close_v1(p_run text, p_outcome text)
 returns void
 language plpgsql
@@ -29,6 +30,8 @@ begin
         raise exception using errcode = 'OW001', message = format('outcome: the run has already %s', v_outcome);
     elsif p_outcome = 'succeeded' and v_reports = '[]' then
         raise exception using errcode = 'OW003', message = 'usage: required to close a run as succeeded';
+    elsif p_outcome = 'expired' and v_reports <> '[]' then
+        raise exception using errcode = 'OW001', message = 'outcome: a run with a report cannot expire';
     elsif v_call.call_id is not null then
         perform api.call_close(v_call, p_outcome);
     else

@@ -1,5 +1,6 @@
 -- Purpose: a tenant's calls and whole runs in [p_start, p_end), newest first, that come after the position
---   (p_after_at, p_after_id). A null filter matches all; p_tags matches those that have all of these tags.
+--   (p_after_at, p_after_id). A null filter matches all; p_tags matches those that have all of these tags. The state
+--   `expired` matches that outcome, until a record bills the usage.
 -- Locks: none.
 -- Errors: none.
 create or replace function api.run_list_v1(
@@ -31,6 +32,8 @@ begin
            and (c.occurred_at < v_after or c.call_id < p_after_id) and (p_tags is null or c.tags @> p_tags)
            and (p_state is null or (c.outcome is null) = (p_state = 'open'))
            and (p_state is null or p_state = 'open' or p_state = case
+               when p_state = 'expired' then case when not exists (
+                   select from api.record as e where e.record_id = c.call_id || '/expired') then c.outcome end
                when c.run_due_at is not null or c.is_reduced
                    or exists (select from api.run as a where a.run_id = c.call_id)
                then (select r.state from api.call_read(c.call_id) as r) else 'settled' end)
@@ -42,7 +45,9 @@ begin
            and (a.occurred_at < v_after or a.run_id < p_after_id) and (p_tags is null or a.tags @> p_tags)
            and not exists (select from api.call as c where c.call_id = api.run_call_id(a.run_id))
            and (p_state is null or (a.outcome is null) = (p_state = 'open'))
-           and (select p_state is null or r.state = p_state from api.run_read(a.run_id) as r)
+           and case when p_state = 'expired' then a.outcome = 'expired' and not exists (
+                   select from api.record as e where e.record_id = a.run_id || '/expired')
+               else (select p_state is null or r.state = p_state from api.run_read(a.run_id) as r) end
          order by a.occurred_at desc, a.run_id desc limit p_limit)
         order by 2 desc, 1 desc limit p_limit)
     select r.* from api.run_read_v2(array(select p.id from page as p)) as r

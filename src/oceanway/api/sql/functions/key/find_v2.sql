@@ -1,0 +1,15 @@
+-- Purpose: the valid key with this digest.
+-- Locks: none.
+-- Errors: none.
+create or replace function api.key_find_v2(p_digest bytea)
+returns table (
+    id text, tenant text, scopes text[], created_at timestamptz, revoked_at timestamptz, account text
+)
+language sql
+stable
+security definer
+set search_path = pg_catalog, pg_temp
+as $$
+    select k.key_id, k.tenant, k.scopes, k.created_at, k.revoked_at, k.account
+    from api.key as k where k.secret_digest = p_digest and k.revoked_at is null
+$$;

@@ -1,0 +1,98 @@
+"""The clients' methods for chargebacks and unbooked payments."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Final
+
+from pydantic import TypeAdapter
+
+from oceanway.client.base import AsyncClientBase, ClientBase
+from oceanway.client.models import PAGE_MAX, Account
+from oceanway.client.models.payments import UnbookedPayment
+from oceanway.client.operations import Amount, Operation, json_body, path_segment
+
+_UNBOOKED: Final = TypeAdapter(list[UnbookedPayment])
+
+
+def _post(collection: str, name: str, action: str, **fields: object) -> Operation[Account]:
+    """A POST that answers with an account."""
+    return Operation(f"{collection}/{path_segment(name)}/{action}", Account.model_validate_json, json_body(**fields))
+
+
+def _unbooked(offset: int) -> Operation[list[UnbookedPayment]]:
+    """GET /unbooked-payments, one page."""
+    return Operation("unbooked-payments", _UNBOOKED.validate_json, query={"offset": offset, "limit": PAGE_MAX})
+
+
+def _dismiss(payment: str) -> Operation[None]:
+    """POST /unbooked-payments/{payment}/dismiss."""
+    return Operation(f"unbooked-payments/{path_segment(payment)}/dismiss", lambda _: None, json_body())
+
+
+class PaymentMethods(ClientBase):
+    """The methods of `Client` for chargebacks and unbooked payments."""
+
+    def chargeback(
+        self,
+        account: str,
+        amount: Amount,
+        *,
+        reference: str,
+        top_up: str | None = None,
+        occurred_at: datetime | None = None,
+    ) -> Account:
+        """Record that a bank has taken a payment back, once per `reference`. The balance can become negative."""
+        fields = {"amount": amount, "reference": reference, "top_up": top_up, "occurred_at": occurred_at}
+        return self._api.send(_post("accounts", account, "chargebacks", **fields))
+
+    def reverse_chargeback(self, account: str, reference: str, *, occurred_at: datetime | None = None) -> Account:
+        """Return a chargeback whose dispute was won."""
+        fields = {"reference": reference, "occurred_at": occurred_at}
+        return self._api.send(_post("accounts", account, "chargeback-reversals", **fields))
+
+    def unbooked_payments(self) -> list[UnbookedPayment]:
+        """List the payments from Stripe that need an operator."""
+        return self._pages(_unbooked)
+
+    def book_payment(self, payment: str, account: str, *, amount: Amount | None = None) -> Account:
+        """Book such a payment, with its refunds and disputes. `amount` replaces the price of the checkout's items."""
+        return self._api.send(_post("unbooked-payments", payment, "book", account=account, amount=amount))
+
+    def dismiss_payment(self, payment: str) -> None:
+        """Stop listing a payment until Stripe reports more about it."""
+        self._api.send(_dismiss(payment))
+
+
+class AsyncPaymentMethods(AsyncClientBase):
+    """The methods of `AsyncClient` for chargebacks and unbooked payments."""
+
+    async def chargeback(
+        self,
+        account: str,
+        amount: Amount,
+        *,
+        reference: str,
+        top_up: str | None = None,
+        occurred_at: datetime | None = None,
+    ) -> Account:
+        """Record that a bank has taken a payment back, once per `reference`. The balance can become negative."""
+        fields = {"amount": amount, "reference": reference, "top_up": top_up, "occurred_at": occurred_at}
+        return await self._api.send(_post("accounts", account, "chargebacks", **fields))
+
+    async def reverse_chargeback(self, account: str, reference: str, *, occurred_at: datetime | None = None) -> Account:
+        """Return a chargeback whose dispute was won."""
+        fields = {"reference": reference, "occurred_at": occurred_at}
+        return await self._api.send(_post("accounts", account, "chargeback-reversals", **fields))
+
+    async def unbooked_payments(self) -> list[UnbookedPayment]:
+        """List the payments from Stripe that need an operator."""
+        return await self._pages(_unbooked)
+
+    async def book_payment(self, payment: str, account: str, *, amount: Amount | None = None) -> Account:
+        """Book such a payment, with its refunds and disputes. `amount` replaces the price of the checkout's items."""
+        return await self._api.send(_post("unbooked-payments", payment, "book", account=account, amount=amount))
+
+    async def dismiss_payment(self, payment: str) -> None:
+        """Stop listing a payment until Stripe reports more about it."""
+        await self._api.send(_dismiss(payment))

@@ -1,0 +1,121 @@
+"""Follows each of a request's attempts at a provider, and decides whether it is billed, released or reviewed."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from copy import deepcopy
+from dataclasses import dataclass, field
+from typing import Any, Final, cast
+
+from oceanway.contracts.errors import InvalidValue
+from oceanway.contracts.providers.members import member
+from oceanway.contracts.providers.responses import usage_of
+from oceanway.litellm.requests import Refusal
+from oceanway.litellm.spool import Call
+
+_LAST_EVENTS: Final = frozenset({"response.completed", "response.incomplete", "response.failed"})
+_MESSAGE_EVENTS: Final = frozenset({"message_start", "message_delta", "message_stop"})
+_NOT_CONNECTED: Final = frozenset({"ConnectError", "ConnectTimeout", "PoolTimeout", "ClientConnectorError"})
+_PROMPT_COUNTS: Final = ("prompt_tokens", "input_tokens", "cache_read_input_tokens", "cache_creation_input_tokens")
+
+
+@dataclass(eq=False)
+class Attempt:
+    """One call of a deployment. A retry or fallback is another one.
+
+    Attributes:
+        call_types: LiteLLM translates between APIs by calling itself, and those calls are one attempt.
+        earlier_error: the error that was being handled when the attempt began.
+        is_sent: whether LiteLLM began a request to the provider.
+        streams: LiteLLM's wrappers of the provider's chat stream.
+        has_own_events: whether the provider's events are seen before LiteLLM translates them.
+    """
+
+    call: Call
+    call_types: set[str]
+    earlier_error: BaseException | None = None
+    is_sent: bool = False
+    is_finished: bool = False
+    streams: list[Any] = field(default_factory=list[Any])
+    has_own_events: bool = False
+    _response: object = None
+    _events: list[object] = field(default_factory=list[object])
+    _line: bytes = b""
+
+    def see_response_event(self, event: Mapping[str, Any]) -> None:
+        """Keep the last event that a provider's Responses API sends."""
+        self.has_own_events = True
+        if event.get("type") in _LAST_EVENTS:
+            self._response = deepcopy(event.get("response"))
+
+    def see_message_event(self, event: Mapping[str, Any]) -> None:
+        """Keep the events with usage that a provider's Messages API sends. Translation drops the service tier."""
+        self.has_own_events = True
+        if event.get("type") in _MESSAGE_EVENTS:
+            self._response = [*cast("list[object]", self._response or []), deepcopy(event)]
+
+    def see(self, chunk: object) -> None:
+        """Keep what a chunk of the Messages API says about usage."""
+        events = [chunk]
+        if isinstance(chunk, bytes | str):
+            *lines, self._line = (self._line + (chunk.encode() if isinstance(chunk, str) else chunk)).split(b"\n")
+            for line in lines:
+                if line.startswith(b"data:") and b'"message_' in line:
+                    with suppress(ValueError):
+                        events.append(json.loads(line[5:]))
+        self._events += [event for event in events if member(event, "type") in _MESSAGE_EVENTS]
+
+    def final_events(self) -> object:
+        """The provider's own response or message events, if it sent any. Translated ones can hold a guess."""
+        return self._response if self.has_own_events or self.streams else self._events
+
+    def read(self, response: object) -> None:
+        """Take the usage from a response or from stream events. LiteLLM writes 0 where the provider sent no count."""
+        self.call.response_id = str(member(response, "id") or "") or self.call.response_id
+        try:
+            usage = json.loads(json.dumps(usage_of(response), default=_plain))
+        except (InvalidValue, TypeError, ValueError) as error:
+            self.call.review = f"the provider's usage cannot be read: {error}"
+            return
+        if isinstance(usage, dict) and any(cast("dict[str, Any]", usage).get(name) for name in _PROMPT_COUNTS):
+            self.call.usage = usage
+        else:
+            self.call.review = "the provider sent no token count"
+
+
+@dataclass(eq=False)
+class Request:
+    """A request to the proxy. After a refusal, its retries and fallbacks are refused too."""
+
+    account: str
+    tags: dict[str, str]
+    call_type: str
+    attempts: list[Attempt] = field(default_factory=list[Attempt])
+    refusal: Refusal | None = None
+    is_streaming: bool = False
+
+
+def was_not_served(error: BaseException | None, attempt: Attempt) -> bool:
+    """Whether an error proves that the provider did no work: it answered with an error, or was never reached."""
+    for cause in _causes(error, attempt.earlier_error):
+        names = {one.__name__ for one in type(cause).__mro__}
+        is_mapped = type(cause).__module__ == "litellm.exceptions"  # these have a status even without a response
+        if names & _NOT_CONNECTED or (names & {"APIStatusError", "HTTPStatusError"} and not is_mapped):
+            return True
+    return not attempt.is_sent
+
+
+def _causes(error: BaseException | None, last: BaseException | None) -> Iterator[BaseException]:
+    seen = {id(last)}
+    while error is not None and id(error) not in seen:
+        seen.add(id(error))
+        yield error
+        error = error.__cause__ or error.__context__
+
+
+def _plain(value: Any) -> object:  # noqa: ANN401 - any of LiteLLM's models
+    if hasattr(value, "model_dump"):
+        return value.model_dump(exclude_none=True)
+    return str(value)

@@ -1,0 +1,88 @@
+"""Keeps each call's result in a file until OceanWay has it."""
+
+from __future__ import annotations
+
+import logging
+import os
+import time
+from collections.abc import Iterator
+from datetime import datetime
+from pathlib import Path
+from typing import Any, Final
+
+from pydantic import BaseModel, ValidationError
+
+from seapost.errors import InvalidSetting
+
+_LOG: Final = logging.getLogger("oceanway.litellm")
+
+
+class Call(BaseModel):
+    """One request to a provider. Files outlive a release: add only fields with defaults.
+
+    Attributes:
+        price_books: the names to try, in order; one, once the call is admitted.
+        is_held: whether OceanWay has confirmed the admission.
+        review: why the call cannot be billed. With neither this nor `usage`, the provider did not serve it.
+    """
+
+    id: str
+    account: str
+    price_books: list[str]
+    tags: dict[str, str]
+    occurred_at: datetime
+    response_id: str | None = None
+    is_held: bool = False
+    usage: dict[str, Any] | None = None
+    review: str | None = None
+
+
+class Spool:
+    """A directory that any number of processes share. A file's modification time says when it is due."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory.absolute()
+        try:
+            (directory / "review").mkdir(mode=0o700, parents=True, exist_ok=True)
+            probe = directory / f"{os.getpid()}.tmp"
+            probe.touch()
+            probe.unlink()
+        except OSError as error:
+            raise InvalidSetting(f"callback_settings.oceanway.spool: must be a writable directory: {error}") from None
+
+    def put(self, call: Call, due_in_seconds: float) -> None:
+        """Store a call. Without a hold, this file is its only trace, so it is flushed to disk."""
+        self._write(self._directory / f"{call.id}.json", call, time.time() + due_in_seconds)
+
+    def keep_for_review(self, call: Call) -> Path:
+        """Store what is known about a call that cannot be billed."""
+        path = self._directory / "review" / f"{call.id}.json"
+        self._write(path, call, time.time())
+        return path
+
+    def remove(self, call: Call) -> None:
+        """Forget a call that OceanWay has."""
+        (self._directory / f"{call.id}.json").unlink(missing_ok=True)
+
+    def due(self) -> Iterator[Call]:
+        """The calls that a process has left behind, or could not report."""
+        for path in self._directory.glob("*.json"):
+            try:
+                if path.stat().st_mtime <= time.time():
+                    yield Call.model_validate_json(path.read_bytes())
+            except FileNotFoundError:  # another worker was faster
+                continue
+            except ValidationError:
+                _LOG.error("OceanWay: %s is damaged, and moves to the directory review", path)
+                path.replace(self._directory / "review" / path.name)
+
+    @staticmethod
+    def _write(path: Path, call: Call, due: float) -> None:
+        partial = path.with_suffix(f".{os.getpid()}.tmp")
+        with partial.open("w", encoding="utf-8") as file:
+            file.write(call.model_dump_json())
+            if not call.is_held and (call.usage or call.review):
+                file.flush()
+                os.fsync(file.fileno())
+        os.utime(partial, (due, due))
+        partial.replace(path)

@@ -1,0 +1,1 @@
+"""The LiteLLM proxy with OceanWay's plug-in: `make verify WHAT=gateway`."""

@@ -1,0 +1,140 @@
+"""A fake of OpenAI and Anthropic that remembers what it served. A prompt `<<17 cut>>` is a number and fate."""
+
+import asyncio
+import json
+import random
+import re
+from collections import Counter, defaultdict
+from typing import NamedTuple
+from uuid import uuid4
+
+from aiohttp import web
+
+
+class Served(NamedTuple):
+    """The tokens of one answer; `fresh` are the input tokens that were not cached."""
+
+    model: str
+    fresh: int
+    cached: int
+    output: int
+
+
+class Provider:
+    """Any other request is noted in `strays`, also one that the proxy sends here as to its HTTP proxy."""
+
+    def __init__(self, seed):
+        self.served, self.tries, self.strays = defaultdict(list), Counter(), []
+        self._random = random.Random(seed)
+
+    async def start(self):
+        """Listen on a free port."""
+        self.runner = web.ServerRunner(web.Server(self._answer), shutdown_timeout=0.1)
+        await self.runner.setup()
+        await web.TCPSite(self.runner, "127.0.0.1", 0).start()
+        self.url = f"http://127.0.0.1:{self.runner.addresses[0][1]}"
+
+    async def _answer(self, request):
+        write = {"completions": _chat, "embeddings": _embedding, "responses": _response, "messages": _message}.get(
+            request.path.rpartition("/")[2]
+        )
+        if write is None:
+            if request.message.path != "/v1/models":
+                self.strays.append(request.message.path)
+            return web.Response(status=404)
+        text = await request.text()
+        body, (number, fate) = json.loads(text), re.search(r"<<(\d+) (\w+)>>", text).groups()
+        self.tries[number] += 1
+        is_first = self.tries[number] == 1
+        if fate == "error" or (fate == "retry" and is_first) or (fate == "fallback" and body["model"] != "spare"):
+            return web.json_response({"error": {"message": "overloaded", "type": "server_error"}}, status=500)
+        draw = self._random.randint
+        counts = (draw(1, 900), 0, 0) if write is _embedding else (draw(1, 900), draw(0, 1) * 128, draw(2, 50))
+        served = Served(body["model"], *counts)
+        self.served[int(number)].append(served)
+        whole, events = write(served, body, has_count=fate != "uncounted")
+        if fate == "unpriced" and write is _message:
+            events[0]["message"]["usage"]["service_tier"] = "priority"
+        elif fate == "unpriced":
+            whole["service_tier"] = "priority"
+        if fate == "unfinished":
+            del events[-2]["usage"]
+        if fate == "slow":
+            await asyncio.sleep(1)
+        if not body.get("stream"):
+            return web.json_response(whole)
+        end = b"data: [DONE]\n\n" if write is _chat else b""
+        return await self._stream(request, events, end, fate if is_first else "ok")
+
+    async def _stream(self, request, events, end, fate):
+        response = web.StreamResponse(headers={"content-type": "text/event-stream"})
+        try:
+            await response.prepare(request)
+            for place, event in enumerate(events):
+                if fate == "cut" and place == 3:
+                    request.transport.abort()
+                    break
+                name = f"event: {event['type']}\n" if "type" in event else ""
+                await response.write(f"{name}data: {json.dumps(event)}\n\n".encode())
+                await asyncio.sleep(0.05 if fate in {"hangup", "cut"} else 0)
+            await response.write(end)
+        except ConnectionError:
+            pass
+        return response
+
+
+def _chat(served, body, *, has_count):
+    head = {"id": f"chatcmpl-{uuid4()}", "created": 1, "model": served.model}
+    prompt = served.fresh + served.cached
+    usage = {"prompt_tokens": prompt, "completion_tokens": served.output, "total_tokens": prompt + served.output}
+    counted = {"usage": usage | {"prompt_tokens_details": {"cached_tokens": served.cached}}} if has_count else {}
+    choice = {"index": 0, "message": {"role": "assistant", "content": "a b c d"}, "finish_reason": "stop"}
+    chunk = head | {"object": "chat.completion.chunk"}
+    events = [chunk | {"choices": [{"index": 0, "delta": {"role": "assistant", "content": word}}]} for word in "abcd"]
+    events.append(chunk | {"choices": [{"index": 0, "delta": {}, "finish_reason": "stop"}]})
+    if counted and body.get("stream_options", {}).get("include_usage"):
+        events.append(chunk | {"choices": []} | counted)
+    return head | {"object": "chat.completion", "choices": [choice]} | counted, events
+
+
+def _embedding(served, _body, *, has_count):
+    counted = {"usage": {"prompt_tokens": served.fresh, "total_tokens": served.fresh}} if has_count else {}
+    data = [{"object": "embedding", "index": 0, "embedding": [0.5]}]
+    return {"object": "list", "model": served.model, "data": data} | counted, []
+
+
+def _response(served, _body, *, has_count):
+    prompt = served.fresh + served.cached
+    usage = {"input_tokens": prompt, "output_tokens": served.output, "total_tokens": prompt + served.output}
+    usage |= {
+        "input_tokens_details": {"cached_tokens": served.cached},
+        "output_tokens_details": {"reasoning_tokens": 0},
+    }
+    text = {"type": "output_text", "text": "abcd", "annotations": []}
+    item = {"type": "message", "id": "msg_1", "role": "assistant", "status": "completed", "content": [text]}
+    head = {"id": f"resp_{uuid4().hex}", "object": "response", "created_at": 1, "model": served.model}
+    whole = head | {"status": "completed", "output": [item]} | ({"usage": usage} if has_count else {})
+    delta = {"type": "response.output_text.delta", "item_id": "msg_1", "output_index": 0, "content_index": 0}
+    return whole, [
+        {"type": "response.created", "response": head | {"status": "in_progress", "output": []}},
+        {"type": "response.output_item.added", "output_index": 0, "item": item | {"content": []}},
+        *(delta | {"delta": word} for word in "abcd"),
+        {"type": "response.output_item.done", "output_index": 0, "item": item},
+        {"type": "response.completed", "response": whole},
+    ]
+
+
+def _message(served, _body, *, has_count):
+    usage = {"input_tokens": served.fresh, "cache_read_input_tokens": served.cached, "output_tokens": served.output}
+    usage = usage if has_count else dict.fromkeys(usage, 0)
+    head = {"id": f"msg_{uuid4().hex}", "type": "message", "role": "assistant", "model": served.model}
+    whole = head | {"content": [{"type": "text", "text": "abcd"}], "stop_reason": "end_turn", "usage": usage}
+    last = {"output_tokens": usage["output_tokens"]}
+    return whole, [
+        {"type": "message_start", "message": head | {"content": [], "usage": usage | {"output_tokens": 1}}},
+        {"type": "content_block_start", "index": 0, "content_block": {"type": "text", "text": ""}},
+        *({"type": "content_block_delta", "index": 0, "delta": {"type": "text_delta", "text": one}} for one in "abcd"),
+        {"type": "content_block_stop", "index": 0},
+        {"type": "message_delta", "delta": {"stop_reason": "end_turn"}, "usage": last},
+        {"type": "message_stop"},
+    ]

@@ -1,0 +1,92 @@
+"""The part of the LiteLLM plug-in that needs no LiteLLM. `make verify WHAT=gateway` tests its hooks."""
+
+import asyncio
+import socket
+from datetime import UTC, datetime
+from decimal import Decimal
+from types import SimpleNamespace
+
+import pytest
+
+from oceanway.client import AsyncClient, Client
+from oceanway.litellm import biller, requests, settings
+from oceanway.litellm.requests import Refusal
+from oceanway.litellm.spool import Call
+from seapost.errors import InvalidSetting
+
+USAGE = {"prompt_tokens": 10, "completion_tokens": 2}
+
+
+def _call(name, **fields):
+    fields = {"account": "shop", "price_books": ["openai/m", "m"], "tags": {"key": "k"}} | fields
+    return Call(id=name, occurred_at=datetime.now(UTC), **fields)
+
+
+async def _until(condition):
+    async with asyncio.timeout(30):
+        while not await asyncio.to_thread(condition):  # noqa: ASYNC110
+            await asyncio.sleep(0.02)
+
+
+async def test_usage_from_an_outage_is_billed_once_by_the_next_workers(api, tmp_path, monkeypatch):
+    """Held, unheld and expired calls are billed, one without funds waits for them, and the others are listed."""
+    monkeypatch.setattr(biller, "REPLAY_SECONDS", 0.02)
+    monkeypatch.setattr(biller, "BLOCKED_SECONDS", 0.1)
+    key, chosen = api.key(), settings.read({"spool": tmp_path, "when_down": "serve", "hold_seconds": 1})
+    with Client(api.url, key) as books, socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        books.publish_prices("m", {"input_tokens": "0.01", "output_tokens": "0.1"})
+        for account in ("shop", "poor"):
+            books.create_account(account, "USD")
+        books.top_up("shop", 10, reference="shop")
+        for name in ("held", "expired", "unpriced"):
+            books.admit("shop", "m", reserve=1, run_id=name)
+        books.close_run("expired", outcome="expired")
+        async with AsyncClient(f"http://127.0.0.1:{closed.getsockname()[1]}", key, retry_seconds=0) as down:
+            with pytest.raises(Refusal, match="unavailable"):
+                await biller.Biller(down, settings.read({"spool": tmp_path})).admit(_call("no"), {"input_tokens": 1})
+            first = biller.Biller(down, chosen)
+            await first.admit(_call("killed"), {"input_tokens": 1})
+            for name in ("held", "expired"):
+                first.finish(_call(name, price_books=["m"], is_held=True, usage=USAGE))
+            first.finish(_call("unpriced", price_books=["m"], is_held=True, usage=USAGE | {"service_tier": "flex"}))
+            first.finish(_call("unheld", usage=USAGE))
+            first.finish(_call("poor", account="poor", usage=USAGE))
+            first.finish(_call("error"))
+            await asyncio.wait(list(first._reports))
+        async with AsyncClient(api.url, key) as up:
+            workers = [biller.Biller(up, chosen) for _ in range(2)]
+            for worker in workers:
+                worker.start()
+            await _until(lambda: [path.stem for path in tmp_path.glob("*.json")] == ["poor"])
+            books.top_up("poor", 1, reference="poor")
+            await _until(lambda: not any(tmp_path.glob("*.json")))
+            for worker in workers:
+                worker._replay.cancel()
+        assert [books.account(name).available for name in ("shop", "poor")] == [Decimal("9.1"), Decimal("0.7")]
+        assert {run.id for run in books.list_runs(state="expired").runs} == {"killed", "unpriced"}
+        assert {path.stem for path in (tmp_path / "review").iterdir()} == {"killed", "unpriced"}
+
+
+def test_only_the_master_key_chooses_its_account():
+    """Another key pays by its team or user, and its secret is no tag."""
+    key, fields = SimpleNamespace(api_key="secret", team_id=None, user_id="ana"), ("team_id", "user_id")
+    account, tags = requests.payer(key, None, fields, is_master=False)
+    assert (account, tags["user"], len(tags["key"])) == ("ana", "ana", 64)
+    assert requests.payer(key, "acme", fields, is_master=True) == ("acme", {"key": "master"})
+    for header, names, is_master in [("acme", fields, False), (None, fields, True), (None, ["team_id"], False)]:
+        with pytest.raises(Refusal):
+            requests.payer(key, header, names, is_master=is_master)
+
+
+def test_the_estimate_covers_every_choice_and_ignores_the_size_of_an_image():
+    """Without a limit in the request, the model's counts."""
+    request = {"input": ["x" * 3000, "data:image/png;base64," + "A" * 10**6], "max_tokens": "100", "n": 3}
+    assert requests.limits(request, 9000, has_output=True) == {"input_tokens": 3009, "output_tokens": 300}
+    assert requests.limits({"max_tokens": -1}, 9000, has_output=True)["output_tokens"] == 9000
+
+
+def test_a_misspelled_setting_is_an_error():
+    """It stops the proxy."""
+    with pytest.raises(InvalidSetting, match=r"callback_settings\.oceanway\.whendown"):
+        settings.read({"whendown": "serve"})
