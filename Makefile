@@ -86,6 +86,8 @@ lock: $(UV) ## Regenerate the pinned, hashed requirement files (UPGRADE=--upgrad
 	@$(UV_COMPILE) $(UPGRADE) --no-deps requirements/demo.in -o requirements/demo.txt
 	@$(UV_COMPILE) $(UPGRADE) requirements/bench.in -o requirements/bench.txt
 	@$(UV_COMPILE) $(UPGRADE) --group build pyproject.toml requirements/providers.in -o requirements/providers.txt
+	@$(UV_COMPILE) $(UPGRADE) $(addprefix --extra ,console embedded litellm stripe) --group build \
+		pyproject.toml requirements/gateway.in -o requirements/gateway.txt
 	@$(UV_COMPILE) $(UPGRADE) --resolution lowest-direct $(addprefix --extra ,$(USER_EXTRAS)) --group build --group lowest \
 		pyproject.toml -o requirements/lowest.txt
 	@for platform in $(PLATFORMS); do for python in 3.11 3.12 3.13; do for lock in runtime dev; do \

@@ -48,6 +48,15 @@ $(PROVIDERS)/.installed: requirements/providers.txt pyproject.toml | $(BIN)/pyth
 	@$(PROVIDERS)/bin/pip -qq install --no-deps --no-build-isolation --editable .
 	@touch $@
 
+GATEWAY := build/gateway
+
+$(GATEWAY)/.installed: requirements/gateway.txt pyproject.toml | $(BIN)/python
+	@echo "setting up $(GATEWAY)"
+	@$(BIN)/python -m venv --clear $(GATEWAY)
+	@$(GATEWAY)/bin/pip -qq install --no-compile --require-hashes --no-deps --only-binary :all: -r requirements/gateway.txt
+	@$(GATEWAY)/bin/pip -qq install --no-deps --no-build-isolation --editable .
+	@touch $@
+
 # The comparison systems run on Seapost's own interpreter; the benchmarks refuse any other.
 RIVALS := build/bench-venv
 RIVALS_DONE := $(dir $(RIVALS)).rivals
@@ -103,6 +112,9 @@ test-monitoring: venv ##verify Test the alert rules and the dashboard (Debian: a
 
 test-providers: $(PROVIDERS)/.installed ##verify Bill what the providers' real SDKs return, and compare imported prices with LiteLLM's calculator
 	@PYTHONDONTWRITEBYTECODE= $(PROVIDERS)/bin/python -m tests.providers
+
+test-gateway: $(GATEWAY)/.installed ##verify Pay by webhook and bill 1,000 calls through the real LiteLLM proxy while killing processes (SEED=n)
+	@PYTHONDONTWRITEBYTECODE= $(GATEWAY)/bin/python -m tests.gateway --seed $(SEED)
 
 test-size: venv ##verify Check query plans with a backlog of a million deliveries
 	@SEAPOST_PLAN_ROWS=1000000 $(BIN)/python -m pytest -n 0 tests/db/test_plans_at_size.py

@@ -161,12 +161,18 @@ async def processes_share_a_subscription(stream):
 
 
 async def a_subscription_starts_where_it_says(stream):
-    """The start holds across a restart before the first fetch. Without history, every start is now."""
+    """The start holds across a restart before the first fetch. Without history, every start is now.
+
+    The broker recalls a subscription only once it has been joined.
+    """
     await stream.subscribe("early")
+    assert await retried(lambda: stream.publisher.recall("now")) is False
     await stream.publish(numbered(range(10)))
     await asyncio.sleep(0.02)  # Kafka's timestamps are whole milliseconds
     middle = datetime.now(UTC)
     await (await stream.subscribe("now", "now")).close()
+    recalled = await retried(lambda: stream.publisher.recall("now"))
+    assert recalled is True or middle <= recalled <= datetime.now(UTC)
     await stream.publish(numbered(range(10, 20)))
     expected = {"now": range(10, 30), "beginning": range(30), middle: range(10, 30)}
     if not stream.publisher.keeps_history:

@@ -107,6 +107,8 @@ async def a_queue_made_in_advance_is_read(channel, stream):
     await read(await stream.subscribe(), [1])
 
 
+# aio-pika tries to close a connection that never opened, in whichever thread collects it.
+@pytest.mark.filterwarnings("ignore:coroutine 'Connection.close' was never awaited")
 async def test_rabbitmq(tmp_path, caplog):
     """One node. Its wipe deletes the exchange and the queue while every connection is cut."""
     aio_pika = pytest.importorskip("aio_pika", reason="the rabbitmq extra is not installed")

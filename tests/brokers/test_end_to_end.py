@@ -57,6 +57,41 @@ async def test_a_subscriber_applies_each_key_in_order_once(database_server, tmp_
             service.close()
 
 
+@pytest.mark.req("STR-04")
+@pytest.mark.parametrize("broker", [nats, rabbitmq, kafka])
+async def test_a_restore_of_both_sides_is_repaired_or_reported(database_server, tmp_path, broker):
+    """The lost events were acknowledged. Only RabbitMQ has deleted them."""
+
+    async def takes(step):
+        async with books.worker():
+            await eventually_async(lambda: books.status().get("lag") is not None, deadline_seconds=60)
+            async with shop.worker():
+                for key in ("Zürich", "b", "c"):
+                    shop.append(key, step)
+                await eventually_async(lambda: len(books.applied()) == 3 * step, deadline_seconds=60)
+                await shop.publishes()
+            await books.reaches(lag=0, state="ok")
+
+    with broker(tmp_path) as url:
+        stream = Stream(database_server, tmp_path, url)
+        shop, books = await stream.producer(), await stream.subscriber(gap_seconds=30)
+        await takes(1)
+        backups = shop.back_up(), books.back_up()
+        await takes(2)
+        shop.restore(backups[0])
+        books.restore(backups[1])
+        async with shop.worker(), books.worker():
+            if broker is rabbitmq:
+                await eventually_async(lambda: books.rows("select from seapost.stream_position where heard_at < now()"))
+                assert books.status()["state"] == "restored"
+                await books.run((await books.advice())[0])
+            await eventually_async(lambda: books.status()["state"] == "ok", deadline_seconds=60)
+            await books.publishes()
+        assert sorted(books.applied()) == [1, 1, 1] + [2, 2, 2] * (broker is not rabbitmq)
+        for service in stream.services:
+            service.close()
+
+
 @pytest.mark.req("STR-02")
 async def test_a_kafka_subscriber_outlasts_a_long_rebalance(database_server, tmp_path):
     """A second process joins. The mock's rebalance lasts about a session timeout, which is longer than a call's."""

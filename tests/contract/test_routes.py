@@ -187,6 +187,37 @@ async def test_fair_lanes_are_applied_beside_the_definition(database: TestDataba
     await connection.close()
 
 
+def limited(limit: int | None, lanes: int | None = None) -> Application:
+    """An application that limits the running deliveries of each tenant of billing."""
+    application = Application("shop")
+    application.route(Placed, Destination("billing", tenant_concurrency=limit, fair_lanes=lanes))
+    return application
+
+
+@pytest.mark.req("F23")
+@pytest.mark.parametrize(("lanes", "stored"), [(None, 64), (1, 1)])
+async def test_a_tenant_limit_is_applied_with_the_routes(
+    database: TestDatabase, lanes: int | None, stored: int
+) -> None:
+    """It brings shards unless those are declared. Omitting it keeps it, and 0 removes it."""
+    async with await connect(database) as connection:
+        for limit, change in ((4, (0, 4)), (4, None), (None, None), (2, (4, 2)), (0, (2, 0)), (0, None)):
+            found = await routes.deploy(connection, limited(limit, lanes), source_release="1", actor="ann")
+            assert (found.changes, found.tenant_concurrency.get("billing")) == (change is not None, change)
+        cursor = await connection.execute("select fair_lanes from seapost.destination_settings")
+        assert await cursor.fetchall() == [(stored,)]
+
+
+@pytest.mark.req("F23")
+def test_a_tenant_limit_is_one_whole_number() -> None:
+    """0 to 10,000, and the same in every route to the destination."""
+    for wrong in (-1, 10_001, True, 2.0, "4"):
+        with pytest.raises(ContractError, match="tenant_concurrency of billing must be an integer"):
+            limited(wrong)
+    with pytest.raises(ContractError, match="different tenant_concurrency"):
+        limited(4).route(Shipped, Destination("billing", tenant_concurrency=8))
+
+
 @pytest.mark.req("F23")
 @pytest.mark.parametrize("lanes", [0, 257, True, 2.0])
 def test_fair_lanes_have_limits(lanes: int) -> None:

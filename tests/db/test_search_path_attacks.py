@@ -95,6 +95,9 @@ def _work(victim: _Victim) -> None:
     )
     victim.become("operator")
     victim.run("select seapost.quarantine_acknowledge_v1(%s, 'billing', null, 'ann')", claims[2].fence.event_id)
+    victim.rest()  # the trigger that checks a cancellation at commit
+    victim.run("insert into seapost.cancellation (event_id) values (%s)", UUID(int=1))
+    victim.run("update seapost.cancellation set commit_by = 'infinity'")
     _fold(victim)
 
 

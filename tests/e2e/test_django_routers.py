@@ -70,7 +70,7 @@ def test_an_append_apart_from_its_change_is_refused_unless_it_names_its_database
     output = manage(database.dsn, "shell", "-c", PROGRAM + SPLIT, settings=settings)
     for key in ("stray", "nested"):
         assert f"{key} refused: The change went to the database 'billing'" in output
-    assert "unopened refused: Append needs an open transaction" in output
+    assert "unopened refused: Append and cancel need an open transaction" in output
     assert database.connect().execute(KEYS).fetchall() == [("declared",), ("alone",), ("both",)]
 
 

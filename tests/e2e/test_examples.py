@@ -15,6 +15,7 @@ SECONDS_MAX: Final = 240
 
 LAST_LINES: Final = {
     "plain": "orders=50 invoices=50 equal=True unpublished=0",
+    "invoicing": "webhooks=8 as_expected=True",
     "shop": "orders=20 cancelled=5 wrong_invoices=0",
     "django_shop": "orders=30 wrong_invoices=0",
 }
@@ -36,7 +37,7 @@ def test_an_example_runs_as_its_readme_says(name: str) -> None:
 
 
 @pytest.mark.timeout(SECONDS_MAX)
-@pytest.mark.parametrize("name", ["shop"])
+@pytest.mark.parametrize("name", ["shop", "invoicing"])
 def test_the_tests_of_an_example_pass(name: str, database_server: DatabaseServer) -> None:
     """Written with `seapost.testing`, as a user would write them."""
     run = _run("pytest", "-q", "-p", "no:cacheprovider", f"--seapost-dsn={database_server.dsn()}", f"examples/{name}")

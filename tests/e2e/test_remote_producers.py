@@ -110,6 +110,55 @@ def test_events_that_the_producer_has_lost_are_named_and_kept_or_dropped(site: S
     assert (site.total("1"), site.total("2")) == (507, 500)
 
 
+@pytest.mark.parametrize("backup", ["after a delivery", "before any dispatcher"])
+def test_a_restored_producer_fails_the_proof_although_nobody_reconciled(
+    site: Site, database_server: DatabaseServer, backup: str
+) -> None:
+    """Nor has a proof seen the lost event, and no revision is reused. A later dispatcher changes nothing."""
+    if backup == "after a delivery":
+        deliver(site, "1", 500)
+    restored = Site(site.folder, database_server.copy(site.shop), site.views)
+    try:
+        site.append(Placed(cents=7), "b")
+        deliver(site, "1", 507)
+        lost = site.value("select event_id from seapost.event where aggregate_id = 'b'", site.shop)
+        assert f"after its restore: 1, such as {lost}" in restored.run("projection prove views:first --consumer", 7)
+        restored.append(Placed(cents=10), "c")
+        deliver(restored, "1", 517)
+        site.append(Placed(cents=100), "d")  # too late to be lost: the original lives on as an unnamed database
+        deliver(site, "1", 617)
+        said = restored.run("projection prove views:first --consumer", 7)
+        assert f"after its restore: 1, such as {lost}" in said
+        restored.run("projection waive views:first --consumer --case INC-1 --lost keep")
+        assert "no database in the settings has: 1," in restored.run("projection prove views:first --consumer")
+    finally:
+        database_server.drop(restored.shop)
+
+
+def test_status_doubts_a_version_whose_routes_were_applied_after_a_restore(
+    site: Site, database_server: DatabaseServer
+) -> None:
+    """The restored producer had routed to the old version. A cutover's own change of routes raises no doubt."""
+    restored = Site(site.folder, database_server.copy(site.shop), site.views)
+    try:
+        site.cut_over()
+        assert "projections:" not in site.run("status")
+        restored.append(Refunded(cents=20), "a")
+        with restored.shop.connect() as connection:  # a restore takes a while
+            connection.execute(
+                "create or replace function seapost.clock_now() returns timestamptz language sql"
+                " as $$ select clock_timestamp() + interval '1 second' $$"
+            )
+        restored.run("migrate --app views:to_second")
+        assert "Version 2 of totals may lack events" in restored.run("status")
+        restored.cut_over()
+        restored.run("projection prove views:second --consumer")
+        assert site.total("2") == 480
+        assert "projections:" not in restored.run("status")
+    finally:
+        database_server.drop(restored.shop)
+
+
 @pytest.mark.parametrize("evidence", ["reconciled", "revision reused"])
 def test_a_producer_that_has_lost_every_event_is_doubted_and_then_fails_the_proof(site: Site, evidence: str) -> None:
     """At first it looks like an idle producer beside an unnamed one, and the proof says so."""

@@ -24,14 +24,16 @@ class MemoryBroker:
     Attributes:
         is_down: set it to make every call fail.
         drops: a message for which it is true is confirmed and not stored.
+        now: its clock.
     """
 
-    keeps_history = True
+    keeps_history = keeps_starts = True
 
     def __init__(self, bytes_max: int = 2**20) -> None:
         self.bytes_max = bytes_max
         self.is_down = False
         self.drops: Callable[[Message], bool] = lambda _: False
+        self.now: Callable[[], datetime] = lambda: datetime.now(UTC)
         self.log: dict[int, tuple[datetime, Message]] = {}
         self.groups: dict[str, _Group] = {}
         self._last = 0
@@ -58,10 +60,16 @@ class MemoryBroker:
 
     async def subscribe(self, name: str, start: Start) -> MemorySubscription:
         """Join a subscription."""
-        since = {"beginning": datetime.min.replace(tzinfo=UTC), "now": datetime.now(UTC)}.get(start, start)
+        since = {"beginning": datetime.min.replace(tzinfo=UTC), "now": self.now()}.get(start, start)
         subscription = MemorySubscription(self, name, since)
         await subscription.lag()
         return subscription
+
+    async def recall(self, name: str) -> datetime | bool:
+        """The start of a subscription, unless `keeps_starts` is off."""
+        await self.check()
+        group = self.groups.get(name)
+        return group is not None and (group.since if self.keeps_starts and group.since.year > 1 else True)
 
     async def check(self, subscriber: str | None = None) -> str:  # noqa: ARG002 - the interface
         """Fail while the broker is down."""
@@ -79,7 +87,7 @@ class MemoryBroker:
             return Unconfirmed("too_large", f"the broker allows {self.bytes_max} bytes")
         self._last += 1
         if not self.drops(message):
-            self.log[self._last] = (datetime.now(UTC), message)
+            self.log[self._last] = (self.now(), message)
         return Confirmed(str(self._last))
 
 
@@ -101,7 +109,7 @@ class MemorySubscription:
             await asyncio.sleep(0.005)
         self._held = set(free[:limit])
         self._group.held |= self._held
-        return [Received(self._broker.log[position][1], str(position)) for position in free[:limit]]
+        return [Received(self._broker.log[position][1], str(position), ("", position)) for position in free[:limit]]
 
     async def acknowledge(self, received: Sequence[Received]) -> None:
         """After a wipe, this changes only the lost subscription."""
@@ -111,6 +119,18 @@ class MemorySubscription:
     async def lag(self) -> int:
         """The messages that are not acknowledged."""
         return len(await self._waiting(is_joining=False))
+
+    async def acknowledged(self) -> dict[str, int]:
+        """The last acknowledged position, unless `keeps_history` is off."""
+        await self._waiting()
+        return {"": max(self._group.done)} if self._group.done and self._broker.keeps_history else {}
+
+    async def reread(self, offsets, limit: int):
+        """The stored messages up to the last acknowledged one."""
+        span = range(offsets.get("", 0), (await self.acknowledged()).get("", 0) + 1)
+        found = [one for position, (at, one) in self._broker.log.items() if position in span and at >= self._since]
+        for at in range(0, len(found), limit):
+            yield found[at : at + limit]
 
     async def close(self) -> None:
         """Give back what is held."""

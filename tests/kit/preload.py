@@ -9,13 +9,13 @@ gc.disable()
 skip_public_roots()
 for name in (
     "pytest",  # every child imports the main script of the test process again
-    "orbit.cli.main",
     "orbit.sdk",
     "orbit.server.run",
     "tests.kit.worker",
     "oceanway.cli.preload",
 ):
     import_module(name)
-import_module("seapost.cli.main").program()
+for name in ("seapost", "orbit"):
+    import_module(f"{name}.cli.main").program()
 gc.freeze()
 gc.enable()

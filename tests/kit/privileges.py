@@ -7,6 +7,8 @@ ROLES = ("producer", "dispatcher", "consumer", "operator", "auditor", "verifier"
 READS_FOR_ALL = {"schema_versions"}
 DEFINITIONS = {"delivery_set_versions", "delivery_set_members", "delivery_set_copies", "route_declarations"}
 OPERATIONS = {
+    "schedules",
+    "cancelled_events",
     "stream_held_keys",
     "stream_missing_events",
     "stream_rejections",
@@ -67,13 +69,14 @@ COMPARISON = {
 RECONCILIATION = {"reconcile_events_v1", "reconcile_state_v1"}
 RETENTION = {"consumer_horizons", "legal_holds", "retained_events", "retention_runs", "retention_settings"}
 HORIZONS = {"retention_expirable_v1", "retention_holders_v1", "retention_horizons_v1"}
+HORIZONS |= {"retention_growth_v1", "retention_is_deleted_v1", "retention_overdue_v1"}
 
 SELECT: dict[str, set[str]] = {
     "producer": READS_FOR_ALL | DEFINITIONS,
     "dispatcher": READS_FOR_ALL
     | DEFINITIONS
     | {"bootstrap_status", "destination_settings", "destination_status", "stream_subscriptions"}
-    | {"destination_activity", "live_dispatchers", "outbox_quarantine"},
+    | {"destination_activity", "live_dispatchers", "outbox_quarantine", "schedules"},
     "consumer": READS_FOR_ALL
     | DEFINITIONS
     | {"archives", "projection_rebuilds", "projection_switches", "projection_versions"},
@@ -89,12 +92,14 @@ SELECT: dict[str, set[str]] = {
 
 EXECUTE: dict[str, set[str]] = {
     "producer": {
+        "schedule_tick_v1",
         "canonical_json_v1",
         "delivery_set_expect_v1",
         "outbox_ingest_v1",
         "outbox_ingest_v2",
         "stream_subscribe_v1",
         "stream_configure_v1",
+        *(f"stream_{name}_v1" for name in ("begin", "resume", "advance")),
         "stream_take_v1",
         "stream_take_v2",
         "stream_unverified_v1",
@@ -103,16 +108,22 @@ EXECUTE: dict[str, set[str]] = {
         "outbox_append_prepared_v1",
         "outbox_append_prepared_v2",
         "outbox_append_prepared_v3",
+        "outbox_append_prepared_v4",
+        "outbox_append_named_v1",
+        "outbox_cancel_v1",
         "projection_applied_v1",
         "projection_current",
     },
     "dispatcher": {
+        "stream_states_v1",
+        *("schedule_declare_v1", "schedule_fail_v1"),
         *PRODUCED,
         "backpressure_show_v1",
         "clock_now",
         "delivery_acknowledge_v1",
         "delivery_claim_v1",
         "delivery_claim_v2",
+        "delivery_claim_v3",
         "delivery_quarantine_v1",
         "delivery_quarantine_v2",
         "delivery_recover_v1",
@@ -128,6 +139,7 @@ EXECUTE: dict[str, set[str]] = {
         "destination_running_v1",
         "ordering_blocked_keys_v1",
         "destination_held",
+        "destination_tenants",
         "destination_quarantined",
         "destination_waiting",
         "dispatcher_due_v1",
@@ -182,6 +194,8 @@ EXECUTE: dict[str, set[str]] = {
         "projection_wait_v1",
     },
     "operator": {
+        "stream_states_v1",
+        *("schedule_declare_v1", "schedule_remove_v1"),
         *(*PRODUCED, *COMPARISON, "completeness_envelopes_v1", "projection_unrouted_v1", "completeness_waive_v1"),
         *RECONCILIATION,
         "reconcile_waive_v1",
@@ -190,6 +204,8 @@ EXECUTE: dict[str, set[str]] = {
         "stream_listed_v2",
         "stream_resend_v1",
         "stream_resend_v2",
+        "stream_address_v1",
+        "stream_destinations_v1",
         *HORIZONS,
         "delivery_list_v1",
         "delivery_list_v2",
@@ -223,8 +239,10 @@ EXECUTE: dict[str, set[str]] = {
         "destination_set_fair_lanes_v1",
         "destination_set_ordered_v1",
         "destination_set_paused_v1",
+        "destination_set_tenant_concurrency_v1",
         "ordering_blocked_keys_v1",
         "destination_held",
+        "destination_tenants",
         "destination_quarantined",
         "outbox_columns_match",
         "derive_append_routes",
@@ -245,6 +263,7 @@ EXECUTE: dict[str, set[str]] = {
         "projection_retire_v1",
         "quarantine_acknowledge_v1",
         "retention_hold_v1",
+        "retention_require_archives_v1",
         "retention_look_v1",
         "retention_refusal_v1",
         "retention_release_v1",
@@ -252,6 +271,7 @@ EXECUTE: dict[str, set[str]] = {
         "retention_status_v1",
     },
     "auditor": {
+        "stream_states_v1",
         *(*PRODUCED, *COMPARISON, "completeness_envelopes_v1", "projection_unrouted_v1"),
         "delivery_set_differences_v1",
         *RECONCILIATION,
@@ -270,6 +290,7 @@ EXECUTE: dict[str, set[str]] = {
         "clock_now",
         "completeness_query_v1",
         "destination_held",
+        "destination_tenants",
         "destination_quarantined",
         "outbox_columns_match",
         "derive_append_routes",
@@ -295,6 +316,10 @@ EXECUTE: dict[str, set[str]] = {
         "retention_expire_history_v1",
         "retention_expire_receipts_v1",
         "retention_owed_v1",
+        *(
+            f"retention_{name}_v1"
+            for name in ["awaited", "delete", "delete_after", "expire_records", "newest_receipts"]
+        ),
         *(f"bootstrap_{name}_v1" for name in ["begin", "compare", "finish", "move", "set_aside", "stored", "take"]),
         *(f"bootstrap_{name}" for name in ["finish_v2", "reused_revisions_v1", "revision_holder_v1", "undelivered_v1"]),
         *(

@@ -90,17 +90,17 @@ class Service:
         rows = self.rows("select key, step from public.applied order by position")
         return [step for its, step in rows if key in {None, its}]
 
-    def status(self) -> dict[str, Any]:
-        """The first subscription's row; empty before it has started."""
-        rows = self.rows("select to_jsonb(s) from seapost.stream_subscriptions as s order by s.stream")
-        return rows[0][0] if rows else {}
+    def status(self, stream: str = "orders") -> dict[str, Any]:
+        """A subscription's row, with its exact state; empty before it has started."""
+        rows = self.rows("select to_jsonb(s) from seapost.stream_subscriptions as s where s.stream = %s", stream)
+        return rows[0][0] | {"state": rows[0][0].get("exact_state", rows[0][0]["state"])} if rows else {}
 
-    async def reaches(self, **expected: object) -> None:
+    async def reaches(self, stream: str = "orders", **expected: object) -> None:
         """Wait for these values in the subscription's row."""
         try:
-            await eventually_async(lambda: expected.items() <= self.status().items(), deadline_seconds=15)
+            await eventually_async(lambda: expected.items() <= self.status(stream).items(), deadline_seconds=15)
         except AssertionError:
-            raise AssertionError(f"expected {expected}, but the status is {self.status()}") from None
+            raise AssertionError(f"expected {expected}, but the status is {self.status(stream)}") from None
 
     async def applies(self, count: int) -> None:
         """Wait until the handlers have written this many rows."""
@@ -130,6 +130,12 @@ class Service:
             return int(code), json.loads(out.getvalue())
 
         return await asyncio.to_thread(call)
+
+    async def advice(self, stream: str = "orders") -> list[str]:
+        """The commands that `seapost status` prints for a stream, ready for `run`."""
+        [text] = [one["advice"] for one in (await self.run("status"))[1]["streams"] if one["stream"] == stream]
+        commands = [one.removeprefix("seapost ") for one in text.split("`")[1::2] if "stream status" not in one]
+        return [f"{one} --yes" if "--case" in one else one for one in commands]
 
     def back_up(self) -> TestDatabase:
         """Copy the database, whose workers have stopped."""

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import json
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from uuid import UUID
 
+from seapost.model.delivery import Claim
 from tests.kit import builders
 from tests.kit.builders import BILLING, PLACED
 from tests.kit.kernel import Kernel
@@ -45,3 +48,18 @@ def append_of(kernel: Kernel, tenant: str, count: int = 1, *, event_type: str = 
         kernel.append(*envelopes)
         ids += map(builders.event_id_of, envelopes)
     return ids
+
+
+def limit(kernel: Kernel, concurrency: int, *, destination: str = BILLING) -> bool:
+    """Set a destination's `tenant_concurrency`; return whether it changed."""
+    return kernel.value("select seapost.destination_set_tenant_concurrency_v1(%s, %s, 'ann')", destination, concurrency)
+
+
+def tenant_of(claim: Claim) -> str:
+    """The tenant ID in a claim's envelope."""
+    return json.loads(claim.envelope)["tenant"]["tenantId"]
+
+
+def by_tenant(claims: Iterable[Claim]) -> Counter[str]:
+    """How many of the claims each tenant has."""
+    return Counter(map(tenant_of, claims))

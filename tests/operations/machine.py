@@ -6,17 +6,21 @@ from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from seapost.testing.databases import DatabaseServer
+from tests.operations.cancellations import Cancellations
+from tests.operations.deletion import Deletion
 from tests.operations.deliveries import Deliveries
+from tests.operations.endpoints import Endpoints
 from tests.operations.projections import PLACES, Projections
 from tests.operations.restores import Restores
-from tests.operations.retention import Retention
 from tests.operations.routes import Routes
 from tests.operations.streams import Streams
+from tests.operations.tenants import Tenants
+from tests.operations.ticks import Ticks
 
 STEPS = 12
 
 
-class Operations(Streams, Deliveries, Routes, Restores, Retention):
+class Operations(Cancellations, Ticks, Streams, Deliveries, Endpoints, Routes, Restores, Deletion, Tenants):
     """Later classes recover first, and earlier ones verify first."""
 
 

@@ -330,6 +330,13 @@ class Projections(Model):
             facts = [fact for fact in facts if fact.step in committed]
         else:
             excused |= self._facts.keys() - committed
+        if self.place == "consumer":  # reconciled or not, an event that a restore has lost stays only by a waiver
+            kept = self.site.rows("consumer", "select subject from seapost.projection_waiver where kind = 'lost_event'")
+            lost = {row.step for row in self._table(version)} - committed
+            lost -= {
+                step for step in lost if (str(self._ids[step]),) in kept or self.site.day > self._due_days[step] + 40
+            }
+            assert not lost, f"proved with lost events: {sorted(lost)}"
         if self.place == "subscriber":
             required &= self.published()
         fold.verify(self._table(version), facts, required=required, excused=excused, early=delayed & owed)

@@ -72,10 +72,13 @@ def takes_notes(version: int) -> bool:
     return version % 2 == 0
 
 
-def subscriber(view: int | None = None, *, publishes: bool = False) -> seapost.Application:
-    """The routes in the database of the stream's subscriber."""
+def subscriber(view: int | None = None, *, publishes: bool = False, roles=("search",)) -> seapost.Application:
+    """The routes in the database of the stream's subscriber. Without `roles` it takes only notes."""
     application = seapost.Application("subscriber")
-    application.route(OrderChanged, seapost.Destination("search", ordered=True))
+    for role in roles:
+        application.route(OrderChanged, seapost.Destination(role, ordered=ORDERED[role]))
+    if not roles:
+        application.route(OrderNoted, seapost.Destination("search", ordered=True))
     if publishes:
         application.route(OrderChanged, seapost.Destination(FEED, publish_only=True, ordered=True))
     if view:

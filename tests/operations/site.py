@@ -92,6 +92,8 @@ class Site:
             "consumer": {"dsn": self.databases["consumer"].dsn},
             "maintenance": self.policy,
         }
+        if "delete_after_days" in self.policy:
+            sections["maintenance"] = self.policy | {"archive_to": None, "keep_days": None}
         self._settings.write_text(
             "\n".join(
                 f"{section}.{name} = {json.dumps(value)}"

@@ -12,6 +12,14 @@ from tests.operations.oracle import Event, Oracle, Row
 
 A, DELIVER = Sale("a"), "deliver"
 HISTORIES = {
+    "reminders are moved, cancelled, restored and purged": [
+        ("move", {"key": "a", "delays": [200, 60], "then": [A, DELIVER]}),
+        ("back_up", {"side": "producer"}),
+        ("cancel", {"pick": 1}),
+        ("replay", {"role": "search", "scope": "all"}),
+        ("restore_producer", {"lost": []}),
+        ("sell_and_cancel", {"key": "b", "then": [DELIVER]}),
+    ],
     "a copy runs maintenance": [
         ("pass_days", {"days": 70, "then": [A, DELIVER]}),
         ("maintain_a_copy", {"meanwhile": [A]}),
@@ -75,6 +83,29 @@ HISTORIES = {
         ("restore_producer", {"lost": [A, DELIVER], "then": [A, DELIVER]}),
         ("add_second_stream", {"then": [A, DELIVER]}),
     ],
+    "a subscriber starts now, and gets a route and a destination late": [
+        ("add_stream", {"then": [A, DELIVER]}),
+        ("start_now_and_restore", {"lost": [A]}),
+        ("end_subscription", {"meanwhile": [A]}),
+        ("repair_stream", {}),
+        ("route_late", {}),
+        ("repair_stream", {}),
+        ("withhold_destination", {"then": [A]}),
+        ("add_subscriber_destination", {"then": [A]}),
+    ],
+    "a producer is restored from before its first publication, and then copied": [
+        ("append", {"then": ["stop"]}),
+        ("add_stream", {}),
+        ("restore_producer", {"lost": [A, DELIVER], "then": [A, DELIVER]}),
+        ("copy_producer", {"meanwhile": [A]}),
+    ],
+    "a subscription with a gap ends beside a second stream": [
+        ("add_stream", {"then": [A, DELIVER]}),
+        ("copy_producer", {"meanwhile": [A]}),
+        ("lose_events", {"meanwhile": [A], "then": [A]}),
+        ("add_second_stream", {"then": [A, DELIVER]}),
+        ("end_subscription", {"meanwhile": [A]}),
+    ],
     "slow calls and new transports meet a restore": [
         ("slow_down", {"backlog": [A, Sale("b"), A, Sale("c", "search:reject"), Sale("b")]}),
         ("replace_transports", {"backlog": [A, Sale("b"), A]}),
@@ -86,6 +117,28 @@ HISTORIES = {
         ("pass_days", {"days": 40}),
         ("redeliver", {"is_fixed": True, "then": [DELIVER]}),
         ("pass_days", {"days": 70}),
+    ],
+    "deletion meets a delay, a quarantine, a replay and a restore": [
+        ("delete_instead", {"then": [Sale("b", "search:reject"), Sale("c", "commit", 60), A, DELIVER]}),
+        ("pass_days", {"days": 40, "then": [A]}),
+        ("replay", {"role": "search", "scope": "all"}),
+        ("restore_consumer", {"lost": [A]}),
+    ],
+    "customers' endpoints fail between a restore and a purge": [
+        ("restore_producer", {"lost": [A, DELIVER]}),
+        ("notify_customers", {"keys": ["b", "a", "b"], "faults": ["raise", 410, "none", 500], "then": [DELIVER]}),
+        ("pass_days", {"days": 70}),
+    ],
+    "ticks go on after a restore and a purge": [
+        ("tick", {"then": [DELIVER]}),
+        ("restore_producer", {"lost": [A, DELIVER], "days": 1}),
+        ("pass_days", {"days": 70}),
+        ("tick", {"then": [DELIVER]}),
+    ],
+    "both sides of a stream are restored, and then again without the broker": [
+        ("add_stream", {"then": [A, DELIVER]}),
+        ("restore_both", {"lost": [A, A], "then": [A, DELIVER]}),
+        ("restore_both", {"lost": [A], "is_wiped": True, "then": [A]}),
     ],
 }
 

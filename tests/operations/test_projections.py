@@ -14,6 +14,15 @@ pytestmark = pytest.mark.req("ORD-05")
 
 A, DELIVER = Sale("a"), "deliver"
 HISTORIES = {
+    "a subscriber's projection passes over cancelled revisions": (
+        "subscriber",
+        [
+            ("add_projection", {}),
+            ("move", {"key": "a", "delays": [200, 60], "then": [A, DELIVER]}),
+            ("cancel", {"pick": 1, "then": [DELIVER]}),
+            ("prove", {"is_rebuilt": True}),
+        ],
+    ),
     "rejected, imported and unhandled events": (
         "consumer",
         [

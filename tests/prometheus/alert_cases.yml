@@ -69,6 +69,10 @@ seapost:
     series: seapost_route_differences{destination="billing",state="unapplied"}
     firing: ["1x30"]
     silent: ["0x30", "0x24 1x5"]
+  SeapostPeriodicEventLate:
+    series: seapost_late_schedules
+    firing: ["1x30"]
+    silent: ["0x30", "0x27 1x2"]
   SeapostStreamGap:
     series: seapost_stream_state{stream="orders",state="gap"}
     firing: ["_x30 1"]

@@ -136,8 +136,8 @@ async def test_all_lanes_share_one_byte_budget(database, outbox):
     ("damage", "repair", "obstacle"),
     [
         (
-            "revoke execute on function seapost.delivery_claim_v2 from seapost_dispatcher",
-            "grant execute on function seapost.delivery_claim_v2 to seapost_dispatcher",
+            "revoke execute on function seapost.delivery_claim_v3 from seapost_dispatcher",
+            "grant execute on function seapost.delivery_claim_v3 to seapost_dispatcher",
             "claim billing: InsufficientPrivilege",
         ),
         ("begin; lock seapost.delivery_ready", "rollback", "claim billing: no answer"),

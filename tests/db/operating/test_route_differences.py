@@ -116,6 +116,10 @@ CASES = {
         Code((), [shop(seapost.Destination("stock", ordered=True), paid=["mail"])], ["mail"]),
         [("changed", "stock", "")],
     ),
+    "a limit per tenant": (
+        Code((), [shop(seapost.Destination("stock", tenant_concurrency=2), paid=["mail"])], ["mail"]),
+        [("changed", "stock", "")],
+    ),
     "handlers": (
         Code([inbox("stock", Paid)], (), ["stock"]),
         [("unhandled", "stock", ORDERED), ("unrouted", "stock", PAID)],

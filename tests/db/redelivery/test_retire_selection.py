@@ -121,11 +121,11 @@ async def test_a_claim_during_a_retirement_does_not_strand_the_key(database, lea
     assert (job.state, job.processed) == ("running", 0)
     dispatcher.rollback()
     operator.execute(STEP, (job.job_id, job.last_event_id, max(event_ids), event_ids))
-    claim = dispatcher.start_call(lambda connection: Kernel(connection).claim())
-    dispatcher.wait_until_blocked(by=operator)
-    operator.commit()
-    assert claim.result() == []
+    assert dispatcher.call(lambda connection: Kernel(connection).claim()) == []
+    # It has signalled the key again, which it does not if it reads the row just before the retirement locks it.
+    assert dispatcher.execute("delete from seapost.ordering_signal returning order_key") == [("order/a",)]
     dispatcher.commit()
+    operator.commit()
     take(kernel, "a2")
 
 

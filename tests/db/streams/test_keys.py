@@ -183,6 +183,59 @@ async def test_a_restored_producer_s_keys_wait_for_an_operator(stream, is_lost_b
     assert books.applied("a") == ([1, 2] if is_lost_branch_last else [1, 3, 4, 2])
 
 
+async def test_a_producer_restored_from_before_its_first_publication_is_a_fork(stream):
+    """It has a new chain, but the name of the one that has gone quiet. That one is not missed afterwards."""
+    shop, books = await stream.producer(), await stream.subscriber()
+    backup = shop.back_up()
+    async with books.worker():
+        async with shop.worker():
+            shop.append("a", 2)
+            await books.applies(1)
+        shop.restore(backup)
+        async with shop.worker():
+            shop.append("a", 1)
+            shop.append("b", 3)
+            await books.applies(2)
+            await books.publishes()
+            await books.reaches(state="forked", forked_keys=1, held=1)
+            assert (await books.run((await books.advice())[0]))[0] == 0
+            await books.applies(3)
+            await books.reaches(state="ok", producers=1)
+    assert books.applied() == [2, 3, 1]
+
+
+async def test_a_copy_of_a_producer_is_another_producer_once_both_are_heard(stream):
+    """Until then it looks like a restore. Afterwards each is repaired, restored and missed by itself."""
+    east, west, books = await stream.producer(), await stream.producer(), await stream.subscriber()
+    async with books.worker():
+        async with east.worker():
+            east.append("a", 1)
+            await east.publishes()
+        west.restore(east.back_up())
+        async with east.worker():
+            east.append("a", 2)
+            await books.applies(2)
+        async with west.worker():
+            west.append("a", 3)
+            await books.reaches(state="forked", held=1)
+            async with east.worker():
+                for step, shop in enumerate([east, west, east, west], 4):
+                    await books.applies(step - 1)
+                    shop.append("a", step)
+                await books.applies(7)
+                await books.reaches(state="ok", producers=2, held=0)
+            await books.reaches(state="silent", silent_producers=1)
+        backup = west.back_up()
+        async with west.worker():
+            west.append("b", 8)
+            await books.applies(8)
+        west.restore(backup)
+        async with west.worker():
+            west.append("b", 9)
+            await books.reaches(state="forked", forked_keys=1, producers=2)
+    assert books.applied() == [*range(1, 9)]
+
+
 @pytest.mark.req("STR-02")
 async def test_repairing_a_hot_key_behind_a_backlog_reads_rows_linearly(stream):
     """All manifests arrive first, then the events, ten at a time. Nothing delivers them."""

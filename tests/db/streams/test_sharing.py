@@ -39,13 +39,14 @@ async def test_a_database_that_publishes_and_subscribes_sends_nothing_back(strea
     [
         ({"event_types": ["order.chnaged"]}, "event_types: order.chnaged has no route"),
         ({"destinations": ["books", "other", "mail"]}, "destinations: no event type that it takes is routed to mail"),
-        ({"destinations": ["books"]}, "destinations: order.changed would also reach other"),
+        ({"destinations": ["books"]}, "destinations: order.changed cannot be kept from other, which gets it from the"),
     ],
 )
 async def test_intake_takes_nothing_while_its_scope_and_the_routes_disagree(stream, capsys, scope, problem):
     """The events wait in the broker until the setting is right."""
     shop, books = await stream.producer(), await stream.subscriber(**scope)
     await stream.publish(books, other="elsewhere")
+    books.rows("select from seapost.stream_subscribe_v1('shipments', 's', 'beginning', '1 h', true)")
     shop.append("a", 1)
     async with shop.worker():
         async with books.worker():
@@ -105,9 +106,7 @@ async def test_a_republication_for_one_subscriber_leaves_the_others_alone(stream
             for service in (books, search):
                 await service.reaches(state="gap")
         await books.run(f"stream dismiss orders gaps {JOB}")
-        advice = (await search.run("status"))[1]["streams"][0]["advice"]
-        command = advice.split("`")[1].removeprefix("seapost ").replace("DESTINATION", "out")
-        assert (await shop.run(f"{command} --yes"))[0] == 0
+        assert (await shop.run((await search.advice())[0]))[0] == 0
         code, refusal = await shop.run(f"stream republish out {JOB}")
         assert code != 0
         assert "a republication for s2 is under way" in str(refusal)

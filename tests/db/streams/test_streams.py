@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import json
 import random
+import re
 from contextlib import contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from importlib.resources import files
 
 import pytest
 
@@ -164,12 +166,15 @@ async def test_a_restored_producer_cannot_close_a_gap_and_an_operator_can_give_i
         assert books.applied() == [1, 3, 4, 6]
     stream.broker.drops = lambda _: False
     books.restore(backups[1])
+    stream.broker.wipe()
     async with books.worker():
         async with shop.worker():
             await books.reaches(state="gap")
             await shop.run(f"{REPUBLISH} --since {books.status()['republish_since']}")
             await books.applies(5)
             assert books.applied() == [1, 3, 4, 5, 6]
+            await books.reaches(state="restored")
+            await books.run("stream dismiss orders restored --case OPS-3 --yes")
         await books.reaches(state="silent")
         await books.run("stream dismiss orders silent --case OPS-3 --yes")
         await books.reaches(state="ok", producers=0)
@@ -220,7 +225,7 @@ async def test_bad_messages_are_kept_and_shown_without_stopping_the_others(strea
     keys = stream.folder / "other.pem", stream.folder / "other.pub"
     ensure_pair(*keys)
     other.values["workload"] = {"private_key_file": keys[0]}
-    other.values["destinations"]["out"]["stream_heartbeat_seconds"] = 3_600
+    other.values["destinations"]["out"] |= {"stream_heartbeat_seconds": 3_600, "stream_producer": "other"}
     [event_id] = shop.append("a", 1)
     shop.append("a", 2, kind=ChangedAgain)
     shop.append("a", 3)
@@ -271,6 +276,11 @@ async def test_purged_events_are_republished_from_archives_and_recognized(stream
     for service in (shop, books):
         assert (await service.run("retention partitions"))[0] == 0
         await _maintain(service, days=200)
+    migration = (files("seapost") / "sql/migrations/0037_stream_keys.pre.sql").read_text()
+    with books.connection.transaction(force_rollback=True):  # an upgrade from 0.3.0 finds the key in the archive
+        books.connection.execute("delete from seapost.stream_key")
+        books.connection.execute(re.search(r"insert into seapost.stream_key .*?;", migration, re.DOTALL)[0])
+        assert books.rows("select order_key, revision, consumer from seapost.stream_key") == [("order/a", 1, "books")]
     async with shop.worker(), books.worker():
         shop.append("a", 2, event_id=_id_in(days=-399))
         await books.applies(2)

@@ -14,10 +14,9 @@ from tests.kit.tree import ROOT
 DOCS: Final = ROOT / "docs"
 MANUAL: Final = "orbit/api.md"
 SDK: Final = "orbit/sdk.md"
-RUNNING: Final = "orbit/running.md"
 OPERATING: Final = "orbit/operations.md"
 REPORT: Final = "orbit/overview.md"
-OURS: Final = (MANUAL, SDK, RUNNING, OPERATING, REPORT)
+OURS: Final = (MANUAL, SDK, OPERATING, REPORT)
 
 # Requirement, page, and what the page must say, as patterns over its text on one line.
 STATEMENTS: Final = (
@@ -27,9 +26,9 @@ STATEMENTS: Final = (
     ("orbit:MAT-10", MANUAL, (r"deleted only by", r"keeps using database space")),
     ("orbit:MAT-11", OPERATING, (r"deletes nothing until you set a policy", r"never skips results silently")),
     ("orbit:MIG-11", MANUAL, (r"beginning of the result journal, not of the system", r"are not backfilled")),
-    ("orbit:MIG-11", RUNNING, (r"does not cover tasks that finished before the migration",)),
-    ("orbit:MIG-05", RUNNING, (r"Stop the write nodes.*Apply the migration.*Start the new version",)),
-    ("orbit:MIG-07", RUNNING, (r"Old and new writers must not run at the same time",)),
+    ("orbit:MIG-11", OPERATING, (r"does not cover tasks that finished before the migration",)),
+    ("orbit:MIG-05", OPERATING, (r"Stop the write nodes.*Apply the migration.*Start the new version",)),
+    ("orbit:MIG-07", OPERATING, (r"Old and new writers must not run at the same time",)),
     ("orbit:LSE-15", MANUAL, (r"may look `LEASED` past its deadline", r"no sweeper", r"next claim")),
     ("orbit:LSE-16", MANUAL, (r"durably stored or processed the result", r"grants no right")),
     (
@@ -101,8 +100,8 @@ def test_the_manual_names_every_code_of_http() -> None:
 
 @pytest.mark.req("orbit:API-01", "orbit:API-02")
 def test_the_manual_names_every_operation_of_http() -> None:
-    """The table of the manual is that of the OpenAPI document, no more and no less."""
-    text = (DOCS / MANUAL).read_text(encoding="utf-8")
+    """The table of the endpoint reference is that of the OpenAPI document, no more and no less."""
+    text = (DOCS / "orbit/endpoints.md").read_text(encoding="utf-8")
     named = {
         (method, path.split("?")[0])
         for method, path in re.findall(r"^\| `(GET|POST) (/v1/[^`]+)` \|", text, re.MULTILINE)

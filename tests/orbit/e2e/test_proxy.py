@@ -168,4 +168,4 @@ def test_common_spellings_of_utf8_are_accepted(one_scene):
 
 def test_the_manual_shows_the_tested_configuration():
     """Line for line."""
-    assert (ROOT / "examples/orbit/nginx.conf").read_text() in (ROOT / "docs/orbit/running.md").read_text()
+    assert (ROOT / "examples/orbit/nginx.conf").read_text() in (ROOT / "docs/orbit/operations.md").read_text()

@@ -82,6 +82,7 @@ def test_no_command_skips_forces_or_edits() -> None:
         word
         for name, command in COMMANDS.items()
         for text in (name, *(option for parameter in command.params for option in parameter.opts))
+        if text != "--delete-after-days"  # the retention policy, which keeps every owed event
         for word in text.strip("-").replace("-", " ").split()
     } - {"release"}
     assert "quarantine acknowledge" in COMMANDS
@@ -220,6 +221,23 @@ def test_a_command_does_not_load_what_it_does_not_need(tmp_path: Path) -> None:
     )
     done = finished(Path(sys.executable), ("-c", code), folder=tmp_path, env=None)
     assert done.stdout.split() == ["seapost.cli.commands.migrate"]
+
+
+@pytest.mark.parametrize("name", ["seapost", "orbit", "oceanway"])
+def test_the_version_loads_no_command_and_no_driver(tmp_path: Path, name: str) -> None:
+    """A command, and what it depends on, is imported only when it runs."""
+    code = (
+        f"import sys; from {name}.cli.main import run; run(['--version']);"
+        " print([name for name in sys.modules if '.cli.commands.' in name or name in ('psycopg', 'pydantic')])"
+    )
+    done = finished(Path(sys.executable), ("-c", code), folder=tmp_path, env=None)
+    assert done.stdout.split()[::2] == [name, "[]"]
+
+
+def test_importing_the_package_alone_gives_its_modules(tmp_path: Path) -> None:
+    """A program need not import a module that one of the top-level names brings along."""
+    code = "import seapost; print(seapost.model.errors.Reject is seapost.Reject, 'append' in vars(seapost))"
+    assert finished(Path(sys.executable), ("-c", code), folder=tmp_path, env=None).stdout == "True True\n"
 
 
 @pytest.mark.req("MET-05")

@@ -181,6 +181,26 @@ async def test_a_connection_that_closed_during_a_pause_is_not_used():
         await client.aclose()
 
 
+async def test_a_surplus_response_answers_no_later_request():
+    """A server that follows each refusal with a 200, as a handler does that forgets to return."""
+    writers = []
+
+    async def serve(reader, writer):
+        writers.append(writer)
+        while await read_request(reader):
+            writer.write(response(b"", status="500 Internal Server Error"))
+
+    async with peer(serve) as url:
+        client = CheckedClient(url, LOOPBACK, idle_max=1)
+        statuses = [await fetch(client, url)]
+        writers[0].write(response(b""))
+        for _ in range(5):  # the event loop reads it
+            await asyncio.sleep(0)
+        statuses += [await fetch(client, url), await fetch(client, url)]
+        await client.aclose()
+    assert (statuses, len(writers)) == ([500, 500, 500], 3)
+
+
 @pytest.mark.req("F86")
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])
 async def test_a_refused_address_gets_no_connection(host):

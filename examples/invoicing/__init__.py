@@ -1,0 +1,1 @@
+"""Invoices with reminders, monthly statements and webhooks to each customer's own endpoints."""

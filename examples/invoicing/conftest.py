@@ -1,0 +1,3 @@
+"""Enables the fixtures of `seapost.testing`."""
+
+pytest_plugins = ["seapost.testing.plugin"]

@@ -1,0 +1,95 @@
+"""Tenants take turns at an inbox's slow handlers and effects (F23)."""
+
+import asyncio
+from dataclasses import replace
+from threading import Event
+
+import pytest
+
+from seapost import Inbox
+from seapost.model.outcome import Acknowledged
+from seapost.transport.inprocess import InProcessTransport
+from tests.kit.consumer import NAME, PAID, Paid, claim, consumer
+from tests.kit.eventually import eventually_async
+
+pytestmark = pytest.mark.req("F23")
+
+
+def claims_of(tenant, count):
+    """So many deliveries whose payload names their tenant."""
+    owner = {"tenantKind": "organization", "tenantId": tenant, "workspaceId": "main"}
+    return [claim(PAID, tenant, tenant=owner) for _ in range(count)]
+
+
+async def check_turns(database, inbox, started):
+    """Two events at the end of a call start before most of the 20 that another tenant has ahead of them."""
+    async with consumer(database, inbox=inbox) as running:
+        claims = [*claims_of("loud", 20), *claims_of("quiet", 2)]
+        outcomes = await InProcessTransport(running.receiving.receive).deliver(claims, timeout_seconds=60)
+    assert all(isinstance(outcome, Acknowledged) for outcome in outcomes), outcomes
+    assert (len(started), started[:10].count("quiet")) == (22, 2)
+
+
+async def test_effects(database):
+    """With one effect at a time."""
+    inbox, started = Inbox(NAME), []
+
+    @inbox.effect(Paid, concurrency=1)
+    async def post(event):
+        started.append(event.do)
+
+    await check_turns(database, inbox, started)
+
+
+async def test_handlers(database):
+    """With handlers that wait for a connection."""
+    inbox, started = Inbox(NAME, transaction_per_event=True), []
+
+    @inbox.consumer(Paid)
+    async def book(_, event):
+        started.append(event.do)
+        await asyncio.sleep(0.01)
+
+    await check_turns(database, inbox, started)
+
+
+def limited(tenant, count):
+    """The same, as claimed under a limit."""
+    return [replace(one, tenant=f"organization/{tenant}") for one in claims_of(tenant, count)]
+
+
+async def test_plain_handlers_share_no_transaction_under_a_limit(database):
+    """A split would start an event again while its first thread still runs."""
+    inbox, transactions = Inbox(NAME), []
+
+    @inbox.consumer(Paid)
+    def book(transaction, _):
+        transactions.append(transaction.execute("select txid_current()").fetchone())
+
+    async with consumer(database, inbox=inbox) as running:
+        await InProcessTransport(running.receiving.receive).deliver(limited("a", 20), timeout_seconds=60)
+    assert len(set(transactions)) == len(transactions) == 20
+
+
+async def test_timed_out_handlers_give_up_their_connections_under_a_limit(database):
+    """Two of four connections are held by handlers that have timed out, and two by their tenant's next events."""
+    inbox, started, released = Inbox(NAME), [], Event()
+
+    @inbox.consumer(Paid)
+    def book(_, event):
+        started.append(event.do)
+        if event.do == "slow":
+            released.wait(120)
+
+    async with consumer(database, inbox=inbox, wait_seconds=60) as running:
+        deliver = InProcessTransport(running.receiving.receive).deliver
+        try:
+            while len(started) < 2:
+                await deliver(limited("slow", 1), timeout_seconds=0.3)
+            later = asyncio.create_task(deliver(limited("slow", 2), timeout_seconds=100))
+            await eventually_async(lambda: len(started) == 4)
+            (outcome,) = await deliver(limited("quick", 1), timeout_seconds=20)
+        finally:
+            released.set()
+        await later
+    assert isinstance(outcome, Acknowledged)

@@ -1,0 +1,58 @@
+"""The action of a periodic event. Its ticks are sales like any other, so every other check covers them."""
+
+from __future__ import annotations
+
+from contextlib import asynccontextmanager
+from datetime import UTC, datetime, time
+
+import seapost
+from seapost.database.pool import open_pool
+from seapost.runtime.ticking import ticking
+from tests.kit.eventually import eventually
+from tests.operations.model import action
+from tests.operations.oracle import Event
+from tests.operations.streams import ROLE, Streams
+
+_IS_AHEAD = "select next_at > seapost.clock_now() from seapost.schedule"
+
+
+class Ticks(Streams):
+    """Two processes run one schedule, after whatever restores, purges and deployments came before."""
+
+    @action(1, when=lambda self: not hasattr(self, "proofs"))
+    def tick(self):
+        """Let midnight pass. Of the days without a process, only the last gets its tick."""
+        site, step = self.site, self.step + 1
+        clock = seapost.Application("clock")
+        clock.event(self.event_class)
+        event = self.event_class(step=step, amounts={"cents": step * 100})
+        clock.periodic("daily", "0 0 * * *", event, missed="latest")
+
+        @asynccontextmanager
+        async def processes():
+            async with open_pool(site.databases["producer"].dsn, part="ticks", size_max=2) as pool:
+                async with pool.connection() as connection:
+                    await clock.schedules[0].declare(connection, "apply")
+                site.go_to(site.day + 1)
+                async with ticking(pool, [clock]), ticking(pool, [clock]):
+                    yield
+
+        self.processes.enter("ticks", processes())
+        try:
+            eventually(lambda: site.rows("producer", _IS_AHEAD) == [(True,)])
+        finally:
+            self.processes.stop("ticks")
+        found = site.rows(
+            "producer",
+            "select event_id, occurred_at from seapost.event"
+            " where convert_from(envelope, 'UTF8')::jsonb #> '{payload,step}' = to_jsonb(%s::int)",
+            step,
+        )
+        assert [at for _, at in found] == [datetime.combine(site.now(), time(), UTC)], f"ticks: {found}"
+        self.step = step
+        self.oracle.commit(Event(step, str(found[0][0]), found[0][0], site.day, site.day), self.release.routed)
+        self.oracle.unnumbered |= {(one, step) for one in self.unreconciled["producer"]}
+        if self._subscriber:
+            self._feed.outbox.owed.add((ROLE, step))
+            if self._was_restored:
+                self._feed.unnumbered.add((ROLE, step))
