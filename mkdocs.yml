@@ -86,6 +86,7 @@ nav:
       - guides/projections.md
       - guides/testing.md
       - guides/migrate-an-outbox.md
+      - guides/extending.md
   - Operations:
       - operations/production.md
       - operations/postgresql.md
@@ -113,12 +114,9 @@ nav:
       - benchmarks/results.md
       - benchmarks/scaling.md
       - benchmarks/method.md
-  - Verification:
-      - verification/testing.md
-      - verification/field-cases.md
+  - Verification: verification/testing.md
   - Orbit:
       - Overview and tutorial: orbit/overview.md
-      - orbit/running.md
       - orbit/sdk.md
       - orbit/operations.md
       - orbit/api.md
@@ -128,16 +126,21 @@ nav:
   - OceanWay:
       - oceanway/overview.md
       - oceanway/api.md
+      - oceanway/gateway.md
       - oceanway/prices.md
       - oceanway/accounts.md
       - oceanway/import.md
-      - oceanway/metering.md
       - oceanway/billing.md
       - oceanway/operations.md
-      - oceanway/console.md
       - CLI: reference/oceanway-cli.md
   - Design:
       - decisions/index.md
       - Outbox specification: spec/outbox.md
       - Orbit specification: spec/subscriptions.md
+      - spec/delivery.md
+      - spec/projections.md
+      - spec/orbit.md
+      - spec/oceanway.md
+      - spec/verification.md
+      - spec/field-cases.md
       - spec/by-design.md

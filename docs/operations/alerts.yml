@@ -83,6 +83,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The code and the routes to {{ $labels.destination }} differ. seapost status shows what to run.
+      - alert: SeapostPeriodicEventLate
+        expr: max by (job) (seapost_late_schedules) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A periodic event is not being appended. seapost status shows why.
       - alert: SeapostStreamGap
         expr: max by (job, stream) (seapost_stream_state{state="gap"}) == 1
         labels: {severity: critical}
