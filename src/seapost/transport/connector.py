@@ -30,6 +30,9 @@ KEEPALIVE_SECONDS: Final = 4.0
 SENDING: Final[ContextVar[Post]] = ContextVar("seapost_sending")
 """The request for which the current task asks for a connection."""
 
+_USED: Final[ContextVar[asyncio.Transport]] = ContextVar("seapost_used")
+"""The connection that the current task got last."""
+
 _log = get_logger("seapost.transport.connector")
 
 
@@ -102,6 +105,7 @@ class CheckedConnector(aiohttp.TCPConnector):
         self._idle_max = idle_max
         self._idle: dict[asyncio.Transport, None] = {}
         self._busy: set[asyncio.Transport] = set()
+        self._refused: set[asyncio.Transport] = set()
         self._answered_at = time.monotonic()
         self._answer_twice: deque[tuple[str | None, int | None]] = deque(maxlen=1_024)
 
@@ -127,6 +131,7 @@ class CheckedConnector(aiohttp.TCPConnector):
         if (transport := connection.transport) is not None:
             self._idle.pop(transport, None)
             self._busy.add(transport)
+            _ = _USED.set(transport)
             connection.add_callback(partial(self._released, transport))
         req.headers.update(post.late_headers())
         post.is_sent = True
@@ -135,6 +140,8 @@ class CheckedConnector(aiohttp.TCPConnector):
     def answered(self, status: int) -> None:
         """Note that the server has sent a response."""
         self._answered_at = time.monotonic()
+        if status >= HTTPStatus.MULTIPLE_CHOICES and (transport := _USED.get(None)) is not None:
+            self._refused.add(transport)
         if status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE:  # the server may not have read the body, and will close
             self._trim(0)
 
@@ -148,6 +155,7 @@ class CheckedConnector(aiohttp.TCPConnector):
         """A response that nobody asked for would pass as that of the next request, and acknowledge its event.
 
         A server's next such response may come later than our next request, so its connections are never reused.
+        Nor is any connection after a refusal: a handler that forgets to return there goes on to send its 200.
         """
         server = (req.url.host, req.url.port)
         if server in self._answer_twice:
@@ -156,7 +164,8 @@ class CheckedConnector(aiohttp.TCPConnector):
             self._answer_twice.append(server)
             _log.warning("a server sent more than one response; each request now gets a new connection", host=server[0])
             return False
-        return connection.transport is not None and not _has_input(connection.transport)
+        transport = connection.transport
+        return transport is not None and transport not in self._refused and not _has_input(transport)
 
     def _released(self, transport: asyncio.Transport) -> None:
         self._busy.discard(transport)
@@ -167,6 +176,7 @@ class CheckedConnector(aiohttp.TCPConnector):
         """Abort the surplus, and what aiohttp has closed: that stays open while the server reads nothing."""
         kept = [transport for transport in reversed(self._idle) if not transport.is_closing()][:count_max]
         dropped, self._idle = self._idle.keys() - kept, dict.fromkeys(reversed(kept))
+        self._refused &= self._idle.keys() | self._busy
         for transport in dropped:
             _abort(transport)
 

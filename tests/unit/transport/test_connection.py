@@ -201,6 +201,22 @@ async def test_a_surplus_response_answers_no_later_request():
     assert (statuses, len(writers)) == ([500, 500, 500], 3)
 
 
+async def test_a_late_surplus_response_after_a_refusal_answers_no_request():
+    """The 200 is so late that it arrives after the next request of that connection."""
+
+    async def serve(reader, writer):
+        await read_request(reader)
+        writer.write(response(b"", status="500 Internal Server Error"))
+        if await read_request(reader):
+            writer.write(response(b""))
+
+    async with peer(serve) as url:
+        client = CheckedClient(url, LOOPBACK, idle_max=1)
+        statuses = [await fetch(client, url) for _ in range(3)]
+        await client.aclose()
+    assert statuses == [500, 500, 500]
+
+
 @pytest.mark.req("F86")
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])
 async def test_a_refused_address_gets_no_connection(host):
