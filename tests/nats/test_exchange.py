@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+from dataclasses import replace
 from functools import partial
 
 import pytest
@@ -49,6 +50,21 @@ async def test_conformance(deployment, check):
     """NATS passes the published suite, whose requests and results exceed this server's `max_payload`."""
     deployment.name = "conformance"
     await check(deployment.connected)
+
+
+@pytest.mark.req("F23")
+async def test_the_consumer_learns_of_a_limit_per_tenant(deployment):
+    """It then gives each plain handler its own transaction."""
+    seen = []
+
+    async def receive(request):
+        seen.append(request.has_tenant_limit)
+        return [APPLIED]
+
+    async with deployment.transport() as transport, deployment.listener(receive):
+        for tenant in (None, "organization/a"):
+            assert await transport.deliver([replace(claim(), tenant=tenant)], timeout_seconds=30) == [APPLIED]
+    assert seen == [False, True]
 
 
 @pytest.mark.req("BRK-01", "BRK-04", "BRK-05")

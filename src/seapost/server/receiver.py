@@ -51,6 +51,7 @@ from seapost.transport.headers import (
     DELIVERIES_MAX,
     ERROR_TEXT_BYTES,
     PROGRESS,
+    TENANT_LIMIT,
     TIMEOUT,
     downgrade,
     positive_integer,
@@ -215,7 +216,10 @@ class _Receiver:
                 send(line)
 
         on_progress = None if send is None else partial(report, send)
-        outcomes = await receiving.receive(replace(request, timeout_seconds=seconds, on_progress=on_progress))
+        is_limited = headers.get(TENANT_LIMIT) == "1"
+        outcomes = await receiving.receive(
+            replace(request, timeout_seconds=seconds, on_progress=on_progress, has_tenant_limit=is_limited)
+        )
         return wire.encode_response(request, downgrade(outcomes, codes), text_bytes_max=capacity)
 
     async def _read(self, _slot: Slot, claims: TokenClaims | None, body: bytes) -> bytes:

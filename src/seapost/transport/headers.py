@@ -24,6 +24,9 @@ PROGRESS: Final = "seapost-progress"
 ERROR_TEXT_BYTES: Final = "seapost-error-text-bytes"
 """Request: the caller accepts a `message` and a `traceback` of this many bytes of JSON in each failed result."""
 
+TENANT_LIMIT: Final = "seapost-tenant-limit"
+"""Request: with the value 1, the destination limits how many deliveries of one tenant run at once."""
+
 DELIVERIES_MAX: Final = "seapost-deliveries-max"
 """Response: the request was refused because it had more deliveries than this."""
 

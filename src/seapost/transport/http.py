@@ -37,6 +37,7 @@ from seapost.transport.headers import (
     ERROR_TEXT_BYTES,
     OPTIONAL_CODES,
     PROGRESS,
+    TENANT_LIMIT,
     TIMEOUT,
     positive_integer,
 )
@@ -254,6 +255,8 @@ class HttpTransport:
             headers[ERROR_TEXT_BYTES] = str(capacity)
         if request.on_progress is not None:
             headers[PROGRESS] = "1"
+        if request.has_tenant_limit:
+            headers[TENANT_LIMIT] = "1"
         if self._signer is not None:
             bearer = self._signer.mint(
                 audience=request.consumer_name,

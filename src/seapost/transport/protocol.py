@@ -72,7 +72,7 @@ class DeliveryRequest:
         definitions: the canonical bytes of delivery sets that the consumer has asked for.
         revisions: the unrouted revisions that a projection has asked for.
         on_progress: takes the consumer's reports about a slow call. It is not part of the wire form.
-        has_tenant_limit: the destination has `tenant_concurrency`. It is not part of the wire form either.
+        has_tenant_limit: the destination has `tenant_concurrency`. Transports send this beside the body.
     """
 
     destination: str

@@ -1,13 +1,17 @@
 """Tenants take turns at an inbox's slow handlers and effects (F23)."""
 
 import asyncio
+from contextlib import aclosing
 from dataclasses import replace
 from threading import Event
 
+import httpx
 import pytest
 
 from seapost import Inbox
 from seapost.model.outcome import Acknowledged
+from seapost.server.receiver import create_app
+from seapost.transport.http import HttpTransport
 from seapost.transport.inprocess import InProcessTransport
 from tests.kit.consumer import NAME, PAID, Paid, claim, consumer
 from tests.kit.eventually import eventually_async
@@ -58,7 +62,8 @@ def limited(tenant, count):
     return [replace(one, tenant=f"organization/{tenant}") for one in claims_of(tenant, count)]
 
 
-async def test_plain_handlers_share_no_transaction_under_a_limit(database):
+@pytest.mark.parametrize("is_remote", [False, True])
+async def test_plain_handlers_share_no_transaction_under_a_limit(database, is_remote):
     """A split would start an event again while its first thread still runs."""
     inbox, transactions = Inbox(NAME), []
 
@@ -67,7 +72,12 @@ async def test_plain_handlers_share_no_transaction_under_a_limit(database):
         transactions.append(transaction.execute("select txid_current()").fetchone())
 
     async with consumer(database, inbox=inbox) as running:
-        await InProcessTransport(running.receiving.receive).deliver(limited("a", 20), timeout_seconds=60)
+        transport = InProcessTransport(running.receiving.receive)
+        if is_remote:
+            asgi = httpx.ASGITransport(app=create_app([running.receiving], verifier=None))
+            transport = HttpTransport("http://receiver.example", signer=None, transport=asgi)
+        async with aclosing(transport):
+            await transport.deliver(limited("a", 20), timeout_seconds=60)
     assert len(set(transactions)) == len(transactions) == 20
 
 

@@ -22,6 +22,7 @@ from seapost.transport.nats.channel import RECONNECT_SECONDS, Channel, Channels
 from seapost.transport.nats.connection import RETRY_SECONDS, describe
 from seapost.transport.nats.messages import (
     BODY_BYTES_MAX,
+    LIMIT_MARK,
     PROGRESS_SUFFIX,
     READ_PREFIX,
     TEXT_BYTES_MAX,
@@ -184,8 +185,9 @@ class NatsListener:
                 _log.warning(LogEvent.REQUEST_FAILED, destination=self._connection.address.destination, exc_info=error)
                 self._has_failed = True
                 return b"{}"
-        request = decode_request(body, body_bytes_max=BODY_BYTES_MAX)
-        capacity = TEXT_BYTES_MAX if TEXT_MARK in channel.peer.result().rpartition(".")[2] else 0
+        marks = channel.peer.result().rpartition(".")[2]
+        request = replace(decode_request(body, body_bytes_max=BODY_BYTES_MAX), has_tenant_limit=LIMIT_MARK in marks)
+        capacity = TEXT_BYTES_MAX if TEXT_MARK in marks else 0
 
         def report(progress: Progress) -> None:
             slot.observe(request, progress)

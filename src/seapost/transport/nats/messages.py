@@ -23,6 +23,8 @@ READ_PREFIX: Final = b"read "
 PROGRESS_SUFFIX: Final = "-progress"
 TEXT_MARK: Final = "-text"
 """In the last token of a subject: its owner accepts failures' messages and tracebacks in results."""
+LIMIT_MARK: Final = "-limit"
+"""In the last token of a dispatcher's subject: the destination has `tenant_concurrency`."""
 TEXT_BYTES_MAX: Final = 16_000
 
 

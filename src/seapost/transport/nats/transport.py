@@ -93,7 +93,8 @@ class NatsTransport:
     async def _call(
         self, request: DeliveryRequest, deadline: Deadline, on_progress: OnProgress | None = None
     ) -> Sequence[Outcome]:
-        with self._channels.open(on_progress and partial(_pass_on, request, on_progress)) as channel:
+        on_report = on_progress and partial(_pass_on, request, on_progress)
+        with self._channels.open(on_report, is_limited=request.has_tenant_limit) as channel:
             exchange = _Exchange(self._channels, self._stream, channel, encode_request(request), deadline)
             answer = await exchange.find_consumer() or await exchange.results()
         if isinstance(answer, bytes):
