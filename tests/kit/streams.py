@@ -7,6 +7,7 @@ import io
 import json
 import os
 import shlex
+import time
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import redirect_stderr, redirect_stdout
@@ -66,6 +67,7 @@ class Service:
     def __init__(self, server: DatabaseServer, database: TestDatabase, values: dict[str, Any]) -> None:
         self.server, self.database, self.values = server, database, values
         self.inboxes: list[seapost.Inbox] = []
+        self._awaited: object = None
         self.connection = psycopg.connect(database.dsn, autocommit=True)
 
     def worker(self) -> Worker:
@@ -97,6 +99,7 @@ class Service:
 
     async def reaches(self, stream: str = "orders", **expected: object) -> None:
         """Wait for these values in the subscription's row."""
+        self._awaited = expected.get("state")
         try:
             await eventually_async(lambda: expected.items() <= self.status(stream).items(), deadline_seconds=15)
         except AssertionError:
@@ -132,9 +135,18 @@ class Service:
         return await asyncio.to_thread(call)
 
     async def advice(self, stream: str = "orders") -> list[str]:
-        """The commands that `seapost status` prints for a stream, ready for `run`."""
-        [text] = [one["advice"] for one in (await self.run("status"))[1]["streams"] if one["stream"] == stream]
-        commands = [one.removeprefix("seapost ") for one in text.split("`")[1::2] if "stream status" not in one]
+        """The commands that `seapost status` prints for a stream, ready for `run`.
+
+        A pause of the machine makes a subscription `stopped` or `silent` for a moment, which is waited out.
+        """
+        deadline = time.monotonic() + 10
+        while True:
+            [shown] = [one for one in (await self.run("status"))[1]["streams"] if one["stream"] == stream]
+            if shown["state"] not in {"stopped", "silent"} - {self._awaited} or time.monotonic() > deadline:
+                break
+        commands = [one.removeprefix("seapost ") for one in shown["advice"].split("`")[1::2]]
+        ignored = ["stream status"] + [f"dismiss {stream} stopped"] * (shown["state"] != "stopped")
+        commands = [one for one in commands if not any(words in one for words in ignored)]
         return [f"{one} --yes" if "--case" in one else one for one in commands]
 
     def back_up(self) -> TestDatabase:

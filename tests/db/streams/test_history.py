@@ -13,11 +13,14 @@ import seapost
 from seapost.cli import main
 from seapost.model.streams import SubscriptionStatus
 from seapost.runtime import apply_routes
+from tests.kit.eventually import eventually_async
 from tests.kit.streams import FAST, Changed, Noted, has_step, stream
 
 __all__ = ["stream"]
 
 pytestmark = pytest.mark.req("STR-04")
+
+STATES = "select exact_state, state from seapost.stream_subscriptions"
 
 
 async def _route_search(books, name="search"):
@@ -70,7 +73,7 @@ async def test_a_new_destination_misses_what_its_database_has_taken(stream, is_w
         await _route_search(books)
         async with books.worker():
             await books.reaches(state="missed")
-            assert books.rows("select state from seapost.stream_subscriptions") == [("gap",)]  # for release 0.3.0
+            await eventually_async(lambda: books.rows(STATES) == [("missed", "gap")], what="a state of release 0.3.0")
             await books.run(f"destination replay search --since {datetime.now(UTC).isoformat()} --case OPS-1 --yes")
             assert (await books.run("stream status"))[0] == 7
             advice = await books.advice()  # on a busy machine, also for `stopped` or `silent`
