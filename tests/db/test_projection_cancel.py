@@ -1,5 +1,6 @@
 """Projections, rebuilds and proofs go on past a cancelled event, in the producer's database and in another."""
 
+from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
 from functools import partial
 
@@ -64,6 +65,23 @@ def test_a_cancelled_revision_is_passed_over(database, kernel, request, place):
         covered = producers.consult(view.connection, projection)
         assert prove(view.connection, projection, producers=covered, rehash=True).result == COMPLETE
     assert view.rows(GAPS) == []
+
+
+@pytest.mark.parametrize("seconds", [4, 5])
+@pytest.mark.parametrize("modes", [["immediate"], ["immediate", "immediate"], ["immediate", "deferred", "immediate"]])
+def test_set_constraints_does_not_end_the_check_at_commit(database, kernel, modes, seconds):
+    """Django's `check_constraints` runs it. The event that is due first is cancelled second."""
+    route_others(kernel)
+    clock, envelopes = Clock(kernel.connection), movements("a1 b1 c1")
+    kernel.run(APPEND, envelopes, [clock.now + timedelta(seconds=one) for one in (60, 5, 60)])
+    with database.connect("producer") as connection:
+        assert {Kernel(connection).value(CANCEL, builders.event_id_of(one)) for one in envelopes} == {"cancelled"}
+        for mode in modes:
+            connection.execute(f"set constraints all {mode}")
+        clock.advance(seconds)
+        with pytest.raises(psycopg.errors.SerializationFailure) if seconds == 5 else nullcontext():
+            connection.commit()
+    assert kernel.value("select count(*) from seapost.cancelled_events") == (0 if seconds == 5 else 3)
 
 
 def test_an_event_that_a_rebuild_can_read_is_not_cancelled(database, kernel):

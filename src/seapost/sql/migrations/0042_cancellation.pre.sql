@@ -25,8 +25,12 @@ create trigger keep_rows before delete on seapost.cancellation
     for each row when (old.cancelled_at is not null and not seapost.guard_is_expiring())
     execute function seapost.refuse_change();
 create trigger keep before truncate on seapost.cancellation for each statement execute function seapost.refuse_change();
-create constraint trigger in_time after update on seapost.cancellation deferrable initially deferred
-    for each row when (old.commit_by is null and new.commit_by is not null)
+create constraint trigger in_time after update of commit_by on seapost.cancellation deferrable initially deferred
+    for each row when (new.commit_by is not null)
+    execute function seapost.guard_cancelled_in_time();
+create constraint trigger in_time_probe after update of replaced_by on seapost.cancellation
+    deferrable initially deferred
+    for each row when (old.commit_by is not null)
     execute function seapost.guard_cancelled_in_time();
 
 alter table seapost.delivery_generation  -- null in the generation that ends a cancelled delivery
@@ -36,5 +40,6 @@ alter table seapost.delivery_generation  -- null in the generation that ends a c
 create table seapost.stream_cancellation (  -- cancelled revisions that a stream's manifests have yet to list
     event_id uuid not null,
     destination text collate "C" not null,
+    entry text,  -- what another stream's manifest said, if this database only relays the cancellation
     primary key (destination, event_id)
 );

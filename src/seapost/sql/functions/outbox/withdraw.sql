@@ -27,7 +27,6 @@ begin
         return v_state;
     end if;
     v_now := seapost.clock_now();
-    set constraints seapost.in_time deferred;  -- the caller may have made all immediate
     update seapost.cancellation as c
     set cancelled_at = v_now, replaced_by = p_replaced_by,
         commit_by = case when seapost.outbox_is_projected(p_event_id) then (

@@ -87,7 +87,7 @@ begin
         v_document := v_document || jsonb_build_object('chain', seapost.stream_trace(p_stream, v_document));
         perform seapost.stream_note(v_subscription, v_document);
         if v_document ->> 'id' is not null then
-            perform seapost.stream_note_cancelled(v_document);
+            perform seapost.stream_note_cancelled(p_stream, v_document);
             perform seapost.stream_reread(v_subscription, v_document, v_first, v_kinds.names, v_kinds.ignored);
         end if;
     end loop;
