@@ -99,7 +99,7 @@ class Service:
 
     async def reaches(self, stream: str = "orders", **expected: object) -> None:
         """Wait for these values in the subscription's row."""
-        self._awaited = expected.get("state")
+        self._awaited = "stopped" if expected.get("is_stopped") else expected.get("state")
         try:
             await eventually_async(lambda: expected.items() <= self.status(stream).items(), deadline_seconds=15)
         except AssertionError:
@@ -145,7 +145,7 @@ class Service:
             if shown["state"] not in {"stopped", "silent"} - {self._awaited} or time.monotonic() > deadline:
                 break
         commands = [one.removeprefix("seapost ") for one in shown["advice"].split("`")[1::2]]
-        ignored = ["stream status"] + [f"dismiss {stream} stopped"] * (shown["state"] != "stopped")
+        ignored = ["stream status"] + [f"dismiss {stream} stopped"] * (self._awaited != "stopped")
         commands = [one for one in commands if not any(words in one for words in ignored)]
         return [f"{one} --yes" if "--case" in one else one for one in commands]
 
