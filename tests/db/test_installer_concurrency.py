@@ -75,6 +75,26 @@ def test_a_blocked_installer_gives_up_and_names_who_blocks(
     assert migrate(empty_database.dsn, tree=sql_files.tree, lock_timeout_seconds=0.5).number_after == 3
 
 
+@pytest.mark.req("F63")
+@pytest.mark.parametrize("changed", ["table", "index", "view"])
+def test_an_upgrade_does_not_deadlock_with_a_running_transaction(empty_database, sql_files, sessions, changed):
+    """The application uses two relations in the opposite order. Both it and the upgrade commit."""
+    sql_files.write("migrations/0002_other.pre.sql", "create table fake.other (id int);\n")
+    sql_files.write("views/ones.sql", "-- Purpose: a test.\ncreate view fake.ones as select 1 as one;\n")
+    migrate(empty_database.dsn, tree=sql_files.tree)
+    second = {"table": "alter table fake.other add more int;", "index": "create index on fake.other (id);", "view": ""}
+    sql_files.write("migrations/0003_more.pre.sql", f"alter table fake.thing add more int;\n{second[changed]}\n")
+    sql_files.write("views/ones.sql", "-- Purpose: a test.\ncreate view fake.ones as select 1 as one, 2 as two;\n")
+    (application,) = sessions(empty_database, 1)
+    application.execute("table fake.ones" if changed == "view" else "insert into fake.other values (1)")
+    with empty_database.connect(autocommit=True) as observer, ThreadPoolExecutor(1) as pool:
+        running = pool.submit(migrate, empty_database.dsn, tree=sql_files.tree, lock_timeout_seconds=60)
+        eventually_row(observer, MIGRATE_SESSION)
+        application.execute("insert into fake.thing values (1, 'open')")
+        application.commit()
+        assert running.result(60).number_after == 3
+
+
 @pytest.mark.req("F62")
 def test_a_killed_installer_leaves_the_old_state(
     empty_database: TestDatabase, sql_files: SqlFiles, sessions: SessionFactory

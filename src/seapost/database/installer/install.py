@@ -29,6 +29,7 @@ from seapost.database.installer.report import MigrationReport
 from seapost.database.installer.server import check_server, ensure_roles, take_ownership
 from seapost.database.installer.state import SchemaState, execute_text, read_as_owner, read_state
 from seapost.database.installer.statements import split
+from seapost.database.installer.table_locks import lock_tables
 from seapost.database.installer.tree import SchemaBundle, SqlTree, packaged_tree, read_tree
 from seapost.database.pool import part_dsn, refuse_pooler
 from seapost.database.sessions import SessionOptions, connect
@@ -166,10 +167,11 @@ class _Installation:
                     self._run_step(migration)
                 continue
             with self._transaction(self._plan.repairs if position == 0 else ()):
+                is_last = position == len(segments) - 1
                 if position == 0:
                     self._prepare()
-                self._migrate(segment)
-                if position == len(segments) - 1:
+                self._migrate(segment, self._plan.objects.dropped_views if is_last else ())
+                if is_last:
                     superseded = self._replace_objects(state)
         self._run_post(self._plan.with_superseded(superseded))
         return superseded
@@ -224,7 +226,10 @@ class _Installation:
             execute_text(self._connection, one.text, one.label)
         records.record_objects(self._connection, self._tree, self._plan.first_functions)
 
-    def _migrate(self, migrations: Sequence[Migration]) -> None:
+    def _migrate(self, migrations: Sequence[Migration], views: Sequence[str] = ()) -> None:
+        """Run the files. `views` are replaced later in this transaction."""
+        texts = [migration.text for migration in migrations]
+        lock_tables(self._connection, self._tree.schema, texts, views, self._lock_timeout_seconds)
         for migration in migrations:
             execute_text(self._connection, migration.text, migration.label)
             records.record_migration(self._connection, self._tree, migration, finished=True)
