@@ -39,7 +39,8 @@ begin
         raise exception using errcode = 'OW001', message = 'usage: the run is undone; correct the one that replaced it';
     elsif v_outcome in ('failed', 'expired') then
         raise exception using errcode = 'OW001',
-            message = format('usage: the run has %s; record the usage under a new ID', v_outcome);
+            message = format('usage: the run has %s; record the usage under %s', v_outcome,
+                case v_outcome when 'expired' then 'the same ID with bill_expired=True' else 'a new ID' end);
     elsif p_is_correction and v_count = 0 then
         raise exception using errcode = 'OW001', message = 'usage: the run has no report to correct';
     elsif not p_is_correction and v_count > 0 then
