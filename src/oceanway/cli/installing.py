@@ -44,8 +44,10 @@ def prepare(
 
     Raises:
         ContractError: the release routes an event to anything but the four consumers (SET-09, SET-10).
-        InvalidSetting: the login roles belong to another installation; nothing was changed.
+        InvalidSetting: the server is empty, or the login roles belong to another installation; nothing was changed.
     """
+    if server is not None and not server.strip():  # libpq would choose its default server
+        raise InvalidSetting("--server: must not be empty; give a connection string, such as postgresql:///postgres.")
     check_definition(release().definition(VERSION))
     trusted = [read_public_key(path) for path in grant_keys]
     login_prefix = _login_prefix(file, server, prefix)
