@@ -182,7 +182,7 @@ class Billing(CustomLogger):
         request.attempts.append(attempt)  # before the hold, which is released if the caller hangs up meanwhile
         _ATTEMPT.set(attempt)
         try:
-            await self._biller.admit(call, requests.limits(kwargs, output_tokens, has_output=kind in GENERATING))
+            await self._biller.admit(call, requests.limits(kwargs, kind, output_tokens, _kept(kwargs)))
         except Refusal as refusal:
             request.refusal, attempt.is_finished = refusal, True
 
@@ -308,6 +308,16 @@ def _may_omit_usage(kwargs: Mapping[str, Any]) -> bool:
     if options := kwargs.get("stream_options"):
         return options.get("include_usage") is not True
     return proxy.general_settings.get("always_include_stream_usage") is False
+
+
+def _kept(kwargs: Mapping[str, Any]) -> list[str] | None:
+    """The chat parameters that `drop_params` leaves in a call, or None if it is off."""
+    if not (kwargs.get("drop_params") or litellm.drop_params):
+        return None
+    with suppress(litellm.BadRequestError):  # an unknown provider
+        model, provider, *_ = litellm.get_llm_provider(str(kwargs.get("model")), kwargs.get("custom_llm_provider"))
+        return litellm.get_supported_openai_params(model, provider) or []
+    return []
 
 
 def _deployment(kwargs: Mapping[str, Any]) -> tuple[list[str], int | None]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from hashlib import sha256
 from typing import Any, Final, cast
 
@@ -14,6 +14,11 @@ MEDIUM_TOKENS: Final = 2_000
 
 _PROMPT: Final = ("messages", "input", "system", "instructions", "tools", "functions", "response_format")
 _OUTPUT_LIMITS: Final = ("max_tokens", "max_completion_tokens", "max_output_tokens")
+_ROUTE_LIMITS: Final = {  # each route's own limits, and the chat parameter that LiteLLM translates each to
+    "acompletion": {"max_tokens": "max_tokens", "max_completion_tokens": "max_completion_tokens"},
+    "aresponses": {"max_output_tokens": "max_tokens"},
+    "anthropic_messages": {"max_tokens": "max_tokens"},
+}
 _BILLED_BY: Final = frozenset({"model", "models", "n", "stream", "stream_options", "background"})
 _IDENTITIES: Final = {"key_alias": "key_alias", "team": "team_id", "user": "user_id"}
 
@@ -55,11 +60,18 @@ def refuse_overrides(request: Mapping[str, Any]) -> None:
         raise Refusal(400, "not_billable", f"extra_body.{names[0]}: affects the bill; put it at the top of the request")
 
 
-def limits(request: Mapping[str, Any], model_output_tokens: int | None, *, has_output: bool) -> dict[str, int]:
-    """The estimate for a call: a token for every three bytes of its prompt, and all the output that it allows."""
+def limits(
+    request: Mapping[str, Any], route: str, model_output_tokens: int | None, kept: Collection[str] | None = None
+) -> dict[str, int]:
+    """The estimate for a call: a token for every three bytes of its prompt, and all the output that it allows.
+
+    Only a limit that reaches the provider counts. `kept` are the chat parameters that `drop_params` leaves, if set.
+    """
     found = {"input_tokens": 8 + _tokens([request.get(name) for name in _PROMPT])}
-    if has_output:
-        asked = max(_count(request.get(name)) for name in _OUTPUT_LIMITS)
+    if own := _ROUTE_LIMITS.get(route):
+        dropped = str(request.get("additional_drop_params"))  # under any name, because translation renames a limit
+        sent = [] if any(name in dropped for name in _OUTPUT_LIMITS) else own
+        asked = max((_count(request.get(name)) for name in sent if kept is None or own[name] in kept), default=0)
         found["output_tokens"] = (asked or model_output_tokens or OUTPUT_TOKENS_DEFAULT) * (
             _count(request.get("n")) or 1
         )

@@ -82,8 +82,28 @@ def test_only_the_master_key_chooses_its_account():
 def test_the_estimate_covers_every_choice_and_ignores_the_size_of_an_image():
     """Without a limit in the request, the model's counts."""
     request = {"input": ["x" * 3000, "data:image/png;base64," + "A" * 10**6], "max_tokens": "100", "n": 3}
-    assert requests.limits(request, 9000, has_output=True) == {"input_tokens": 3009, "output_tokens": 300}
-    assert requests.limits({"max_tokens": -1}, 9000, has_output=True)["output_tokens"] == 9000
+    assert requests.limits(request, "acompletion", 9000) == {"input_tokens": 3009, "output_tokens": 300}
+    assert requests.limits({"max_tokens": -1}, "acompletion", 9000)["output_tokens"] == 9000
+
+
+@pytest.mark.parametrize(
+    ("route", "own"),
+    [
+        ("acompletion", {"max_tokens", "max_completion_tokens"}),
+        ("aresponses", {"max_output_tokens"}),
+        ("anthropic_messages", {"max_tokens"}),
+    ],
+)
+@pytest.mark.parametrize("name", ["max_tokens", "max_completion_tokens", "max_output_tokens"])
+def test_only_a_limit_that_reaches_the_provider_bounds_the_hold(route, own, name):
+    """Another route's limit and a dropped one leave the model's longest answer."""
+
+    def held(kept=None, **more):
+        return requests.limits({name: 5} | more, route, 9000, kept)["output_tokens"]
+
+    expected = 5 if name in own else 9000
+    assert held() == held(["max_tokens", "max_completion_tokens"], additional_drop_params=["seed"]) == expected
+    assert held(["seed"]) == held(additional_drop_params=[name]) == held(additional_drop_params=["max_tokens"]) == 9000
 
 
 def test_a_misspelled_setting_is_an_error():
