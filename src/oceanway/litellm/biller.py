@@ -140,8 +140,7 @@ class Biller:
             if call.review is None and call.usage is not None:
                 call.review = await self._bill(call)
             elif call.review is None:
-                with suppress(NotFound, Conflict):
-                    await self._client.close_run(call.id, outcome="failed")
+                await self._release(call)
             if call.review is not None:
                 await self._list(call)
         except Unavailable:
@@ -151,6 +150,16 @@ class Biller:
             self._spool.put(call, BLOCKED_SECONDS)
         else:
             self._spool.remove(call)
+
+    async def _release(self, call: Call) -> None:
+        """An admission that timed out can still arrive, so an unknown ID is used up by an empty hold."""
+        with suppress(NotFound, Conflict):
+            try:
+                await self._client.close_run(call.id, outcome="failed")
+            except NotFound:
+                with suppress(Conflict, InsufficientFunds, InvalidRequest):  # it has arrived, or is refused too
+                    await self._hold(call, {"input_tokens": 0})
+                await self._client.close_run(call.id, outcome="failed")
 
     async def _bill(self, call: Call) -> str | None:
         """Returns why OceanWay will never accept the usage, or None once it has."""

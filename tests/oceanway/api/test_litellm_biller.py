@@ -2,13 +2,14 @@
 
 import asyncio
 import socket
+from contextlib import suppress
 from datetime import UTC, datetime
 from decimal import Decimal
 from types import SimpleNamespace
 
 import pytest
 
-from oceanway.client import AsyncClient, Client
+from oceanway.client import AsyncClient, Client, Conflict
 from oceanway.litellm import biller, requests, settings
 from oceanway.litellm.requests import Refusal
 from oceanway.litellm.spool import Call
@@ -66,6 +67,22 @@ async def test_usage_from_an_outage_is_billed_once_by_the_next_workers(api, tmp_
         assert [books.account(name).available for name in ("shop", "poor")] == [Decimal("9.1"), Decimal("0.7")]
         assert {run.id for run in books.list_runs(state="expired").runs} == {"killed", "unpriced"}
         assert {path.stem for path in (tmp_path / "review").iterdir()} == {"killed", "unpriced"}
+
+
+async def test_an_admission_that_arrives_after_its_release_holds_nothing(api, tmp_path):
+    """The call was refused when its admission timed out."""
+    async with AsyncClient(api.url, api.key()) as books:
+        await books.publish_prices("m", {"input_tokens": "0.01"})
+        await books.create_account("shop", "USD")
+        await books.top_up("shop", 10, reference="shop")
+        worker = biller.Biller(books, settings.read({"spool": tmp_path}))
+        for call in (_call("late"), _call("stranger", account="unknown"), _call("priceless", price_books=["x"])):
+            worker.finish(call)
+        await asyncio.gather(*worker._reports)
+        with suppress(Conflict):
+            await books.admit("shop", "m", estimate={"input_tokens": 100}, run_id="late", tags={"key": "k"})
+        assert (await books.account("shop")).available == 10
+        assert not any(tmp_path.glob("*.json"))
 
 
 def test_only_the_master_key_chooses_its_account():
