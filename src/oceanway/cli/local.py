@@ -54,7 +54,7 @@ def open_installation(file: Path, dsn: str | None, prefix: str) -> Generator[tup
             databases = _table("databases", {one: server.dsn(f"{prefix}_{one}") for one in Database})
             addresses = _table("addresses", {owner: url_of(listener) for owner, listener in services.items()})
             _replace(file, _with_block(text, databases + addresses))
-        _prepare_when_writable(file, dsn, prefix)
+        _prepare_when_writable(file, dsn or None, prefix)
         yield load_settings(file if file.exists() else None), services
 
 
