@@ -92,7 +92,7 @@ class Check:
         listed = {run.id for run in await self.runs(state="expired")}
         self.faults += oracle.compare(self.made, self.provider.served, runs, listed, self.excused)
         self.expect("requests to other hosts or paths", self.provider.strays, [])
-        billed = [run for run in runs if run.usage is not None]
+        billed = [run for run in runs if run.total]
         served = sum(len(self.provider.served.get(number, ())) for number in self.made)
         say(f"{len(self.made)} calls, {served} answers served, {len(billed)} billed, {len(listed)} listed for review")
         return billed

@@ -32,7 +32,7 @@ def compare(made, served, runs, listed, excused):
     for number in made.keys() | by_call.keys():
         account, kind = made.get(number, (None, "refused"))
         owed = Counter((account, one.model, cost(one)) for one in served.get(number, ()))
-        billed = Counter((run.account, run.price_book, run.total) for run in by_call[number] if run.usage is not None)
+        billed = Counter((run.account, run.price_book, run.total) for run in by_call[number] if run.total)
         reviews = sum(run.id in listed for run in by_call[number])
         if billed - owed:
             yield f"call {number} {kind}: billed {list(billed.elements())}, but served {list(owed.elements())}"

@@ -155,11 +155,13 @@ class Biller:
         """An admission that timed out can still arrive, so an unknown ID is used up by an empty hold."""
         with suppress(NotFound, Conflict):
             try:
-                await self._client.close_run(call.id, outcome="failed")
+                run = await self._client.close_run(call.id, outcome="failed")
             except NotFound:
                 with suppress(Conflict, InsufficientFunds, InvalidRequest):  # it has arrived, or is refused too
                     await self._hold(call, {"input_tokens": 0})
-                await self._client.close_run(call.id, outcome="failed")
+                run = await self._client.close_run(call.id, outcome="failed")
+            if run.outcome == "expired":  # during an outage; the call is known to be free, so it needs no review
+                await self._record(call.model_copy(update={"usage": {"input_tokens": 0}}))
 
     async def _bill(self, call: Call) -> str | None:
         """Returns why OceanWay will never accept the usage, or None once it has."""

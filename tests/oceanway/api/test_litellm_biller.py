@@ -40,9 +40,10 @@ async def test_usage_from_an_outage_is_billed_once_by_the_next_workers(api, tmp_
         for account in ("shop", "poor"):
             books.create_account(account, "USD")
         books.top_up("shop", 10, reference="shop")
-        for name in ("held", "expired", "unpriced"):
+        for name in ("held", "expired", "unpriced", "free"):
             books.admit("shop", "m", reserve=1, run_id=name)
-        books.close_run("expired", outcome="expired")
+        for name in ("expired", "free"):
+            books.close_run(name, outcome="expired")
         async with AsyncClient(f"http://127.0.0.1:{closed.getsockname()[1]}", key, retry_seconds=0) as down:
             with pytest.raises(Refusal, match="unavailable"):
                 await biller.Biller(down, settings.read({"spool": tmp_path})).admit(_call("no"), {"input_tokens": 1})
@@ -54,6 +55,7 @@ async def test_usage_from_an_outage_is_billed_once_by_the_next_workers(api, tmp_
             first.finish(_call("unheld", usage=USAGE))
             first.finish(_call("poor", account="poor", usage=USAGE))
             first.finish(_call("error"))
+            first.finish(_call("free", price_books=["m"], is_held=True))
             await asyncio.wait(list(first._reports))
         async with AsyncClient(api.url, key) as up:
             workers = [biller.Biller(up, chosen) for _ in range(2)]
