@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import asdict, dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
-from typing import Final, Literal, TypedDict
+from typing import Final, Literal, NotRequired, TypedDict
 
 NAME: Final = r"^[a-z][a-z0-9_.-]{0,99}$"
 """Of a stream, a subscriber or a producer."""
 
 State = Literal[
     "start_unknown", "gap", "forked", "late", "rejected", "version_not_routed", "stopped", "paused", "blocked",
-    "silent", "restored", "unordered", "missed", "upstream", "ok",
+    "silent", "restored", "unordered", "unserved", "missed", "upstream", "ok",
 ]  # fmt: skip
 
 _DISMISS: Final = "`seapost stream dismiss {stream} %s --case ID`"
@@ -22,14 +22,16 @@ _RESUME: Final = (
     "When nothing is missed, awaited or held, run `seapost destination resume {name}`. "
     "A key that it has already been given gets its history out of order."
 )
+_RETIRE: Final = "To give them up instead, run `seapost destination retire {name} --case ID`."
 _ADVICE: Final[dict[State, str]] = {
     "start_unknown": "The broker knows {subscriber}, but this database does not, so intake takes nothing. After a "
     "restore, set subscriptions.{stream}.start to the time of the first start, and restart. To go without the earlier "
     f"events, run {_DISMISS % 'start'}.",
     "gap": f"Messages are missing. At each producer, run {_REPUBLISH}. "
     f"If no producer has them any more, give them up here with {_DISMISS % 'gaps'}.",
-    "forked": "A restored producer has lost events that it had published; `seapost stream status {stream}` lists their "
-    f"keys. Correct those, then let them go on with {_DISMISS % 'forked'}. "
+    "forked": "A restored producer has lost what it had published since its backup: events, cancellations or "
+    "republications. Cancel again what it had cancelled. `seapost stream status {stream}` lists any keys that wait at "
+    f"ordered destinations. Correct the keys of lost events, then go on with {_DISMISS % 'forked'}. "
     "If it is a second producer instead, this ends when the first is heard again.",
     "late": "Events are older than what an ordered destination has been given; `seapost stream status {stream}` lists "
     f"their keys. Skip them with {_DISMISS % 'late'}, or deliver them out of order with {_DISMISS % 'order'}.",
@@ -48,6 +50,8 @@ _ADVICE: Final[dict[State, str]] = {
     f"{_DISMISS % 'restored'}.",
     "unordered": "A destination needs order, but a producer's route to the stream lacks ordered=True. Add it there, "
     "and apply the routes.",
+    "unserved": "Events wait at {name}, but no dispatcher serves it. Start one with its handlers and settings, also if "
+    "the code has renamed it since.",
     "missed": f"Give up what you do not want, or what is beyond a horizon, with {_DISMISS % 'missed'}.",
     "upstream": "A relay's subscription to {upstream} is not ok; run `seapost stream status` there.",
     "ok": "",
@@ -55,13 +59,17 @@ _ADVICE: Final[dict[State, str]] = {
 
 
 class Missed(TypedDict):
-    """History that a destination lacks. Intake has either `skipped` it, or appended it before the route existed."""
+    """History that a destination lacks. Intake has either `skipped` it, or appended it before the route existed.
+
+    `former` are removed destinations that may have had it. One of them may be this one under an earlier name.
+    """
 
     type: str
     destination: str
     skipped: bool
     ordered: bool
     since: str
+    former: NotRequired[list[str]]
 
 
 def unknown_start(stream: str, subscriber: str) -> str:
@@ -100,6 +108,7 @@ class SubscriptionStatus:
         missed: the history that routes lack, because they were applied after it had arrived.
         upstream: the streams that a producer relays, and whose subscriptions are not `ok` there.
         blocked_by: the other streams of this database that hold earlier events of this one's keys.
+        unserved: the destinations where its events wait without a dispatcher, each with whether it still has a route.
     """
 
     stream: str
@@ -126,6 +135,7 @@ class SubscriptionStatus:
     missed: Sequence[Missed] = ()
     upstream: Sequence[str] = ()
     blocked_by: Sequence[str] = ()
+    unserved: Mapping[str, bool] = field(default_factory=dict[str, bool], hash=False)
 
     @property
     def advice(self) -> str:
@@ -133,7 +143,9 @@ class SubscriptionStatus:
         since = f" --since {_text(self.republish_since)}" if self.republish_since else ""
         values = {"stream": self.stream, "subscriber": self.subscriber, "since": since}
         values |= {"upstream": ", ".join(self.upstream), "blocked_by": ", ".join(self.blocked_by)}
-        parts = [] if self.state == "missed" else [_ADVICE[self.state].format(**values)]
+        parts = [] if self.state in {"missed", "unserved"} else [_ADVICE[self.state].format(**values)]
+        for name, is_routed in () if self.is_stopped else self.unserved.items():
+            parts += [text.format(name=name) for text in (_ADVICE["unserved"], "" if is_routed else _RETIRE)]
         if self.missed:  # the pause also precedes the repair of a gap, which can bring a part of the history
             ordered = sorted({one["destination"] for one in self.missed if one["ordered"]})
             pauses, resumes = ([text.format(name=name) for name in ordered] for text in (_PAUSE, _RESUME))
@@ -158,11 +170,18 @@ class SubscriptionStatus:
         stored = [one for one in self.missed if not one["skipped"]]
         for name in sorted({one["destination"] for one in stored}):
             own = [one for one in stored if one["destination"] == name]
-            types, since = " --type ".join(one["type"] for one in own), min(one["since"] for one in own)
-            parts.append(
-                f"{name} lacks events that arrived before its route. "
-                f"Run `seapost destination replay {name} --undelivered --type {types} --since {since} --case ID`."
-            )
+            doubtful = [one for one in own if one.get("former")]
+            safe = [one for one in own if one not in doubtful]
+            # One --since for several types could reach back into the doubtful events of one of them.
+            for group in [[one] for one in safe] if doubtful else [safe]:
+                parts.append(f"{name} lacks events that arrived before its route. Run `{_replay(group)} --case ID`.")
+            if doubtful:
+                former = " or ".join(sorted({other for one in doubtful for other in one.get("former", ())}))
+                parts.append(
+                    f"{name} lacks events that the removed destination {former} may have applied. If {name} is its new "
+                    f"name or has taken over its work, a replay would apply them twice, so dismiss them. Only if it "
+                    f"does other work, check `{_replay(doubtful)} --dry-run`, and run it with --case instead."
+                )
         return parts
 
     def to_json(self) -> dict[str, object]:
@@ -171,6 +190,11 @@ class SubscriptionStatus:
             name.partition("_")[0] + name.partition("_")[2].title(): _text(one) if isinstance(one, datetime) else one
             for name, one in asdict(self).items()
         }
+
+
+def _replay(missed: Sequence[Missed]) -> str:
+    types, since = " --type ".join(sorted({one["type"] for one in missed})), min(one["since"] for one in missed)
+    return f"seapost destination replay {missed[0]['destination']} --undelivered --type {types} --since {since}"
 
 
 def _text(moment: datetime) -> str:

@@ -218,7 +218,8 @@ async def subscriptions(connection: Connection) -> list[SubscriptionStatus]:
     query = """
         select stream, subscriber, exact_state as state, start_at, checked_at, lag, producers, silent_producers,
             missing_events, missing_manifests, awaited, held, unlisted, unrouted_versions, rejected, republish_since,
-            late, forked_keys, unheard_producers, ambiguous_types, is_stopped, missed, upstream, blocked_by
+            late, forked_keys, unheard_producers, ambiguous_types, is_stopped, missed, upstream, blocked_by,
+            unserved
         from seapost.stream_subscriptions order by stream"""
     return await records_async(connection, SubscriptionStatus, query)
 

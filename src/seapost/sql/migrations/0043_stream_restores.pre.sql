@@ -21,6 +21,7 @@ alter table seapost.stream_source
     add column unconfirmed_at timestamptz;  -- a branch that may have gone on after the backup, and was not heard since
 
 alter table seapost.stream_fork add column lost_after timestamptz;  -- the last manifest that both branches have
+alter table seapost.stream_key add column newest_id uuid;  -- the highest event ID released; null if unknown
 
 create table seapost.stream_withdrawn (  -- a copy or a backup of their producer may still publish these events
     event_id uuid primary key

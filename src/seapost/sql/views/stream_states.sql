@@ -1,7 +1,7 @@
 -- Purpose: the rows of stream_subscriptions. Internal.
 create view seapost.stream_states as
 select s.stream, s.subscriber,
-       case when z.state in ('start_unknown', 'forked', 'late', 'blocked', 'missed', 'upstream', 'restored')
+       case when z.state in ('start_unknown', 'forked', 'late', 'blocked', 'missed', 'upstream', 'restored', 'unserved')
             then 'gap' else z.state end as state,
        nullif(s.start_at, '-infinity') as start_at, s.checked_at, s.lag, p.producers, p.silent as silent_producers,
        e.missing as missing_events, m.missing as missing_manifests, e.awaited + m.awaited as awaited, e.held,
@@ -11,7 +11,7 @@ select s.stream, s.subscriber,
        array(select distinct k.name from seapost.stream_kinds as k
              where s.event_types is null and s.destinations is null and k.destinations && x.own
                and not k.destinations <@ x.own order by 1) as ambiguous_types,
-       z.state as exact_state, n.is_stopped, h.missed, x.upstream, b.blocked_by
+       z.state as exact_state, n.is_stopped, h.missed, x.upstream, b.blocked_by, u.unserved
 from seapost.stream_subscription as s
 cross join lateral (
     select t.overdue, s.checked_at - s.grace as late, greatest(s.checked_at, s.paused_at) < t.overdue as is_stopped
@@ -61,12 +61,28 @@ cross join lateral (
                   and b.event_id <> w.event_id offset 0))
         order by 1) as blocked_by offset 0) as b
 cross join lateral (
-    select coalesce(jsonb_agg(to_jsonb(g) order by g.type, g.destination), '[]') as missed
+    select coalesce(jsonb_agg(to_jsonb(g) order by g.type, g.destination, g.since), '[]') as missed
     from (select split_part(h.kind, ' ', 1) as type, h.destination, h.definition_id is null as skipped,
-              coalesce(bool_or(d.ordered), false) as ordered,
+              h.former, coalesce(bool_or(d.ordered), false) as ordered,
               to_char(min(h.since) at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"') as since
           from seapost.stream_missed as h left join seapost.destination_setting as d on d.destination = h.destination
-          where h.stream = s.stream and not h.is_replayed group by 1, 2, 3) as g) as h
+          where h.stream = s.stream and not h.is_replayed group by 1, 2, 3, 4) as g) as h
+cross join lateral (
+    select coalesce(jsonb_object_agg(d.destination, d.is_routed), '{}') as unserved
+    from (select m.destination, array_agg(m.member_id) as members, exists (
+              select from seapost.stream_kinds as k where m.destination = any (k.destinations)) as is_routed
+          from seapost.delivery_set_member as m
+          where exists (select from seapost.stream_taken as t
+                        where t.stream = s.stream and t.kind = m.event_type || ' ' || m.schema_version
+                          and m.destination <> all (t.withheld))
+            and m.destination not in (select l.destination from seapost.live_dispatchers as l)
+          group by m.destination offset 0) as d
+    where exists (  -- the dispatcher of a routed destination may be about to start
+        select from (select r.destination, r.member_id, r.created_at from seapost.delivery_ready as r
+                     union all select l.destination, l.member_id, l.created_at from seapost.delivery_lease as l
+                     where l.expires_at < n.overdue or not d.is_routed) as q
+        where q.destination = d.destination and q.member_id = any (d.members)
+          and (q.created_at < n.overdue or not d.is_routed) offset 0)) as u
 cross join lateral (
     select case
         when exists (select from seapost.stream_start as t where t.stream = s.stream and t.is_unknown)
@@ -86,5 +102,6 @@ cross join lateral (
             or exists (select from seapost.stream_source as c
                        where c.stream = s.stream and c.unconfirmed_at is not null) then 'restored'
         when p.is_unordered then 'unordered'
+        when u.unserved <> '{}' then 'unserved'
         when h.missed <> '[]' then 'missed'
         when x.upstream <> '{}' then 'upstream' else 'ok' end as state offset 0) as z;

@@ -1,7 +1,8 @@
 -- Purpose: ends a stream's holds for stream_dismiss_v1, and returns the number of events, or of keys for `forked`.
--- Streams share keys, so forks end in all of them, and an event is skipped in all.
+-- Streams share keys, so forks end in all of them, and an event is skipped in all. stream_lost_revision makes a
+-- destination sort the new events after the lost ones that it has yet to finish.
 -- Locks: the caller holds the advisory lock "intake".
--- Errors: SP013 a destination has yet to finish the lost events of a forked key.
+-- Errors: none.
 create or replace function seapost.stream_dismiss_hold(p_stream text, p_what text)
 returns bigint
 language plpgsql
@@ -9,7 +10,6 @@ set search_path = pg_catalog, pg_temp
 as $$
 declare
     v_count bigint;
-    v_busy text;
 begin
     if p_what = 'late' then
         with skipped as (
@@ -22,15 +22,6 @@ begin
             select s.event_id, s.stream, 'skipped' from skipped as s on conflict do nothing)
         select count(distinct s.event_id) into v_count from skipped as s;
         return v_count;
-    elsif p_what = 'forked' then  -- a destination would sort the reused revisions among those that it still has
-        select format('%s has yet to finish the earlier events of %s', q.destination, q.order_key) into v_busy
-        from (select h.destination, h.order_key from seapost.ordering_head as h
-              union all select r.destination, r.order_key from seapost.delivery_ready as r where r.blocked) as q
-        where q.order_key in (select k.key from seapost.stream_held_keys as k where k.reason = 'forked')
-        limit 1;
-        if found then
-            raise exception using errcode = 'SP013', message = v_busy || '; try again when it has';
-        end if;
     end if;
     update seapost.stream_event as e set hold = 'passed', place = e.held_place, held_place = null
     where case p_what when 'forked' then e.hold = 'forked' else e.hold = 'late' and e.stream = p_stream end;

@@ -32,7 +32,8 @@ begin
         cross join lateral (
             select case
                 when o.is_older and not e.is_first then 'late'
-                when k.listed_at >= f.forked_at and p.listed_at < k.listed_at then 'late'  -- already on the new branch
+                when k.listed_at >= f.forked_at and p.listed_at < k.listed_at  -- already on the new branch,
+                    and coalesce(k.newest_id > p.event_id, true) then 'late'  -- and not only by republished history
                 when coalesce(p.listed_at, 'infinity') >= f.forked_at then 'forked'
                 when o.is_older is not true then null
                 when k.chain_id <> p.chain_id and exists (

@@ -22,7 +22,7 @@ begin
           and m.destination <> all (p_withheld))
     select e.event_id, (e.document #>> '{aggregate,revision}')::bigint, 0::bigint, r.paused_at, e.listed_at, e.chain_id,
         left(encode(sha256(convert_to(k.order_key, 'UTF8')), 'hex'), 16) collate "C",
-        (e.document ->> 'producer') collate "C", r.consumer_name, k.order_key collate "C"
+        (e.document ->> 'producer') collate "C", r.consumer_name, k.order_key collate "C", e.event_id
     from (select e.event_id, e.kind, e.listed_at, e.chain_id, seapost.completeness_document(e.envelope) as document
           from seapost.stream_event as e
           where e.event_id = any (p_event_ids) and e.stream || '' = p_stream offset 0) as e
