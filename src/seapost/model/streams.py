@@ -173,8 +173,10 @@ class SubscriptionStatus:
             doubtful = [one for one in own if one.get("former")]
             safe = [one for one in own if one not in doubtful]
             # One --since for several types could reach back into the doubtful events of one of them.
-            for group in [[one] for one in safe] if doubtful else [safe]:
-                parts.append(f"{name} lacks events that arrived before its route. Run `{_replay(group)} --case ID`.")
+            parts.extend(
+                f"{name} lacks events that arrived before its route. Run `{_replay(group)} --case ID`."
+                for group in ([[one] for one in safe] if doubtful else [safe])
+            )
             if doubtful:
                 former = " or ".join(sorted({other for one in doubtful for other in one.get("former", ())}))
                 parts.append(
