@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import json
+import os
 import socket
 import tempfile
 import time
@@ -50,7 +51,12 @@ def open_installation(file: Path, dsn: str | None, prefix: str) -> Generator[tup
         else:
             server = stack.enter_context(EmbeddedServer(folder / "postgres", settings=SERVER_SETTINGS))
             dsn, prefix = server.dsn(), "oceanway"
-            services = {owner: stack.enter_context(listen()) for owner in SERVED}
+            services = {  # the environment overrides the generated addresses
+                owner: stack.enter_context(
+                    _listen(settings, owner) if os.environ.get(f"OCEANWAY_ADDRESSES_{owner.upper()}") else listen()
+                )
+                for owner in SERVED
+            }
             databases = _table("databases", {one: server.dsn(f"{prefix}_{one}") for one in Database})
             addresses = _table("addresses", {owner: url_of(listener) for owner, listener in services.items()})
             _replace(file, _with_block(text, databases + addresses))

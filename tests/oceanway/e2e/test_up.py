@@ -5,7 +5,7 @@ import json
 import random
 import re
 from argparse import Namespace
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from unittest.mock import Mock
 
 import httpx
@@ -72,3 +72,16 @@ def test_a_dsn_must_match_the_settings_file(tmp_path):
         local.open_installation(file, f"host={tmp_path}/b", "oceanway"),
     ):
         pass
+
+
+def test_an_address_in_the_environment_is_where_the_service_listens(tmp_path, monkeypatch):
+    """The other services call it there."""
+    with local.listen() as free:
+        address = local.url_of(free)
+    monkeypatch.setenv("OCEANWAY_ADDRESSES_GATEWAY", address)
+    monkeypatch.setattr(
+        local, "EmbeddedServer", lambda *_, **__: nullcontext(Mock(dsn=lambda name="": f"dbname={name}"))
+    )
+    monkeypatch.setattr(local, "_prepare_when_writable", Mock())
+    with local.open_installation(tmp_path / "oceanway.toml", None, "oceanway") as (settings, services):
+        assert settings.address("gateway") == local.url_of(services["gateway"]) == address
