@@ -69,7 +69,8 @@ def limits(
     """
     found = {"input_tokens": 8 + _tokens([request.get(name) for name in _PROMPT])}
     if own := _ROUTE_LIMITS.get(route):
-        dropped = str(request.get("additional_drop_params"))  # under any name, because translation renames a limit
+        # Under any name, because translation renames a limit. A deployment's `extra_body` overrides the caller's.
+        dropped = str([request.get("additional_drop_params"), request.get("extra_body")])
         sent = () if any(name in dropped for name in _OUTPUT_LIMITS) else tuple(own)
         asked = max((_count(request.get(name)) for name in sent if kept is None or own[name] in kept), default=0)
         found["output_tokens"] = (asked or model_output_tokens or OUTPUT_TOKENS_DEFAULT) * (

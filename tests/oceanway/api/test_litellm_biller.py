@@ -123,6 +123,7 @@ def test_only_a_limit_that_reaches_the_provider_bounds_the_hold(route, own, name
     expected = 5 if name in own else 9000
     assert held() == held(["max_tokens", "max_completion_tokens"], additional_drop_params=["seed"]) == expected
     assert held(["seed"]) == held(additional_drop_params=[name]) == held(additional_drop_params=["max_tokens"]) == 9000
+    assert held(extra_body={"max_tokens": 8000}) == 9000
 
 
 def test_a_misspelled_setting_is_an_error():
