@@ -217,6 +217,23 @@ def test_a_payment_without_a_known_account_is_kept_until_it_is_booked(api, clien
         client.book_payment(pi, "amce")
 
 
+def test_the_default_tenant_handles_a_payment_for_a_misspelt_tenant(api, client, tenant, take):
+    """But not that of a tenant with a key."""
+    booked, dismissed, foreign = new_id(), new_id(), new_id()
+    take(*(checkout(one, "acme", 1000, tenant=f"{tenant}x") for one in (booked, dismissed)), refunded(booked, 300))
+    take(checkout(foreign, "ghost", 1000, tenant=tenant))
+    with Client(api.url, api.key("default")) as default:
+
+        def listed():
+            return {one.id for one in default.unbooked_payments()} & {booked, dismissed, foreign}
+
+        assert listed() == {booked, dismissed}
+        assert [one.id for one in client.unbooked_payments()] == [foreign]
+        assert default.book_payment(booked, default.create_account(f"for-{tenant}").id).balance == 7
+        default.dismiss_payment(dismissed)
+        assert listed() == set()
+
+
 def test_another_currency_needs_an_amount(client, tenant, take, pi):
     """Nothing is converted. A later dispute takes its share of that amount."""
     assert take(checkout(pi, "acme", 1000, tenant=tenant, currency="eur"))["cause"] == "currency_differs"

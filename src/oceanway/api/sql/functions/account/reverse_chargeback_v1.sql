@@ -13,6 +13,7 @@ begin
     perform api.account_take_back(p_account, 'chargeback_reversed', p_reference, d.amount, d.origin_ref, p_occurred_at)
     from billing.deposit as d where d.deposit_ref = '|chargeback|' || p_reference and d.billing_account_id = p_account;
     if not found then
-        raise exception using errcode = 'OW004', message = 'reference: the account has no such chargeback';
+        raise exception using errcode = 'OW004',
+            message = 'reference: the account has no such chargeback; for a dispute at Stripe, resend its events';
     end if;
 end $$;

@@ -11,14 +11,14 @@ declare
     v_payment api.payment;
     v_result text;
 begin
-    select * into v_payment from api.payment as p where p.payment_id = p_payment and p.tenant = p_tenant
-    for no key update;
+    select * into v_payment from api.payment as p
+    where p.payment_id = p_payment and api.payment_is_handled_by(p, p_tenant) for no key update;
     if not found then
         raise exception using errcode = 'OW004', message = 'payment: Stripe has reported none with this ID';
     elsif v_payment.amount is not null and (v_payment.account <> p_account or v_payment.amount <> p_amount) then
         raise exception using errcode = 'OW001', message = 'payment: is booked with another account or amount';
     end if;
-    update api.payment as p set account = p_account where p.payment_id = p_payment;
+    update api.payment as p set tenant = p_tenant, account = p_account where p.payment_id = p_payment;
     v_result := api.payment_book(p_payment, p_amount, true);
     if v_result = 'account_unknown' then
         raise exception using errcode = 'OW004', message = 'the account does not exist';

@@ -11,8 +11,8 @@ as $$
 declare
     v_payment api.payment;
 begin
-    select * into v_payment from api.payment as p where p.payment_id = p_payment and p.tenant = p_tenant
-    for no key update;
+    select * into v_payment from api.payment as p
+    where p.payment_id = p_payment and api.payment_is_handled_by(p, p_tenant) for no key update;
     if not found then
         raise exception using errcode = 'OW004', message = 'payment: Stripe has reported none with this ID';
     elsif v_payment.amount is not null and v_payment.cause is null and v_payment.dismissed_at is null then
