@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Iterable
-from typing import Final
+from typing import Final, LiteralString
 
 import psycopg
 from psycopg import Connection, sql
@@ -18,7 +18,7 @@ HOLDING_WAIT_SECONDS: Final = 0.05
 """The longest wait while other locks are held. It is far below `deadlock_timeout`."""
 
 _NAME: Final = r"\s+(?:if exists\s+)?(?:only\s+)?(?:{schema}\.)?(\w+)\b(?!\.)"
-_TARGETS: Final = (  # the stronger lock comes last
+_TARGETS: Final[tuple[tuple[str, LiteralString], ...]] = (  # the stronger lock comes last
     (
         rf"\b(?:create (?:unique )?index\b[^;]*?\bon|create (?:constraint )?trigger\b[^;]*?\bon|references){_NAME}",
         "lock table {} in share row exclusive mode",
