@@ -23,8 +23,9 @@ _TARGETS: Final[tuple[tuple[str, LiteralString], ...]] = (  # the stronger lock 
         rf"\b(?:create (?:unique )?index\b[^;]*?\bon|create (?:constraint )?trigger\b[^;]*?\bon|references){_NAME}",
         "lock table {} in share row exclusive mode",
     ),
-    (rf"\b(?:alter|drop) table{_NAME}(?!\s+validate)", "lock table {}"),
+    (rf"\b(?:alter|drop|lock) table{_NAME}(?!\s+validate)", "lock table {}"),
 )
+_ADVISORY: Final = r"(?m)^select pg_advisory_xact_lock\(.*\);$"
 _LOCK_VIEW: Final = "alter view {} owner to current_user"  # changes nothing; LOCK would lock the view's tables too
 _TABLES: Final = """
 select c.relname from pg_catalog.pg_class as c join pg_catalog.pg_namespace as n on n.oid = c.relnamespace
@@ -36,27 +37,29 @@ def lock_tables(
 ) -> None:
     """Lock the views, and the existing tables that the migrations' texts change, until the transaction ends.
 
-    If a lock is taken, it releases the others and waits for that one first.
+    The migrations' own advisory locks come first. If a lock is taken, it releases the others and waits for that one.
 
     Raises:
         psycopg.errors.LockNotAvailable: it did not get them all in time.
     """
     text = re.sub(r"--.*", "", "\n".join(migrations))
     existing = {str(name) for (name,) in connection.execute(_TABLES, (schema,))}
-    statements = {name: sql.SQL(_LOCK_VIEW) for name in views} | {
+    by_name = {name: sql.SQL(_LOCK_VIEW) for name in views} | {
         name: sql.SQL(statement)
         for pattern, statement in _TARGETS
         for name in re.findall(pattern.format(schema=schema), text, re.IGNORECASE)
         if name in existing
     }
-    order, attempts, deadline = list(statements), 0, time.monotonic() + timeout_seconds
+    order: list[bytes | sql.Composed] = [one.encode() for one in re.findall(_ADVISORY, text)]
+    order += [statement.format(sql.Identifier(schema, name)) for name, statement in by_name.items()]
+    attempts, deadline = 0, time.monotonic() + timeout_seconds
     while True:
         position = 0
         try:
             with connection.transaction():
-                for position, name in enumerate(order):
+                for position, statement in enumerate(order):
                     _wait_at_most(connection, HOLDING_WAIT_SECONDS if position else timeout_seconds)
-                    connection.execute(statements[name].format(sql.Identifier(schema, name)))
+                    connection.execute(statement)
             break
         except psycopg.errors.LockNotAvailable:
             attempts += 1
