@@ -142,7 +142,7 @@ class Service:
         deadline = time.monotonic() + 10
         while True:
             [shown] = [one for one in (await self.run("status"))[1]["streams"] if one["stream"] == stream]
-            if shown["state"] not in {"stopped", "silent"} - {self._awaited} or time.monotonic() > deadline:
+            if shown["state"] not in {"stopped", "silent", "unserved"} - {self._awaited} or time.monotonic() > deadline:
                 break
         commands = [one.removeprefix("seapost ") for one in shown["advice"].split("`")[1::2]]
         ignored = ["stream status"] + [f"dismiss {stream} stopped"] * (self._awaited != "stopped")

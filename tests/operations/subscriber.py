@@ -25,7 +25,9 @@ union all select from seapost.ordering_signal where destination ~ '^feed'
 union all select from seapost.delivery_ready
 where destination ~ '^feed' and available_at <= (select seapost.clock_now()) and (scheduled or not blocked)"""
 _IDLE = """
-select stream, exact_state from seapost.stream_subscriptions
+select stream, case when exact_state <> 'unserved' then exact_state  -- a projection's worker runs only on demand
+                    when missed <> '[]' then 'missed' when upstream <> '{}' then 'upstream' else 'ok' end
+from seapost.stream_subscriptions
 where not exists (select from seapost.delivery_queue where destination in ('search', 'billing', 'feed'))
   and not exists (select from seapost.stream_link where state = 'ready')
   and not exists (select from seapost.stream_event where envelope is not null and place is not null and not is_blocked)

@@ -269,6 +269,20 @@ async def test_a_relay_s_gap_shows_downstream(stream):
         await relay.reaches(state="ok")
 
 
+async def test_a_relay_s_own_unserved_destination_does_not_show_downstream(stream):
+    """The relayed events are complete."""
+    shop, relay, books = await stream.producer(), await stream.subscriber(), await stream.subscriber()
+    await stream.publish(relay, out="relayed")
+    await asyncio.to_thread(apply_routes, SEARCH, relay.database.dsn)
+    books.values["subscriptions"] = {"relayed": books.values["subscriptions"]["orders"]}
+    async with shop.worker(), relay.worker(), books.worker():
+        shop.append("a", 1)
+        await books.applies(1)
+        await relay.reaches(state="unserved")
+        query = "select seapost.stream_upstream('out', 'relayed')"
+        await eventually_async(lambda: relay.rows(query) == [([],)], what="no problem to pass on")
+
+
 async def test_unordered_ends_with_the_producer_s_next_heartbeat(stream):
     """No event is needed."""
     shop, books = await stream.producer(ordered=False), await stream.subscriber()

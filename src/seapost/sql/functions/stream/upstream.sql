@@ -28,7 +28,7 @@ begin
     return to_jsonb(array(
         select jsonb_build_array(s.stream) from seapost.stream_subscriptions as s
         where s.stream = any (v_streams) and s.exact_state not in ('ok', 'paused', 'upstream')
-          and (s.exact_state <> 'missed' or exists (
+          and (s.exact_state not in ('missed', 'unserved') or exists (
               select from seapost.stream_missed as m
               where m.stream = s.stream and m.destination = p_destination and not m.is_replayed))
         union
