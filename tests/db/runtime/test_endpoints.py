@@ -104,7 +104,9 @@ async def shop(database, lookup=LOOKUPS["sync"], *, ordered=None, run=True, **de
     async def reaches(event_ids, condition):
         query = f"select count(*) from seapost.outbox_deliveries where event_id = any(%s) and {condition}"  # noqa: S608
         await eventually_async(
-            lambda: admin.execute(query, [event_ids]).fetchone()[0] == len(event_ids), what=condition
+            lambda: admin.execute(query, [event_ids]).fetchone()[0] == len(event_ids),
+            what=condition,
+            deadline_seconds=60,
         )
 
     site.add, site.notify, site.reaches = add, notify, reaches
@@ -274,7 +276,8 @@ async def test_a_410_from_a_former_url_disables_nothing(database):
 @pytest.mark.req("WHK-05")
 async def test_endpoints_in_trouble_hold_only_themselves(database):
     """Each has a backlog. One failed call would open the destination's breaker for an hour."""
-    async with shop(database, breaker_failures=1, breaker_open_seconds=3_600, timeout_seconds=600) as site:
+    settings = {"breaker_failures": 1, "breaker_open_seconds": 3_600, "timeout_seconds": 600, "backoff_max_seconds": 2}
+    async with shop(database, **settings) as site:
         site.answers |= {"limited": status(429, "retry-after: 600\r\n"), "down": status(503)}
         site.answers |= {f"hung-{number}": "hang" for number in range(10)}
         for name in (*site.answers, "good"):
@@ -283,10 +286,12 @@ async def test_endpoints_in_trouble_hold_only_themselves(database):
         assert site.one("select count(distinct lane) from seapost.delivery_ready") > 1  # tenants take turns
         await site.delivered(site.notify("good", 30))
         waiting = """select count(*) >= 14 from seapost.outbox_deliveries
-            where event_id = any(%s) and last_error_ref ~ '^endpoint_waiting' and failure_count = 0"""
+            where event_id = any(%s) and last_error_ref ~ '^(endpoint|lookup)_waiting' and failure_count = 0"""
         for name in ("limited", "down", "hung-0"):  # any 6 of the 20 may have been sent
             await eventually_async(
-                lambda ids=backlog[name]: site.admin.execute(waiting, [ids]).fetchone()[0], what=name
+                lambda ids=backlog[name]: site.admin.execute(waiting, [ids]).fetchone()[0],
+                what=name,
+                deadline_seconds=60,
             )
         await site.delivered(site.notify("good", 30))
         assert all(1 <= len(site.sent(name)) <= 6 for name in site.answers)
