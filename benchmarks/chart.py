@@ -70,12 +70,12 @@ def chart(results: Results) -> str:
 
 
 def _bars(rounds: Rounds, *, slow: bool) -> list[Bar]:
-    """Paired ratios, not rates: the systems ran for different numbers of rounds."""
+    """Paired ratios, not rates: the systems ran for different numbers of rounds. Only converged ones."""
     colours = {one.name: RIVAL for one in RIVALS} | {RAW.name: LIMIT}
     bars = [
         Bar(NAMES.get(name, name), ratio.value, paired(ratio), colours.get(name, OURS))
         for name in rounds.samples
-        if (ratio := rounds.ratio(name))
+        if (ratio := rounds.ratio(name)) and ratio.is_converged
     ]
     if bars:
         bars.append(Bar(rounds.reference, 1, "1 ×", RIVAL))

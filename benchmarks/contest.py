@@ -11,6 +11,8 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from typing import Final
 
+import psycopg
+
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, ASYNCPG, DRAIN, LATENCY, PGQUEUER, SEAPOST, Entrant
 from benchmarks.hosting import Hosted, SystemFailed
 from benchmarks.meters import CpuMeter
@@ -60,6 +62,7 @@ class _System:
     def __init__(self, entrant: Entrant, settings: Settings, stack: ExitStack, dsn: str, contest: Contest) -> None:
         self._entrant, self._settings, self._stack, self._dsn, self._contest = entrant, settings, stack, dsn, contest
         self._host: Hosted | None = None
+        self._database = ""
         self._error: Exception | None = None
 
     def turns(self, workload: str) -> Turns:
@@ -82,9 +85,9 @@ class _System:
     def _start(self) -> Hosted:
         if reason := self._entrant.missing():
             raise NotRun(reason)
-        database = self._stack.enter_context(fresh_database(self._dsn))
+        self._database = self._stack.enter_context(fresh_database(self._dsn))
         host = self._stack.enter_context(Hosted(self._entrant, ANSWER_SECONDS_MAX))
-        about = host.call("setup", dsn=database, install=True)
+        about = host.call("setup", dsn=self._database, install=True)
         versions = ", ".join(f"{name} {version}" for name, version in about["versions"].items())
         self._contest.described[self._entrant.name] = versions, about["settings"]
         return host
@@ -111,6 +114,8 @@ class _System:
         jobs = jobs_min = self._settings.scaled(self._entrant.drain_jobs_min)
         while True:
             host.call("append", count=jobs, batch=FILL_BATCH)
+            with psycopg.connect(self._database, autocommit=True) as connection:
+                _ = connection.execute("analyze")  # or a system's plans would depend on when autovacuum last ran
             meter.start()
             done = host.call("drain", count=jobs)
             if done["handled"] != jobs:

@@ -27,8 +27,8 @@ def rough(value: float | None, unit: str = "") -> str:
 
 
 def paired(ratio: Ratio | None) -> str:
-    """A ratio of paired rounds, marked if it did not converge."""
-    return "–" if ratio is None else rough(ratio.value, "×") + ("" if ratio.is_converged else f" {UNCONVERGED}")
+    """A ratio of paired rounds, or only a mark if it did not converge."""
+    return "–" if ratio is None else rough(ratio.value, "×") if ratio.is_converged else UNCONVERGED
 
 
 def spread(values: Sequence[float], unit: str = "") -> str:

@@ -5,12 +5,13 @@ from __future__ import annotations
 from typing import Final
 
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, LATENCY, SEAPOST
-from benchmarks.formatting import UNCONVERGED, paired, rough, table
+from benchmarks.formatting import paired, rough, table
 from benchmarks.results import Results
 from benchmarks.rounds import Rounds
 
 ROWS: Final = (
     ("Drain, handler inserts a row", "insert", "insert"),
+    ("Drain, the same with `transaction_per_event=True`", "insert", "commit-each"),
     ("Drain, batch handler inserts the rows", "insert", "batch"),
     ("Drain, empty handler", DRAIN, SEAPOST.name),
     ("Drain, handler waits 200 ms in its transaction", "effect-200ms", "wait-200ms"),
@@ -25,12 +26,16 @@ ROWS: Final = (
 def summary(results: Results) -> str:
     """Medians only; the results page has the rest."""
     rows: list[tuple[str, ...]] = []
+    omitted = 0
     for text, workload, name in ROWS:
         rounds, unit = results.rounds(workload), "ms" if workload == LATENCY else "/s"
+        if (ratio := rounds.ratio(name)) and not ratio.is_converged:
+            omitted += 1
+            continue
         sides = (name, rounds.reference)
         cpu = " / ".join(rough(_cpu_us(rounds, one), "µs") for one in sides) if _cpu_us(rounds, name) else "–"
-        rows.append((text, *(rough(rounds.median(one), unit) for one in sides), paired(rounds.ratio(name)), cpu))
-    note = f"; {UNCONVERGED} did not converge" if any(UNCONVERGED in row[3] for row in rows) else ""
+        rows.append((text, *(rough(rounds.median(one), unit) for one in sides), paired(ratio), cpu))
+    note = f"; {omitted} of {len(ROWS)} did not converge, and their rows are omitted" if omitted else ""
     heads = ("Workload", "Seapost", "PgQueuer", "Ratio", "CPU per event, Seapost / PgQueuer")
     return f"{results.provenance} Ratios are medians of paired rounds{note}.\n\n{table(heads, rows)}"
 

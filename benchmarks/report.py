@@ -26,7 +26,7 @@ TITLES: Final = {
 OPENING: Final = (
     "Each ratio is the median of paired rounds, so it need not equal the quotient of the median rates beside it. "
     "Absolute rates can vary twofold between runs; compare the ratios. The halves are the ratios of the first and the "
-    f"second half of the rounds, and {UNCONVERGED} marks a ratio whose halves did not agree within 10 %. CPU is per "
+    f"second half of the rounds, and {UNCONVERGED} replaces a ratio whose halves did not agree within 10 %. CPU is per "
     "event: *server* is PostgreSQL, and *client* is every other process of the system."
 )
 SYSTEMS: Final = (
@@ -37,7 +37,8 @@ HANDLERS: Final = (
     "One `seapost dispatch` process at default settings drains each backlog, and so does one PgQueuer process with "
     "the same handler. PgQueuer always runs its handler in the worker, one job per call, in the queue's database, so "
     "one PgQueuer row serves the rows above it. It uses asyncpg's default pool and batches of 100 (500 for an empty "
-    "handler), holds no connection while it waits, and by default does not retry a failed job; Seapost does."
+    "handler), holds no connection while it waits, and by default does not retry a failed job; Seapost does. "
+    "PgQueuer commits each row. Seapost shares a commit among up to 256 events, except in `commit-each`."
 )
 DECAY: Final = (
     "Each case takes turns with a new database. These ratios compare total times, so that stalls count. Seapost's "

@@ -17,7 +17,7 @@ from seapost import Inbox
 
 work = Work()
 statement = work.workload.statement.encode()
-inbox = Inbox(DESTINATION)
+inbox = Inbox(DESTINATION, transaction_per_event=work.workload.commits_each)
 
 if work.workload.is_external:
     numbered = work.workload.statement.replace("%s", "$1")

@@ -40,6 +40,7 @@ class Workload:
         is_external: Seapost runs the handler as an external effect, outside any transaction.
         is_prepared: Seapost waits in a `prepare` function, before the handler's transaction.
         is_batch: Seapost's handler takes a list of events.
+        commits_each: Seapost gives each event its own transaction.
         is_separate: the consumer has a database of its own, on the same server.
         baseline: the workload whose PgQueuer measurement applies, because PgQueuer would do the same in both.
         has_goal: it gets the longer budget.
@@ -55,6 +56,7 @@ class Workload:
     is_external: bool = False
     is_prepared: bool = False
     is_batch: bool = False
+    commits_each: bool = False
     is_separate: bool = False
     transport: Literal["in process", "HTTP", "NATS"] = "in process"
     baseline: str = ""
@@ -71,6 +73,9 @@ _WAIT: Final = Workload("effect-200ms", "", 4_000, INSERT, 0.2, baseline="effect
 _EMPTY: Final = Workload("no-op", "does nothing", 12_000, baseline="no-op", pgqueuer_batch=500)
 COMPARED: Final = (
     replace(_INSERT, has_goal=True),
+    replace(
+        _INSERT, name="commit-each", description="the same, one transaction per event", events=2_000, commits_each=True
+    ),
     replace(
         _INSERT, name="batch", description="inserts a batch with COPY", events=12_000, is_batch=True, has_goal=True
     ),

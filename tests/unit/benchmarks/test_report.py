@@ -50,7 +50,7 @@ def _results(name: str = "full") -> Results:
     [
         "Append, 1 per transaction, psycopg, against PgQueuer | ≥ 0.9 × | 0.86 × | **missed**, by 4%",
         "Append to handler, p50, psycopg, against PgQueuer | ≤ 1.1 × | 1.5 × | **missed**, by 36%",
-        "Drain, empty handler, against PgQueuer | ≥ 1.5 × | 2 × † | met, by 33%; did not converge",
+        "Drain, empty handler, against PgQueuer | ≥ 1.5 × | † | met, by 33%; did not converge",
         "Rate kept under an old snapshot, Orbit | ≥ 0.9 × | – | not measured",
         "with its receipt | ≤ 1,700 B | 1,530 B | met, by 10%",
     ],
@@ -68,8 +68,8 @@ def test_the_page_has_cpu_beside_rates_and_names_who_did_not_run() -> None:
 
 
 def test_the_chart_has_a_bar_for_each_figure() -> None:
-    """Three ratios and their references; the three in the legend and the background are not bars."""
-    assert len(re.findall(r'<rect [^>]*height="16"', chart(_results()))) == 6
+    """Two converged ratios and their references; the three in the legend and the background are not bars."""
+    assert len(re.findall(r'<rect [^>]*height="16"', chart(_results()))) == 4
 
 
 def test_without_history_the_release_is_not_run(tmp_path) -> None:
@@ -101,12 +101,13 @@ def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
     readme.write_text(f"above{BEGIN}stale{END}below")
     files = {path.name: path.read_text(encoding="utf-8") for path in publish(built, tmp_path)}
     assert "](../assets/bench.svg)" in files["results.md"]
-    assert "| 20,000/s | 2 × † | 3, 1 |" in files["results.md"]
+    assert "| 20,000/s | † | 3, 1 |" in files["results.md"]
     assert "**missed**" in (built / "goals.md").read_text(encoding="utf-8")
     assert not any("missed" in text for text in files.values())
     assert files["bench.svg"].startswith("<svg")
     assert "| 600/s | 700/s | 0.86 × | 710 µs / 300 µs |" in files["README.md"]
-    assert "† did not converge" in files["README.md"]
+    assert "1 of 9 did not converge" in files["README.md"]
+    assert "empty handler" not in files["README.md"]
     assert re.findall("above|stale|below", files["README.md"]) == ["above", "below"]
 
 

@@ -39,12 +39,12 @@ def test_each_contestant_runs_until_its_halves_agree_or_the_cap():
         "rising": 12,
         "theirs": 12,
     }
-    assert [paired(rounds.ratio(name)) for name in ("steady", "late", "rising")] == ["2 ×", "2 ×", "6.5 × †"]
+    assert [paired(rounds.ratio(name)) for name in ("steady", "late", "rising")] == ["2 ×", "2 ×", "†"]
 
 
 def test_the_time_cap_ends_a_run_and_two_rounds_never_converge():
     """Even if they are equal."""
-    assert paired(_run(Budget(2, 0, 12, 0), ours=repeat(1), theirs=repeat(1)).ratio("ours")) == "1 × †"
+    assert paired(_run(Budget(2, 0, 12, 0), ours=repeat(1), theirs=repeat(1)).ratio("ours")) == "†"
 
 
 @pytest.mark.req("orbit:P6-05")
