@@ -104,9 +104,7 @@ async def shop(database, lookup=LOOKUPS["sync"], *, ordered=None, run=True, **de
     async def reaches(event_ids, condition):
         query = f"select count(*) from seapost.outbox_deliveries where event_id = any(%s) and {condition}"  # noqa: S608
         await eventually_async(
-            lambda: admin.execute(query, [event_ids]).fetchone()[0] == len(event_ids),
-            what=condition,
-            deadline_seconds=60,
+            lambda: admin.execute(query, [event_ids]).fetchone() == (len(event_ids),), what=query, deadline_seconds=60
         )
 
     site.add, site.notify, site.reaches = add, notify, reaches
@@ -289,9 +287,7 @@ async def test_endpoints_in_trouble_hold_only_themselves(database):
             where event_id = any(%s) and last_error_ref ~ '^(endpoint|lookup)_waiting' and failure_count = 0"""
         for name in ("limited", "down", "hung-0"):  # any 6 of the 20 may have been sent
             await eventually_async(
-                lambda ids=backlog[name]: site.admin.execute(waiting, [ids]).fetchone()[0],
-                what=name,
-                deadline_seconds=60,
+                lambda ids=backlog[name]: site.admin.execute(waiting, [ids]).fetchone()[0], deadline_seconds=60
             )
         await site.delivered(site.notify("good", 30))
         assert all(1 <= len(site.sent(name)) <= 6 for name in site.answers)
