@@ -29,7 +29,7 @@ from seapost.database.installer.report import MigrationReport
 from seapost.database.installer.server import check_server, ensure_roles, take_ownership
 from seapost.database.installer.state import SchemaState, execute_text, read_as_owner, read_state
 from seapost.database.installer.statements import split
-from seapost.database.installer.table_locks import lock_tables
+from seapost.database.installer.table_locks import lock_tables, set_lock_timeout
 from seapost.database.installer.tree import SchemaBundle, SqlTree, packaged_tree, read_tree
 from seapost.database.pool import part_dsn, refuse_pooler
 from seapost.database.sessions import SessionOptions, connect
@@ -187,7 +187,7 @@ class _Installation:
     @contextmanager
     def _transaction(self, repairs: Sequence[str] = ()) -> Generator[None]:
         with self._named_blockers(), self._connection.transaction():
-            self._connection.execute("select set_config('lock_timeout', %s, true)", (self._lock_timeout(),))
+            set_lock_timeout(self._connection, self._lock_timeout_seconds)
             self._connection.execute("set local search_path = pg_catalog, pg_temp")
             self._connection.execute("set local check_function_bodies = off")
             take_ownership(self._connection, self._tree, self._plan.owner, repairs)
@@ -206,9 +206,6 @@ class _Installation:
                     "rolled back. Run it again when the blocking session has ended.",
                     detail=f"blocked by {describe(watch.last)}",
                 ) from error
-
-    def _lock_timeout(self) -> str:
-        return f"{max(1, round(self._lock_timeout_seconds * 1000))}ms"
 
     def _prepare(self) -> None:
         """Create the installer's tables and the functions that migrations call; clear resolved dirty markers."""
@@ -255,7 +252,7 @@ class _Installation:
         with self._transaction():
             records.record_migration(self._connection, self._tree, migration, finished=False)
         owner = sql.Identifier(self._plan.owner)
-        self._connection.execute("select set_config('lock_timeout', %s, false)", (self._lock_timeout(),))
+        set_lock_timeout(self._connection, self._lock_timeout_seconds, is_local=False)
         self._connection.execute(sql.SQL("set role {}").format(owner))
         try:
             with self._named_blockers():

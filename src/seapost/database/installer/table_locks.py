@@ -58,7 +58,7 @@ def lock_tables(
         try:
             with connection.transaction():
                 for position, statement in enumerate(order):
-                    _wait_at_most(connection, HOLDING_WAIT_SECONDS if position else timeout_seconds)
+                    set_lock_timeout(connection, HOLDING_WAIT_SECONDS if position else timeout_seconds)
                     connection.execute(statement)
             break
         except psycopg.errors.LockNotAvailable:
@@ -66,8 +66,9 @@ def lock_tables(
             if position == 0 or (attempts > 1 and time.monotonic() > deadline):
                 raise
             order.insert(0, order.pop(position))
-    _wait_at_most(connection, timeout_seconds)
+    set_lock_timeout(connection, timeout_seconds)
 
 
-def _wait_at_most(connection: Connection, seconds: float) -> None:
-    connection.execute("select set_config('lock_timeout', %s, true)", (f"{max(1, round(seconds * 1000))}ms",))
+def set_lock_timeout(connection: Connection, seconds: float, *, is_local: bool = True) -> None:
+    """Limit each wait for a lock, in this transaction or else in the session."""
+    connection.execute("select set_config('lock_timeout', %s, %s)", (f"{max(1, round(seconds * 1000))}ms", is_local))
