@@ -18,6 +18,7 @@ from typing import Final
 
 from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.context import Context
+from seapost.dispatcher.runs import RunLength
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.model.delivery import Claim
 from seapost.model.turns import DEFAULT_TENANT, SHARED_LIMIT, Turns
@@ -73,14 +74,14 @@ class Hint:
 
         A shard's hint moves to its last claimed row, also backwards after a sweep. A shard without rows keeps its hint.
         """
-        self._lows.update({claim.lane: claim.available_at for claim in claims})
+        self._lows.update({claim.lane: claim.available_at for claim in claims if claim.run is None})
         if low is None:
             self.timer.swept(duration_seconds)
 
 
 def next_lane(first_lane: int, claims: Sequence[Claim]) -> int:
     """The shard after the last one that a claim served, going round from `first_lane`."""
-    lanes = {claim.lane for claim in claims}
+    lanes = {claim.lane for claim in claims if claim.run is None}
     wrapped = [lane for lane in lanes if lane < first_lane]
     return max(wrapped or lanes, default=first_lane - 1) + 1
 
@@ -95,6 +96,7 @@ class Claimer:
     def __init__(self, context: Context, settings: DestinationSettings) -> None:
         self._context = context
         self._settings = settings
+        self.run_length = RunLength(settings.batch_size)
         self._hint = Hint(settings.sweep_seconds, context.clock)
         self._suspects = SweepTimer(settings.sweep_seconds, context.clock)
         self._suspects_last = False
@@ -164,6 +166,7 @@ class Claimer:
                 members=self._context.members,
                 first_lane=self._first_lanes[suspects],
                 bytes_max=self._context.claim_bytes_max,
+                run_max=self.run_length.limit,
                 on_more=self._note_more,
             )
         self._first_lanes[suspects] = next_lane(self._first_lanes[suspects], claims)

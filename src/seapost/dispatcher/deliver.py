@@ -9,10 +9,11 @@ from __future__ import annotations
 
 import asyncio
 import hmac
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 from typing import Final
+from uuid import UUID
 
 from seapost.dispatcher import policy
 from seapost.dispatcher.batch import Batch, Cancelled
@@ -20,11 +21,12 @@ from seapost.dispatcher.context import Context
 from seapost.dispatcher.definitions import Definitions, SupplyingTransport
 from seapost.dispatcher.renew import Leases
 from seapost.dispatcher.revisions import UnroutedRevisions
+from seapost.dispatcher.runs import RunTransport, is_complete
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.dispatcher.sizing import mark_stragglers
 from seapost.model.causes import STALLED
 from seapost.model.delivery import Claim
-from seapost.model.outcome import OUTCOMES, ErrorCode, NonRetryable, Outcome, Retryable
+from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport.causes import is_exhaustion
@@ -44,7 +46,8 @@ class Delivered:
         outcomes: one for each claim to settle.
         succeeded: whether the call succeeded as a whole; None if it was not made or was cancelled.
         lone_retry: whether the call carried one delivery only, and not for the first time.
-        answers, seconds: what the transport returned, and how long it took; empty if `succeeded` is None.
+        answers, seconds: what the transport returned, without skipped events, and how long it took; empty if
+            `succeeded` is None.
     """
 
     outcomes: list[tuple[Claim, Outcome]]
@@ -57,10 +60,18 @@ class Delivered:
 class Deliverer:
     """Calls one destination's transport."""
 
-    def __init__(self, context: Context, settings: DestinationSettings, transport: Transport, leases: Leases) -> None:
+    def __init__(
+        self,
+        context: Context,
+        settings: DestinationSettings,
+        transport: Transport,
+        leases: Leases,
+        keeps_order: Callable[[Claim], bool] | None = None,
+    ) -> None:
         self._context = context
         self._settings = settings
-        with_definitions = SupplyingTransport(context, transport, Definitions(context))
+        in_order = RunTransport(context, transport, keeps_order or (lambda _: False))
+        with_definitions = SupplyingTransport(context, in_order, Definitions(context))
         self._transport = SupplyingTransport(context, with_definitions, UnroutedRevisions(context))
         self._leases = leases
         self._left_behind: set[asyncio.Future[Sequence[Outcome]]] = set()
@@ -72,12 +83,14 @@ class Deliverer:
             return Delivered([(claim, policy.RELEASED) for claim in batch.claims])
         outcomes: list[tuple[Claim, Outcome]] = []
         callable_claims: list[Claim] = []
+        cut_runs: set[UUID] = set()
         for claim in batch.claims:
-            refusal = self._refuse(claim)
+            refusal = policy.SKIPPED if cut_runs and claim.run in cut_runs else self._refuse(claim)
             if refusal is None:
                 callable_claims.append(claim)
             else:
-                outcomes.append((claim, refusal))
+                outcomes.append((claim, refusal if claim.run is None else policy.SKIPPED))
+                cut_runs.add(claim.run or claim.fence.event_id)
         if not callable_claims:
             return Delivered(outcomes)
         started_at = self._context.clock()
@@ -89,6 +102,7 @@ class Deliverer:
         outcomes.extend(zip(callable_claims, marked, strict=True))
         if batch.cancelled is Cancelled.STOPPED:
             return Delivered(outcomes)
+        answers = [answer for answer in answers if answer is not policy.SKIPPED]
         lone_retry = len(callable_claims) == 1 and callable_claims[0].attempt_number > 1
         return Delivered(outcomes, not all(map(policy.is_consumer_failure, answers)), lone_retry, answers, seconds)
 
@@ -148,13 +162,7 @@ class Deliverer:
         if error is not None:
             return self._unanswered(claims, ErrorCode.DEPENDENCY_UNAVAILABLE, error)
         answers = call.result()
-        if (
-            not isinstance(answers, Sequence)
-            or len(answers) != len(claims)
-            or not all(isinstance(answer, OUTCOMES) for answer in answers)
-        ):
-            return self._unanswered(claims, ErrorCode.ACK_INVALID, None)
-        return answers
+        return answers if is_complete(answers, claims) else self._unanswered(claims, ErrorCode.ACK_INVALID, None)
 
     def _unanswered(self, claims: list[Claim], code: ErrorCode, error: BaseException | None) -> list[Outcome]:
         """Retries for a call that returned no outcomes, all with the reference of one log record."""

@@ -74,7 +74,8 @@ class DestinationLoops:
         has_lookup = destination.lookup is not None
         self.checked = CheckedDelivery(context, settings.name, self.watch, self.watch.lookup) if has_lookup else None
         intake = Intake(context, settings, claimer=self._claimer, wake=self._wake, breaker=self.breaker)
-        deliverer = Deliverer(context, settings, self.checked or self.watch, leases)
+        keeps_order = getattr(destination.transport, "keeps_order", None)
+        deliverer = Deliverer(context, settings, self.checked or self.watch, leases, keeps_order)
         parts = Parts(intake, deliverer, self.breaker, self._wake, self.watch, self.checked)
         self.lanes = Lanes(context, settings, partial(Lane, context, settings, parts))
         context.metrics.declare_destination(settings.name)

@@ -47,7 +47,7 @@ class Intake:
         self._claimer = claimer
         self._wake = wake
         self._breaker = breaker
-        self.size = ClaimSize(settings)
+        self.size, self.run_length = ClaimSize(settings), claimer.run_length
         self._bucket = (
             None
             if settings.rate_per_second is None

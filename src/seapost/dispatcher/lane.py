@@ -120,10 +120,12 @@ class Lane:
             _LOG.warning(LogEvent.DESTINATION_HELD, destination=self._settings.name, seconds=round(seconds, 3))
         elif not batch.suspects:  # their calls say more about them than about the consumer
             self._intake.size.observe(delivered.answers, delivered.seconds)
+            if delivered.answers:
+                self._intake.run_length.observe(delivered.outcomes, delivered.seconds)
         if gone := [claim for claim, one in outcomes if isinstance(one, Retryable) and one.gone]:
             await self._pause(gone[0])
         settled = await spans.settle(batch, self._settler.run_once(batch, outcomes))
-        if any(retry.code is ErrorCode.DEFERRED for retry in retries):
+        if batch.has_runs or any(retry.code is ErrorCode.DEFERRED for retry in retries):
             self._wake.nudge()
         return settled
 
@@ -142,6 +144,8 @@ class Lane:
         except Exception as error:  # noqa: BLE001 - these leases expire, and the call goes on
             _LOG.error(LogEvent.SETTLE_FAILED, destination=self._settings.name, exc_info=error)
         self._intake.leases_ended(batch)
+        if batch.has_runs:  # releasing a key's last lease makes its next event due, and notifies nobody
+            self._wake.nudge()
         self._expect_call()
 
     async def _pause(self, claim: Claim) -> None:

@@ -32,6 +32,9 @@ WISH_JITTER: Final = 0.1
 RELEASED: Final = Retryable(ErrorCode.WORKER_STOPPED)
 """The outcome of a delivery that the dispatcher releases without a result. It counts no failure."""
 
+SKIPPED: Final = Retryable(ErrorCode.DEFERRED, "earlier_event")
+"""The outcome of a delivery that its run did not reach. `ordering_skipped` finds these attempts by the reference."""
+
 AWAITING_HANDLER: Final = Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, NO_HANDLER, counted=False)
 """Replaces the answer of a process without the event's handler, until `rollout_seconds` have passed (SET-39)."""
 
@@ -70,7 +73,9 @@ def is_consumer_failure(outcome: Outcome) -> bool:
     A handler's own retry concerns its event alone, so many of them are not an outage.
     """
     return isinstance(outcome, Retryable) and not (
-        outcome.per_endpoint or (outcome.answered and outcome.reached and outcome.code not in _CONSUMER_CODES)
+        outcome is SKIPPED
+        or outcome.per_endpoint
+        or (outcome.answered and outcome.reached and outcome.code not in _CONSUMER_CODES)
     )
 
 
@@ -96,6 +101,8 @@ def decide(
         stalled: the call finished no delivery, so a deferred one backs off instead of being due at once.
     """
     reference = _reference(outcome.reference)
+    if outcome is SKIPPED:
+        return RetryDecision(0.0, outcome.code, reference, counted=False, lost=False)
     if isinstance(outcome, NonRetryable):
         if outcome.code in NON_RETRYABLE_CODES or outcome.code is ErrorCode.POLICY_MAX_ATTEMPTS:
             return QuarantineDecision(outcome.code, reference)

@@ -120,7 +120,7 @@ class Settler:
     async def _plan(self, outcomes: Sequence[tuple[Claim, Outcome]], *, is_whole: bool) -> Plan:
         is_running = not self._context.stopping.requested.is_set()  # a stop defers deliveries of a healthy consumer
         unhandled: list[tuple[Claim, NonRetryable]] = []
-        has_failed = is_whole and all(policy.is_consumer_failure(outcome) for _, outcome in outcomes)
+        has_failed = is_whole and all(one is policy.SKIPPED or policy.is_consumer_failure(one) for _, one in outcomes)
         plan = Plan(stalled=is_running and has_failed)
         for position, (claim, outcome) in enumerate(outcomes, start=1):
             match outcome:

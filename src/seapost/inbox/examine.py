@@ -51,6 +51,7 @@ class Accepted:
         candidate: the canonical bytes of the receipt to write when the event is new; none where its handler makes it.
         is_prepared, prepared, refusal: what `prepare` found before the transaction.
         is_prepared_used: a deciding inbox has handed `prepared` itself to application code.
+        run: the first event of its key, if the request has several.
     """
 
     delivery: IncomingDelivery
@@ -60,6 +61,7 @@ class Accepted:
     candidate: bytes
     opened: EnvelopeText
     consumer: str = ""
+    run: UUID | None = field(default=None, init=False)
     is_prepared: bool = field(default=False, init=False)
     is_prepared_used: bool = field(default=False, init=False)
     prepared: object = field(default=None, init=False)

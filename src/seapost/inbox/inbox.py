@@ -135,6 +135,7 @@ class Inbox:
         event: type[EventT],
         *,
         size_max: int = EVENTS_MAX,
+        several_per_key: bool = False,
         prepare: TakesFirst[EventT, object] | None = None,
         prepare_timeout_seconds: float = EFFECT_TIMEOUT_SECONDS,
         prepare_concurrency: int | None = None,
@@ -147,19 +148,25 @@ class Inbox:
 
         Args:
             size_max: the most events per call, from 1 to 256.
+            several_per_key: on an ordered destination, the list may have consecutive events of one key, in revision
+                order. The function must then apply them in that order.
             prepare, prepare_timeout_seconds, prepare_concurrency: as for `consumer`. `prepare` is called for each
                 event, and `prepared[i]` is its result for `events[i]`.
 
         Raises:
-            InvalidSetting: `size_max` is out of range, or as for `consumer`.
+            InvalidSetting: `size_max` is out of range, `several_per_key` is set with `prepare`, or as for `consumer`.
         """
         if type(size_max) is not int or not 1 <= size_max <= EVENTS_MAX:
             raise InvalidSetting(f"size_max: must be an integer from 1 to {EVENTS_MAX}, not {size_max!r}.")
+        if several_per_key and prepare is not None:
+            raise InvalidSetting(
+                "several_per_key: must not be set with prepare, which awaits the key's previous event."
+            )
         preparer = _preparer(event, prepare, prepare_timeout_seconds, prepare_concurrency)
-        return self._transactional(event, size_max, preparer)
+        return self._transactional(event, size_max, preparer, several_per_key=several_per_key)
 
     def _transactional(
-        self, event: type[Event], batch_max: int | None, prepare: Handler | None
+        self, event: type[Event], batch_max: int | None, prepare: Handler | None, *, several_per_key: bool = False
     ) -> Callable[[Function], Function]:
         def register(function: Function) -> Function:
             wants_async = isinstance(self.transactions, AsyncTransactions)
@@ -168,7 +175,8 @@ class Inbox:
                 raise InvalidSetting(
                     f"The handlers of the inbox {self.name} must be {kind}, to match its `transactions` adapter."
                 )
-            self._register(Handler.of(event, function, batch_max=batch_max, prepare=prepare))
+            handler = Handler.of(event, function, batch_max=batch_max, prepare=prepare)
+            self._register(replace(handler, several_per_key=several_per_key))
             return function
 
         return register

@@ -147,6 +147,8 @@ class Receiving:
                 call.outcomes[position] = _REQUEST
             else:
                 call.outcomes[position] = self._answers.refused(delivery, found)
+        if request.runs:
+            call.runs = _mark_runs(request, accepted)
         await self._note_revisions(request, accepted)
         with reporting(request.on_progress, partial(self._look, call, request)):
             await self._apply_all(call, accepted)
@@ -215,6 +217,19 @@ class Receiving:
                 await self._scheduler.apply(call, items)
         for position, original in copies:
             call.outcomes[position] = call.outcomes.get(original, DEFERRED)
+
+
+def _mark_runs(request: DeliveryRequest, accepted: dict[int, Accepted]) -> list[list[int]]:
+    """Tell each event its run, and return the positions of each run."""
+    runs: dict[UUID, list[int]] = {head: [] for head in request.runs.values()}
+    for position, delivery in enumerate(request.deliveries):
+        if (head := request.runs.get(delivery.event_id, delivery.event_id)) in runs:
+            runs[head].append(position)
+    runs = {head: positions for head, positions in runs.items() if len(positions) > 1}
+    for head, positions in runs.items():
+        for position in accepted.keys() & positions:
+            accepted[position].run = head
+    return list(runs.values())
 
 
 def needs_sync_pool(inbox: Inbox) -> bool:

@@ -157,7 +157,19 @@ class HandlerTransaction:
         self.known = known
         if self.is_marked_idle and self.link is not None:
             await mark_idle(self.link.connection, self._inbox.destination)
-        return [position for position, event in enumerate(events) if not known or event[0] not in known]
+        return self._new_positions() if known else list(range(len(events)))
+
+    def _new_positions(self) -> list[int]:
+        """The events without a receipt, except those behind an event of their run whose receipt conflicts."""
+        positions: list[int] = []
+        cut_runs: set[UUID] = set()
+        for position, item in enumerate(self.items):
+            if (receipt := self.known.get(item.event_id)) is None:
+                if item.run not in cut_runs:
+                    positions.append(position)
+            elif receipt.result != "duplicate" and item.run is not None:
+                cut_runs.add(item.run)
+        return positions
 
     async def _apply(self, guard: Guard) -> None:
         is_shared = len(self.items) > 1
@@ -169,6 +181,7 @@ class HandlerTransaction:
                 if self._monitor.scope is not _UNUSED or not isinstance(failure.__cause__, Exception):
                     raise
                 self.results[position] = failure.__cause__
+                self._is_full |= self.items[position].run is not None  # the rest of its run must not start
             else:
                 self.results[position] = None
                 receipts.append(new_receipt(self._inbox, self.items[position]))

@@ -12,6 +12,7 @@ from dataclasses import replace
 from time import monotonic
 from typing import TYPE_CHECKING
 
+from seapost.inbox.deciding import DecidingInbox
 from seapost.inbox.directory import MemberDirectory
 from seapost.inbox.read import NOT_FOUND, ReceiptReadRequest, ReceiptReadResult, read_receipt
 from seapost.model.delivery_set import Member
@@ -19,6 +20,7 @@ from seapost.model.errors import InvalidSetting
 
 if TYPE_CHECKING:
     from seapost.inbox.receive import Receiving
+    from seapost.model.delivery import Claim
     from seapost.model.outcome import Outcome
     from seapost.transport.protocol import DeliveryRequest
 
@@ -42,6 +44,14 @@ class Versions:
     async def start_sampling(self) -> None:
         """Keep the gauges of these inboxes current until they are closed."""
         await asyncio.gather(*(one.sampler.start() for one in self._receivings))
+
+    def keeps_order(self, claim: Claim) -> bool:
+        """Whether the event may come in one request with others of its key (KEY-08)."""
+        inbox, member = self._receivings[0].inbox, claim.member
+        if len(self._receivings) > 1 or isinstance(inbox, DecidingInbox) or member.consumer_name != inbox.name:
+            return False
+        handler = inbox.handlers.get((member.event_type, member.schema_version))
+        return handler is not None and handler.takes_runs
 
     async def receive(self, request: DeliveryRequest) -> Sequence[Outcome]:
         """One outcome for each delivery, in order."""

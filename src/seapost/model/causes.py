@@ -46,6 +46,7 @@ _LABELS: Final = {
     "transport cannot send it; register it with `seapost routes apply --consumer`.",
     "delivery_set_unregistered": "The consumer's database lacks this route version.",
     "disconnected": "The connection to the consumer broke during the call; check whether it crashed.",
+    "earlier_event": "The event was leased in a run of its key, and released because an earlier event did not finish.",
     "endpoint_waiting": "The event was not sent, because its endpoint is busy, failing or has asked for a pause.",
     "handler": "The handler raised `{}`; the consumer's log has the traceback. With `log.error_details`, users "
     "who may read payloads see it here too, and the message.",

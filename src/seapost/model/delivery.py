@@ -53,6 +53,7 @@ class Claim:
         definition: the canonical bytes of its delivery set, if the consumer has asked for them.
         revisions: the unrouted revisions of its aggregate, if a projection waits for one.
         tenant: its tenant as kind/ID, if the destination has `tenant_concurrency`.
+        run: the first event of its ordered key in this claim, if that is another one.
     """
 
     destination: str
@@ -69,6 +70,7 @@ class Claim:
     definition: bytes | None = None
     revisions: tuple[UnroutedRevision, ...] = ()
     tenant: str | None = None
+    run: UUID | None = None
 
     @property
     def batch_size(self) -> int:

@@ -179,7 +179,8 @@ async def opened_destinations(
         destinations: list[Destination] = []
         for name, entry in entries.items():
             if name in local:
-                destination = Destination(entry.worker, InProcessTransport(local[name].receive), lookup)
+                transport = InProcessTransport(local[name].receive, keeps_order=local[name].keeps_order)
+                destination = Destination(entry.worker, transport, lookup)
             elif name in looked_up:
                 tls = _ssl_context(name, entry.address.ca_file)
                 destination = Destination(

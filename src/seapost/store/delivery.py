@@ -81,6 +81,7 @@ async def claim(
     members: dict[int, Member],
     first_lane: int = 0,
     bytes_max: int | None = None,
+    run_max: int = 1,
     on_more: Callable[[], None] = lambda: None,
 ) -> list[Claim]:
     """Lease due deliveries of one destination, oldest first (CLM-01..03).
@@ -89,11 +90,12 @@ async def claim(
     smaller than the number of lanes begins. `members` is the caller's cache of delivery set members; it is reloaded
     when a claim refers to an unknown member, which happens once after each activation. `bytes_max` limits the total
     size of the envelopes; the first delivery is claimed regardless of its size. `on_more` is called if the claim is
-    empty but should be repeated at once, because it is still sorting a backlog by tenant.
+    empty but should be repeated at once, because it is still sorting a backlog by tenant. `run_max` limits the
+    deliveries per ordered key.
     """
     rows = await call_async(
         connection,
-        "select * from seapost.delivery_claim_v3(%b, %b::int, %b, %b, %b, %b, %b::int, %b::bigint)",
+        "select * from seapost.delivery_claim_v3(%b, %b::int, %b, %b, %b, %b, %b::int, %b::bigint, %b::int)",
         (
             destination,
             limit,
@@ -103,6 +105,7 @@ async def claim(
             suspects,
             first_lane,
             bytes_max,
+            run_max,
         ),
     )
     if rows and rows[0][0] is None:
@@ -128,6 +131,7 @@ def _claims(destination: str, rows: Sequence[Sequence[Any]], members: dict[int, 
             available_at,
             lane,
             tenant=tenant,
+            run=run,
         )
         for (
             event_id,
@@ -143,6 +147,7 @@ def _claims(destination: str, rows: Sequence[Sequence[Any]], members: dict[int, 
             available_at,
             lane,
             tenant,
+            run,
         ) in rows
     ]
 

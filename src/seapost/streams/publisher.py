@@ -10,10 +10,12 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from typing import Final, NamedTuple
+from uuid import UUID
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from seapost.contracts.receipt_registry import PUBLISH_RECEIPT
+from seapost.dispatcher.runs import ROUNDS_SECONDS_MAX
 from seapost.dispatcher.session import Pool
 from seapost.model.delivery import Claim
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
@@ -23,7 +25,8 @@ from seapost.streams.messages import Entry, Writer
 from seapost.streams.session import Runner
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
-from seapost.transport.brokers.interface import Broker, BrokerUnavailable, Confirmed, Unconfirmed
+from seapost.transport.brokers.interface import Broker, BrokerUnavailable, Confirmed, Message, Unconfirmed
+from seapost.transport.deadline import NOT_SENT
 from seapost.transport.publish_receipt import published
 
 MANIFEST_EVENTS_MAX: Final = 200
@@ -68,6 +71,10 @@ class Publisher:
         finally:
             await self._broker.close()
 
+    def keeps_order(self, claim: Claim) -> bool:
+        """A run shares the database calls; each of its messages still waits for the confirmation of the one before."""
+        return claim.member.receipt_type == PUBLISH_RECEIPT.name
+
     async def deliver(self, claims: Sequence[Claim], *, timeout_seconds: float) -> Sequence[Outcome]:
         """Return one outcome per claim. An outage backs off without counting towards `max_attempts`."""
         routed = [claim for claim in claims if claim.member.receipt_type == PUBLISH_RECEIPT.name]
@@ -76,6 +83,8 @@ class Publisher:
         outcomes: dict[object, Outcome] = {
             claim.fence: failures[result]
             if isinstance(result, Unconfirmed)
+            else NOT_SENT
+            if result is None
             else published(claim, f"stream-{result.position}-{claim.fence.attempt_id}")
             for claim, result in zip(routed, results, strict=True)
         }
@@ -84,8 +93,8 @@ class Publisher:
             return [outcomes.get(claim.fence, misrouted) for claim in claims]
         return list(outcomes.values())
 
-    async def _publish(self, claims: Sequence[Claim], seconds_max: float) -> Sequence[Confirmed | Unconfirmed]:
-        """An event that came from the stream is already there, so it counts as confirmed."""
+    async def _publish(self, claims: Sequence[Claim], seconds_max: float) -> Sequence[Confirmed | Unconfirmed | None]:
+        """An event that came from the stream is already there, so it counts as confirmed. None means not sent."""
         event_ids, deadline = [claim.fence.event_id for claim in claims], time.monotonic() + seconds_max * 0.75
         try:
             async with self._runner.session(seconds_max * 0.25) as connection:
@@ -98,9 +107,10 @@ class Publisher:
             for at, (claim, purpose) in enumerate(zip(claims, purposes, strict=True))
             if not purpose.is_echo
         }
-        messages, left = [one for one, _ in written.values()], max(deadline - time.monotonic(), seconds_max * 0.25)
-        answers = await self._broker.publish(messages, timeout_seconds=left) if messages else []
-        results = dict(zip(written, answers, strict=True))
+        runs: defaultdict[UUID, list[tuple[int, Message]]] = defaultdict(list)
+        for at, (message, _) in written.items():
+            runs[claims[at].run or event_ids[at]].append((at, message))
+        results = await self._send(list(runs.values()), max(deadline - time.monotonic(), seconds_max * 0.25))
         entries: defaultdict[Purpose, list[Entry]] = defaultdict(list)
         for at, result in results.items():
             if isinstance(result, Confirmed):
@@ -109,7 +119,20 @@ class Publisher:
             await self._record(entries, seconds_max * 0.25)
         except Exception as error:  # noqa: BLE001 - becomes the outcome; a repeated publication is harmless
             return [Unconfirmed("unavailable", f"the manifest was not recorded: {type(error).__name__}")] * len(claims)
-        return [results.get(at, Confirmed("origin")) for at in range(len(claims))]
+        return [results.get(at) if at in written else Confirmed("origin") for at in range(len(claims))]
+
+    async def _send(self, runs: list[list[tuple[int, Message]]], seconds: float) -> dict[int, Confirmed | Unconfirmed]:
+        """Publish the first message of every run, then the second, and so on. A failure or a slow broker ends that."""
+        results: dict[int, Confirmed | Unconfirmed] = {}
+        started_at, spent = time.monotonic(), 0.0
+        for place in range(max(map(len, runs), default=0)):
+            due = dict(run[place] for run in runs if place < len(run))
+            answers = await self._broker.publish(list(due.values()), timeout_seconds=seconds - spent)
+            results.update(zip(due, answers, strict=True))
+            spent = time.monotonic() - started_at
+            if spent >= min(ROUNDS_SECONDS_MAX, seconds / 4) or any(isinstance(one, Unconfirmed) for one in answers):
+                break
+        return results
 
     async def _open(self, connection: store.Connection) -> None:
         if not self._is_open:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from seapost.model.delivery import Claim
@@ -21,10 +21,14 @@ class InProcessTransport:
     """Calls a receiver in the same process, such as `Receiving.receive` (DLV-14).
 
     A timeout cannot interrupt a handler's thread. If its transaction later commits, the redelivery finds the receipt.
+
+    Args:
+        keeps_order: whether the receiver obeys `DeliveryRequest.runs` for a claim.
     """
 
-    def __init__(self, receiver: Receiver) -> None:
+    def __init__(self, receiver: Receiver, *, keeps_order: Callable[[Claim], bool] | None = None) -> None:
         self._receiver = receiver
+        self.keeps_order = keeps_order
 
     async def deliver(
         self, claims: Sequence[Claim], *, timeout_seconds: float, on_progress: OnProgress | None = None

@@ -12,7 +12,7 @@ batches. It is True when the consumer responded, and also when it was never reac
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple, Protocol
 from uuid import UUID
@@ -73,6 +73,8 @@ class DeliveryRequest:
         revisions: the unrouted revisions that a projection has asked for.
         on_progress: takes the consumer's reports about a slow call. It is not part of the wire form.
         has_tenant_limit: the destination has `tenant_concurrency`. Transports send this beside the body.
+        runs: maps each event that must follow an earlier one of the request to the first event of its key. It has no
+            wire form, because only the in-process transport is given such events.
     """
 
     destination: str
@@ -83,6 +85,7 @@ class DeliveryRequest:
     revisions: tuple[UnroutedRevision, ...] = field(default=(), kw_only=True)
     on_progress: OnProgress | None = field(default=None, compare=False, repr=False, kw_only=True)
     has_tenant_limit: bool = field(default=False, compare=False, repr=False, kw_only=True)
+    runs: Mapping[UUID, UUID] = field(default_factory=dict[UUID, UUID], compare=False, repr=False, kw_only=True)
 
 
 Receiver = Callable[[DeliveryRequest], Awaitable[Sequence[Outcome]]]
@@ -150,6 +153,7 @@ def pack(claims: Sequence[Claim], *, envelope_bytes_max: int | None = None) -> I
                 definitions,
                 revisions=revisions[:REVISIONS_MAX],
                 has_tenant_limit=claims[0].tenant is not None,
+                runs={claims[position].fence.event_id: run for position in part if (run := claims[position].run)},
             )
             yield Parcel(tuple(part), request)
 

@@ -11,6 +11,7 @@ from seapost.inbox.examine import Accepted, Refused
 from seapost.inbox.failures import HandlerFailed, HandlerTimedOut, TransactionLost, outcome_of
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receipts import ConsumerReceiptWriter
+from seapost.inbox.scheduling.backlog import Pending
 from seapost.model.errors import Reject, Retry
 from seapost.model.outcome import RECEIPT_EXPIRED, Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.store.inbox import KnownReceipt
@@ -146,6 +147,18 @@ class Answers:
                     metrics.received(self.inbox.name, "retryable", outcome.code)
                 case NonRetryable():
                     metrics.received(self.inbox.name, "non_retryable", outcome.code)
+
+
+def startable(events: list[Pending], first: Pending) -> list[Pending]:
+    """Defer the events that must not start now. After a stop, only those whose `prepare` has run are finished."""
+    has_time, is_stopping = first.call.has_time_for(first.pace.seconds), first.call.is_stopping()
+    behind = first.call.behind_failures()
+    if has_time and not is_stopping and not behind:
+        return events
+    for event in events:
+        if not has_time or event.position in behind or (is_stopping and event.item.handler.prepare is None):
+            event.answer(DEFERRED)
+    return [event for event in events if not event.is_answered]
 
 
 def _cause(error: BaseException) -> BaseException:

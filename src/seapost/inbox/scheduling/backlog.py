@@ -14,7 +14,7 @@ from typing import Any, Final
 from seapost.inbox.examine import Accepted
 from seapost.inbox.handler import Handler
 from seapost.inbox.scheduling.pacing import EVENTS_MAX, Pace
-from seapost.model.outcome import Outcome
+from seapost.model.outcome import Acknowledged, Outcome
 
 DEADLINE_MARGIN: Final = 1.25
 TURNS_FROM_SECONDS: Final = 0.002
@@ -34,6 +34,7 @@ class Call:
         is_closed: the caller no longer waits for the scheduler.
         is_stopping: whether a graceful stop has begun, after which no new event starts.
         has_tenant_limit: its destination is known to have `tenant_concurrency`.
+        runs: for each ordered key with several events, their positions.
     """
 
     def __init__(self, timeout_seconds: float | None, is_stopping: Callable[[], bool] = lambda: False) -> None:
@@ -41,6 +42,7 @@ class Call:
         self.timeout_seconds = math.inf if timeout_seconds is None else timeout_seconds
         self.deadline = monotonic() + self.timeout_seconds
         self.outcomes: dict[int, Outcome] = {}
+        self.runs: Sequence[Sequence[int]] = ()
         self.unanswered = 0
         self.answered = asyncio.Event()
         self.is_closed = self.has_tenant_limit = False
@@ -62,6 +64,16 @@ class Call:
     def close(self) -> None:
         """Stop waiting for the scheduler."""
         self.is_closed = True
+
+    def behind_failures(self) -> set[int]:
+        """The positions that must not start, because an earlier event of their run has an outcome without a receipt."""
+        found: set[int] = set()
+        for run in self.runs:
+            for place, position in enumerate(run):
+                if position in self.outcomes and not isinstance(self.outcomes[position], Acknowledged):
+                    found.update(run[place + 1 :])
+                    break
+        return found
 
     def has_time_for(self, seconds: float | None) -> bool:
         """Whether to start a handler that usually takes so long. In the first half of a call any handler starts."""

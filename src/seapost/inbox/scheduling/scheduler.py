@@ -32,7 +32,7 @@ from seapost.inbox.effects import Effects
 from seapost.inbox.examine import Accepted
 from seapost.inbox.failures import UNREACHABLE, HandlerTimedOut, NotOpened, is_lock_conflict, is_serialization_failure
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.scheduling.answers import DEFERRED, Answers
+from seapost.inbox.scheduling.answers import DEFERRED, Answers, startable
 from seapost.inbox.scheduling.backlog import Backlog, Call, Pending
 from seapost.inbox.scheduling.idleness import Idleness
 from seapost.inbox.scheduling.launcher import Launcher
@@ -178,7 +178,8 @@ class Scheduler:
                 continue
             pace = self._paces[handler.event]
             group = id(pace) if handler.batch_max else handler.is_async  # keeps the events of a batch together
-            order, partition = (group, event_id.int), None
+            order = (group, event_id.int) if item.run is None else (-1, item.run.int, position)
+            partition = item.run
             try:
                 if event_id.int in still_running or refuses(event_id):
                     raise HandlerTimedOut
@@ -236,7 +237,7 @@ class Scheduler:
             if sum(running.started_at > recent for running in self._running) >= first.pace.width:
                 break
             events = self._backlog.take(first.call, busy)
-            if not (events := _startable(events, first)):
+            if not (events := startable(events, first)):
                 continue
             transaction, ended = self._launcher.start(
                 [event.item for event in events],
@@ -253,9 +254,9 @@ class Scheduler:
             self._timer = asyncio.get_running_loop().call_later(WATCH_SECONDS, self._watch, monotonic())
 
     def _busy_partitions(self) -> set[Hashable]:
-        if not isinstance(self._inbox, DecidingInbox):
-            return set()
-        return {event.partition for one in self._running if not one.is_overdue for event in one.events} - {None}
+        if isinstance(self._inbox, DecidingInbox):
+            return {event.partition for one in self._running if not one.is_overdue for event in one.events} - {None}
+        return {event.partition for one in self._running if one.call.runs for event in one.events} - {None}
 
     def _ended(self, running: Running, ended: Ended) -> None:
         if running.transaction.is_aborted:
@@ -375,17 +376,6 @@ class Scheduler:
         else:
             self._settle(running, HandlerTimedOut())
         self._pump()
-
-
-def _startable(events: list[Pending], first: Pending) -> list[Pending]:
-    """Defer the events that must not start now. After a stop, only those whose `prepare` has run are finished."""
-    has_time = first.call.has_time_for(first.pace.seconds)
-    if has_time and not first.call.is_stopping():
-        return events
-    for event in events:
-        if not has_time or event.item.handler.prepare is None:
-            event.answer(DEFERRED)
-    return [event for event in events if not event.is_answered]
 
 
 def _outlives_split(inbox: Inbox, item: Accepted) -> bool:

@@ -1,4 +1,4 @@
--- Purpose: delivery_claim_v3 without the column `tenant` and without its row of nulls (CLM-01..03).
+-- Purpose: delivery_claim_v3 without runs, the column `tenant` and its row of nulls (CLM-01..03).
 -- Locks: those of delivery_claim_v3.
 -- Errors: those of delivery_claim_v3.
 create or replace function seapost.delivery_claim_v2(

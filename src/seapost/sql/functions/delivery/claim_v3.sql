@@ -4,10 +4,11 @@
 -- ended. It only skips dead index entries: claim without it periodically to find rows that committed late. `p_suspects`
 -- claims deliveries whose last attempts got no response. `p_bytes_max` limits the total envelope size (null: no limit);
 -- the first delivery is claimed regardless of its size. A destination returns nothing while it is paused, or ordered
--- with lost receipts to reconcile. An ordered one returns at most one delivery per key. With `tenant_concurrency`,
--- tenants below that limit take turns, and `tenant` is the kind and ID; otherwise it is null. A single row of
--- nulls means that the claim is empty but has not yet seen every due delivery: call again (CLM-01..03, CLM-04, F23,
--- AMB-48).
+-- with lost receipts to reconcile. An ordered one returns up to `p_run_max` deliveries per key: first all heads, then
+-- their followers in order, whose `run` is the head's event ID. The caller must not start a follower before its
+-- predecessor is applied. With `tenant_concurrency`, there are no followers, tenants below that limit take turns, and
+-- `tenant` is the kind and ID; otherwise it is null. A single row of nulls means that the claim is empty but has not
+-- yet seen every due delivery: call again (CLM-01..03, CLM-04, KEY-08, F23, AMB-48).
 -- Locks: the advisory lock "destination", shared; those of delivery_prepare_claim; for suspects, the advisory lock
 -- "suspects" of the destination; up to p_limit delivery_ready rows, SKIP LOCKED; with `tenant_concurrency`, those of
 -- tenant_enqueue, tenant_choose and tenant_pass_turn.
@@ -15,11 +16,11 @@
 create or replace function seapost.delivery_claim_v3(
     p_destination text, p_limit int, p_owner text, p_lease interval,
     p_low timestamptz[] default null, p_suspects boolean default false, p_first_lane int default 0,
-    p_bytes_max bigint default null
+    p_bytes_max bigint default null, p_run_max int default 1
 )
 returns table (
     event_id uuid, attempt_id bigint, token uuid, attempt_number int, failure_count int, lost_count int, company int,
-    member_id int, event_digest bytea, envelope bytea, available_at timestamptz, lane smallint, tenant text
+    member_id int, event_digest bytea, envelope bytea, available_at timestamptz, lane smallint, tenant text, run uuid
 )
 language plpgsql
 security definer
@@ -39,6 +40,9 @@ declare
     v_limit int := p_limit;
     v_row_ids tid[];
     v_has_more boolean;
+    v_follower_rows tid[];
+    v_followers uuid[];
+    v_heads uuid[];
     v_problem text := case
         when p_destination is null then 'p_destination must not be null'
         when p_owner is null then 'p_owner must not be null'
@@ -47,6 +51,7 @@ declare
         when p_lease is null or p_lease not between interval '100 milliseconds' and interval '1 day'
             then 'p_lease must be 100 ms to 1 day'
         when p_first_lane is null or p_first_lane not between 0 and 10000 then 'p_first_lane must be 0 to 10000'
+        when p_run_max is null or p_run_max < 1 then 'p_run_max must be at least 1'
         when p_bytes_max < 1 then 'p_bytes_max must be at least 1, or null' end;
 begin
     if v_problem is not null then
@@ -87,7 +92,14 @@ begin
     end if;
     if cardinality(v_row_ids) = 0 then
         return;
-    elsif cardinality(v_row_ids) > 1 and p_bytes_max is not null then
+    elsif v_setting.ordered and p_run_max > 1 and 2 * cardinality(v_row_ids) <= p_limit
+          and v_lanes > 0 and not p_suspects then
+        select f.row_ids, f.event_ids, f.heads into v_follower_rows, v_followers, v_heads
+        from seapost.ordering_followers(
+            p_destination, v_row_ids, least(p_run_max, p_limit / cardinality(v_row_ids)) - 1, v_now) as f;
+        v_row_ids := v_row_ids || v_follower_rows;
+    end if;
+    if cardinality(v_row_ids) > 1 and p_bytes_max is not null then
         v_row_ids := array(
             select s.row_id
             from (select u.row_id, u.ordinal, sum(e.bytes) over (rows unbounded preceding) as bytes
@@ -99,12 +111,16 @@ begin
     end if;
     if v_lanes = 0 then
         perform seapost.tenant_pass_turn(p_destination, p_suspects, v_row_ids);
+    elsif v_followers is not null then  -- each holds the key until it is settled
+        insert into seapost.ordering_head (event_id, revision, destination, order_key)
+        select r.event_id, r.revision, p_destination, r.order_key
+        from seapost.delivery_ready as r where r.ctid = any (v_row_ids) and r.blocked;
     end if;
     return query
     with taken as (  -- by ctid, since the rows are locked; page order gives the inserts their locality
         delete from seapost.delivery_ready as r where r.ctid = any (v_row_ids)
         returning r.event_id, r.available_at, r.created_at, r.member_id, r.attempt_count + 1 as attempt_number,
-            r.failure_count, r.lost_count, r.event_digest, r.tenant,
+            r.failure_count, r.lost_count, r.event_digest, r.tenant, array_position(v_followers, r.event_id) as place,
             greatest(r.lane, -1 - r.lane)::smallint as lane, nextval('seapost.attempt_id') as attempt_id),
     leased as (
         insert into seapost.delivery_lease (event_id, attempt_id, token, expires_at, created_at, member_id,
@@ -117,10 +133,13 @@ begin
         insert into seapost.delivery_attempt_start (event_id, attempt_id, token, started_at,
             attempt_number, destination, owner)
         select t.event_id, t.attempt_id, v_token, v_now, t.attempt_number, p_destination, p_owner from taken as t)
-    select t.event_id, t.attempt_id, v_token, t.attempt_number, t.failure_count, t.lost_count,
-        cardinality(v_row_ids), t.member_id, t.event_digest, e.envelope, t.available_at, t.lane, t.tenant
+    select t.event_id, t.attempt_id, v_token,
+        t.attempt_number - case when t.attempt_number > 1 and v_setting.ordered
+            then seapost.ordering_skipped(t.event_id, p_destination) else 0 end,
+        t.failure_count, t.lost_count, cardinality(v_row_ids), t.member_id, t.event_digest, e.envelope, t.available_at,
+        t.lane, t.tenant, v_heads[t.place]
     -- The envelopes are read after the sort, which would copy them.
-    from (select * from taken as t order by t.available_at, t.created_at, t.event_id) as t
+    from (select * from taken as t order by t.place nulls first, t.available_at, t.created_at, t.event_id) as t
     cross join seapost.delivery_envelope(t.event_id, p_destination) as e
-    order by t.available_at, t.created_at, t.event_id;
+    order by t.place nulls first, t.available_at, t.created_at, t.event_id;
 end $$;

@@ -1,7 +1,8 @@
 -- Purpose: atomically requeues deliveries whose lease has expired by the database clock, and finishes their attempts as
--- lease_expired_unknown. No other function recovers leases (CLM-07, AMB-25, SEC-04).
+-- lease_expired_unknown. No other function recovers leases. Each ordered key goes back to its lowest revision, because
+-- a run has several leases (CLM-07, KEY-08, AMB-25, SEC-04).
 -- Locks: the expired delivery_lease rows, SKIP LOCKED. An acknowledgement that has locked its row wins; a later one is
--- stale.
+-- stale. Then those of ordering_retried.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.delivery_recover_v1(p_limit int, p_delay interval default interval '0')
 returns table (destination text, recovered bigint)
@@ -14,12 +15,13 @@ as $$
 #variable_conflict use_column
 declare
     v_now timestamptz := seapost.clock_now();
+    v_events uuid[];
 begin
     if p_limit is null or p_limit not between 1 and 10000
        or p_delay is null or p_delay not between interval '0' and interval '1 day' then
         raise exception using errcode = 'SP013', message = 'p_limit must be 1 to 10000 and p_delay 0 to 1 day';
     end if;
-    return query
+    for destination, recovered, v_events in
     with expired as materialized (
         select l.event_id, l.destination, l.attempt_id
         from seapost.delivery_lease as l
@@ -42,5 +44,9 @@ begin
         select m.event_id, v_now + p_delay, m.created_at, m.member_id, m.attempt_count,
             m.failure_count + (m.company = 1)::int, m.lost_count + 1, m.event_digest, m.destination, m.lane
         from moved as m)
-    select m.destination, count(*) from moved as m group by m.destination;
+    select m.destination, count(*), array_agg(m.event_id) from moved as m group by m.destination order by m.destination
+    loop
+        perform seapost.ordering_retried(destination, v_events, null);
+        return next;
+    end loop;
 end $$;

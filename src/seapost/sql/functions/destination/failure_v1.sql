@@ -50,5 +50,6 @@ as $$
             where f.event_id = c.event_id and f.attempt_id = s.attempt_id limit 1) as f
         order by s.attempt_number desc limit 1) as f
     where f.outcome in (2, 4) and (f.error_ref is not null or f.error_code not in ('deferred', 'worker_stopped'))
+      and f.error_ref is distinct from 'earlier_event'
     order by f.error_code = 'revision_gap', f.finished_at desc limit 1  -- a gap often follows from another failure
 $$;
