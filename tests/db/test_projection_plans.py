@@ -14,7 +14,7 @@ from seapost.store.projections import Advance, AggregateKey, Gap
 from tests.kit import builders
 from tests.kit.database import TestDatabase
 from tests.kit.kernel import Kernel
-from tests.kit.planners import pages_of, stop_autovacuum, use_planner
+from tests.kit.planners import pages_of, remove_dead_rows, stop_autovacuum, use_planner
 
 TARGET = ProjectionTarget("parcels", "1")
 BATCH = 50
@@ -62,7 +62,7 @@ def _fill_and_measure(kernel: Kernel, start: int, end: int) -> dict[str, int]:
             receipts = [NewReceipt(one, bytes(32), "r", b"{}") for one in event_ids[at : at + 1000]]
             inbox.record(connection, consumer="c", receipts=receipts)
     projections.wait(connection, target=TARGET, gaps=[Gap(keys[-1], 5, 6)])
-    kernel.run("vacuum seapost.projection_aggregate, seapost.projection_gap, seapost.inbox_receipt")
+    remove_dead_rows(kernel, "projection_aggregate", "projection_gap", "inbox_receipt")
     return _measure(kernel, keys[:BATCH], event_ids[:BATCH])
 
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import Any, LiteralString
 
 import psycopg
 from psycopg import sql
 
+from tests.kit.eventually import eventually
 from tests.kit.kernel import Kernel
 
 SCANS = ("enable_indexscan", "enable_indexonlyscan", "enable_bitmapscan", "enable_tidscan")
@@ -41,6 +43,26 @@ def stop_autovacuum(kernel: Kernel) -> None:
     for (name,) in kernel.rows(tables):
         table = sql.Identifier("seapost", name)
         kernel.connection.execute(sql.SQL("alter table {} set (autovacuum_enabled = off)").format(table))
+
+
+def remove_dead_rows(kernel: Kernel, *tables: str) -> None:
+    """Vacuum until no dead row or index entry is left. A session of any database may hold the horizon for a moment."""
+    names = sql.SQL(", ").join(sql.Identifier("seapost", name) for name in tables)
+    notices: list[str] = []
+
+    def note(notice: psycopg.errors.Diagnostic) -> None:
+        notices.append(f"{notice.message_primary} {notice.message_detail}")
+
+    def is_clean() -> bool:
+        notices.clear()
+        # FREEZE waits for pinned pages, and INDEX_CLEANUP also visits the indexes for a few rows.
+        kernel.connection.execute(sql.SQL("vacuum (verbose, freeze, index_cleanup on) {}").format(names))
+        kept = re.findall(r"(\d+) are dead but not yet removable", " ".join(notices))
+        return set(kept) == {"0"}
+
+    kernel.connection.add_notice_handler(note)
+    eventually(is_clean, what=f"no dead rows in {tables}")
+    kernel.connection.remove_notice_handler(note)
 
 
 def pages_of(kernel: Kernel, call: Callable[[Kernel], Any]) -> tuple[int, Any]:

@@ -11,6 +11,7 @@ from tests.kit.builders import BILLING, SEARCH, SHIPPED
 from tests.kit.clock import Clock
 from tests.kit.database import TestDatabase
 from tests.kit.kernel import Kernel, refused
+from tests.kit.planners import remove_dead_rows
 from tests.kit.plans import Watched
 from tests.kit.sessions import SessionFactory
 from tests.kit.tenants import append_of, by_tenant, fair, limit, tenant_in, tenant_of
@@ -110,7 +111,7 @@ def test_a_backlog_at_its_limit_is_not_read_again(lean_kernel: Kernel) -> None:
     append_of(kernel, quiet := tenant_in(kernel, 2, 64))
     assert by_tenant(kernel.claim())[quiet] == 1
     assert kernel.claim() == kernel.claim() == []
-    kernel.run("vacuum seapost.delivery_ready")
+    remove_dead_rows(kernel, "delivery_ready")
     watched = Watched(kernel)
     for call in (Kernel.claim, _is_due):
         ran, found = watched.run("delivery_ready", call)
