@@ -32,11 +32,11 @@ def test_a_fault_loses_and_doubles_nothing(
     kind: type[Fault], servers: Servers, nursery: Nursery, tmp_path: Path
 ) -> None:
     """What was committed is held once by every consumer that must have it, each call has its attempt, no late word is
-    believed, recovery takes one lease and five seconds at most, and a drain leaves no lease.
+    believed, and a drain leaves no lease. Only `make faults`, which has the machine to itself, judges the times.
     """
     if (reason := kind.gap()) is not None:
         pytest.skip(reason)
     seed = new_seed()
     print(report.replay(kind.name, seed))  # noqa: T201 - pytest shows it when the test fails
     one = play(kind, seed, servers, nursery, tmp_path, SHORT)
-    assert not one.failures, "\n".join([report.line(one), *one.failures, report.replay(kind.name, seed)])
+    assert not one.defects, "\n".join([report.line(one), *one.defects, report.replay(kind.name, seed)])

@@ -73,15 +73,19 @@ class Round:
     seconds: float
 
     @property
+    def defects(self) -> list[str]:
+        """What is wrong however slow the machine was."""
+        left = [f"a drain left {self.leases_left} leases"] if self.leases_left else []
+        return [*self.verdict.findings, *left]
+
+    @property
     def failures(self) -> list[str]:
-        """Why the round has failed; empty: it has not."""
-        found = list(self.verdict.findings)
+        """Why the round has failed, the time limits included; empty: it has not."""
+        found = self.defects
         if self.recovery_seconds > self.recovery_bound:
             found.append(f"recovery took {self.recovery_seconds:.2f} s, allowed are {self.recovery_bound:.2f} s")
         if self.drain_seconds > self.drain_bound:
             found.append(f"a drain took {self.drain_seconds:.2f} s, allowed are {self.drain_bound:.2f} s")
-        if self.leases_left:
-            found.append(f"a drain left {self.leases_left} leases")
         return found
 
     @property
