@@ -2,6 +2,8 @@
 
 import json
 
+from seapost.dispatcher import runs
+from seapost.streams import publisher
 from tests.kit.builders import BILLING, envelope
 
 
@@ -32,3 +34,10 @@ def blocked(kernel):
     return kernel.rows(
         "select key, revision, state, error_code, waiting from seapost.ordering_blocked_keys_v1(%s, 10)", BILLING
     )
+
+
+def use_long_runs(monkeypatch):
+    """Make dispatchers claim and finish runs of up to 50 events, however slow the machine is."""
+    monkeypatch.setattr(runs.RunLength, "limit", property(lambda _: 50, lambda *_: None), raising=False)
+    for module in (runs, publisher):
+        monkeypatch.setattr(module, "ROUNDS_SECONDS_MAX", 600)

@@ -12,8 +12,10 @@ import pytest
 
 import seapost
 from seapost.runtime import apply_routes
+from seapost.transport.brokers.interface import Unconfirmed
 from tests.kit.eventually import eventually_async
-from tests.kit.streams import FAST, Changed, Noted, has_step, stream
+from tests.kit.ordering import use_long_runs
+from tests.kit.streams import FAST, Changed, Noted, has_step, is_manifest, stream
 
 __all__ = ["stream"]
 
@@ -270,3 +272,25 @@ async def _rows_per_event(stream, count):
     read = rows_read() - before
     assert books.rows("select count(*) from seapost.event") == [(count,)]
     return read / count
+
+
+@pytest.mark.req("KEY-08")
+async def test_a_run_is_published_in_order(stream, monkeypatch):
+    """The broker refuses step 5 once. It gets no later step before it has confirmed that one."""
+    use_long_runs(monkeypatch)
+    shop, books = await stream.producer(), await stream.subscriber()
+    publish, offered = stream.broker.publish, []
+
+    async def refuse_once(messages, *, timeout_seconds):
+        steps = [json.loads(one.body)["payload"]["step"] for one in messages if not is_manifest(one)]
+        offered.extend(steps)
+        if 5 in steps and offered.count(5) == 1:
+            return [Unconfirmed("unavailable", "a pause")] * len(messages)
+        return await publish(messages, timeout_seconds=timeout_seconds)
+
+    monkeypatch.setattr(stream.broker, "publish", refuse_once)
+    shop.append("a", *range(1, 13))
+    async with shop.worker(), books.worker():
+        await books.applies(12)
+    assert (offered, books.applied()) == ([1, 2, 3, 4, 5, *range(5, 13)], list(range(1, 13)))
+    assert shop.rows("select count(distinct token) from seapost.delivery_attempt_start") == [(3,)]
