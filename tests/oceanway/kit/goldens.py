@@ -31,7 +31,7 @@ from tests.oceanway.kit.lanes import COST_STATES, ELIGIBILITY_STATES, cost_lane,
 if TYPE_CHECKING:
     from seapost.contracts.contract import StrictModel
 
-FOLDER: Final = ROOT / "src" / "oceanway" / "contracts" / "goldens"
+FOLDER: Final = ROOT / "tests" / "oceanway" / "contract" / "goldens"
 OCCURRED_AT: Final = datetime(2026, 3, 29, 1, 30, tzinfo=UTC)
 
 OF_THE_KERNEL: Final = frozenset(
