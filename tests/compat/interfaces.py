@@ -167,7 +167,8 @@ async def routes():
 
 def sql_objects(server):
     """Functions and views of every schema, from the catalogs of newly installed databases."""
-    found, api_tree = {}, _attributes("oceanway.api.schema").get("api_tree")
+    schemas = _attributes("oceanway.installation.schemas") or _attributes("oceanway.api.schema")
+    found, api_tree = {}, schemas.get("api_tree")
     for database in [new_orbit_database(server), *(new_database(server, one) for one in Database)]:
         if api_tree and database.connect().execute("select to_regnamespace('billing')").fetchone()[0]:
             migrate(database.dsn, tree=api_tree())

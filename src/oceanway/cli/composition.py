@@ -8,16 +8,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from oceanway.api.schema import api_tree
-from oceanway.billing.schema import billing_tree
 from oceanway.contracts.alerts import WEBHOOK, BalanceLow
 from oceanway.contracts.payments import PaymentReported
-from oceanway.core.schema import core_tree
-from oceanway.execution.schema import execution_tree
-from oceanway.gateway.schema import gateway_tree
 from oceanway.installation.layout import DESTINATIONS, OWNERS, Database
-from oceanway.metering.schema import metering_tree
-from oceanway.operations.schema import operations_tree
+from oceanway.installation.schemas import api_tree, owner_tree
 from seapost import Destination, ProjectionTarget
 
 if TYPE_CHECKING:
@@ -32,20 +26,6 @@ if TYPE_CHECKING:
 
 CONSUMERS: Final = frozenset(DESTINATIONS.values())
 """The services that consume events."""
-
-_TREES: Final = {
-    "billing": billing_tree,
-    "core": core_tree,
-    "execution": execution_tree,
-    "gateway": gateway_tree,
-    "metering": metering_tree,
-    "operations": operations_tree,
-}
-
-
-def owner_tree(owner: str) -> SqlTree:
-    """The schema of one owner."""
-    return _TREES[owner]()
 
 
 def trees_of(database: Database) -> list[SqlTree]:

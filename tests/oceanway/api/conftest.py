@@ -13,9 +13,9 @@ import pytest
 from oceanway.api.app import create_app
 from oceanway.api.forwarder import DATABASES, Forwarder
 from oceanway.api.keys import Scope, create_key
-from oceanway.api.schema import api_tree
 from oceanway.client import Client
 from oceanway.installation.layout import Database
+from oceanway.installation.schemas import api_tree
 from oceanway.upkeep.windows import check_windows
 from seapost.database.installer import migrate
 from seapost.database.pool import open_pool, open_sync_pool

@@ -9,10 +9,10 @@ import pytest
 from psycopg import sql
 from psycopg.conninfo import make_conninfo
 
-from oceanway.api.schema import api_tree
 from oceanway.console import create_console, pages, spend, store
 from oceanway.installation.layout import Database
 from oceanway.installation.logins import ensure_logins, processes_of
+from oceanway.installation.schemas import api_tree
 from oceanway.installation.settings import Settings
 from seapost.console import Access
 from seapost.database.installer import migrate

@@ -9,12 +9,12 @@ from unittest.mock import patch
 import psycopg
 import pytest
 
-from oceanway.api.schema import api_tree
 from oceanway.billing.store_chain import settlement_chain as billing_chain
 from oceanway.contracts.errors import AlreadyClosed, NotFound, Stale
 from oceanway.core import transactions as core
 from oceanway.execution import transactions as execution
 from oceanway.installation.layout import Database
+from oceanway.installation.schemas import api_tree
 from oceanway.installation.settings import load_settings
 from oceanway.metering.store_chain import settlement_chain as metering_chain
 from oceanway.operations.projector import new_projection
