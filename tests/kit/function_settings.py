@@ -116,6 +116,8 @@ INVOKER_FUNCTIONS = {
     "ordering_admit",
     "ordering_advance",
     "ordering_enqueue",
+    "ordering_followers",
+    "ordering_skipped",
     "ordering_key_of",
     "ordering_release",
     "ordering_retried",
