@@ -184,6 +184,9 @@ bench-handlers: ##bench Benchmark realistic handlers against PgQueuer (WORKLOADS
 bench-ordering: venv ##bench Compare ordered with unordered delivery; fail below 0.7 times the rate (BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.ordering
 
+bench-one-key: venv ##bench Drain a backlog on one ordered key, in process and through a stream (AGAINST=checkout)
+	@$(BIN)/python -m benchmarks.one_key $(addprefix --against ,$(AGAINST))
+
 bench-proof: venv ##bench Benchmark projection verification on a million events; 3 min (EVENTS=n, BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.completeness --events $(EVENTS)
 

@@ -13,14 +13,14 @@ from typing import Final
 
 import psycopg
 
-from benchmarks.entrants import APPEND_MANY, APPEND_ONE, ASYNCPG, DRAIN, LATENCY, PGQUEUER, SEAPOST, Entrant
+from benchmarks.entrants import APPEND_MANY, APPEND_ONE, ASYNCPG, DRAIN, DRAIN_TWO, LATENCY, PGQUEUER, SEAPOST, Entrant
 from benchmarks.hosting import Hosted, SystemFailed
 from benchmarks.meters import CpuMeter
 from benchmarks.rounds import NotRun, Rounds, Sample, Say, Turns, alternate
 from benchmarks.server import fresh_database
 from benchmarks.settings import Settings
 
-WORKLOADS: Final = (LATENCY, DRAIN, APPEND_ONE, APPEND_MANY)
+WORKLOADS: Final = (LATENCY, DRAIN, DRAIN_TWO, APPEND_ONE, APPEND_MANY)
 """In this order, because the appends leave their jobs in the queue."""
 APPEND_SECONDS: Final = 0.25
 DRAIN_SECONDS: Final = 1.2
@@ -75,7 +75,11 @@ class _System:
             if workload == LATENCY:
                 yield from self._latencies(host)
             elif workload == DRAIN:
-                yield from self._drains(host, meter)
+                yield from self._drains([host], meter)
+            elif workload == DRAIN_TWO:
+                second = self._stack.enter_context(Hosted(self._entrant, ANSWER_SECONDS_MAX))
+                second.call("setup", dsn=self._database, install=False)
+                yield from self._drains([host, second], CpuMeter(self._dsn, [host.process_id, second.process_id]))
             else:
                 yield from self._appends(host, meter, 100 if workload == APPEND_MANY else 1)
         except Exception as error:
@@ -110,16 +114,18 @@ class _System:
             yield sample
             jobs = batch * self._settings.scaled(min(JOBS_MAX, round(sample.value * APPEND_SECONDS)) // batch, 2)
 
-    def _drains(self, host: Hosted, meter: CpuMeter) -> Turns:
+    def _drains(self, hosts: Sequence[Hosted], meter: CpuMeter) -> Turns:
         jobs = jobs_min = self._settings.scaled(self._entrant.drain_jobs_min)
         while True:
-            host.call("append", count=jobs, batch=FILL_BATCH)
+            hosts[0].call("append", count=jobs, batch=FILL_BATCH)
             with psycopg.connect(self._database, autocommit=True) as connection:
                 _ = connection.execute("analyze")  # or a system's plans would depend on when autovacuum last ran
             meter.start()
-            done = host.call("drain", count=jobs)
-            if done["handled"] != jobs:
-                raise SystemFailed(f"handled {done['handled']} of {jobs} jobs")
-            sample = meter.sample(jobs, done["last"] - done["first"])
+            for host in hosts:
+                host.ask("drain", count=jobs if len(hosts) == 1 else 0)
+            done = [answer for host in hosts if (answer := host.answer("drain"))["handled"]]
+            if (handled := sum(one["handled"] for one in done)) != jobs:
+                raise SystemFailed(f"handled {handled} of {jobs} jobs")
+            sample = meter.sample(jobs, min(one["last"] for one in done) - min(one["first"] for one in done))
             yield sample
             jobs = self._settings.scaled(min(JOBS_MAX, round(sample.value * DRAIN_SECONDS)), jobs_min)

@@ -23,8 +23,11 @@ PROBE_SECONDS_MAX: Final = 60
 APPEND_ONE: Final = "append 1/tx"
 APPEND_MANY: Final = "append 100/tx"
 DRAIN: Final = "drain"
+DRAIN_TWO: Final = "drain, two processes"
 LATENCY: Final = "latency"
 APPENDS: Final = (APPEND_ONE, APPEND_MANY)
+WITH_TWO: Final = (*APPENDS, DRAIN, DRAIN_TWO, LATENCY)
+"""The workloads of the systems that drain fastest."""
 
 
 class Kind(StrEnum):
@@ -125,12 +128,14 @@ def _ask_rivals(code: str) -> str:
 
 
 RAW: Final = Entrant(name="raw SQL", kind=Kind.OWN, target="raw:Raw", arguments=("500",), workloads=(*APPENDS, DRAIN))
-SEAPOST: Final = Entrant(name="seapost", kind=Kind.OWN, target="seapost:Seapost")
+SEAPOST: Final = Entrant(name="seapost", kind=Kind.OWN, target="seapost:Seapost", workloads=WITH_TWO)
 ASYNCPG: Final = replace(
     SEAPOST, name="seapost, asyncpg producer", arguments=("asyncpg",), workloads=(*APPENDS, LATENCY)
 )
 TWICE: Final = replace(SEAPOST, name="seapost, 2 destinations", arguments=("psycopg", "2"), workloads=APPENDS)
-PGQUEUER: Final = Entrant(name="pgqueuer", kind=Kind.PYTHON, target="rival_pgqueuer:PgQueuer", package="pgqueuer")
+PGQUEUER: Final = Entrant(
+    name="pgqueuer", kind=Kind.PYTHON, target="rival_pgqueuer:PgQueuer", package="pgqueuer", workloads=WITH_TWO
+)
 FASTSTREAM: Final = Entrant(
     name="faststream-outbox",
     kind=Kind.PYTHON,
@@ -151,7 +156,13 @@ RIVALS: Final = (
         name="oban", kind=Kind.PYTHON, target="rival_oban:Oban", package="oban", python=(3, 12), drain_jobs_min=1_000
     ),
     Entrant(name="chancy", kind=Kind.PYTHON, target="rival_chancy:Chancy", package="chancy", drain_jobs_min=5_000),
-    Entrant(name="graphile-worker", kind=Kind.NODE, target="graphile-worker.mjs", package="graphile-worker"),
-    Entrant(name="pg-boss", kind=Kind.NODE, target="pg-boss.mjs", package="pg-boss"),
+    Entrant(
+        name="graphile-worker",
+        kind=Kind.NODE,
+        target="graphile-worker.mjs",
+        package="graphile-worker",
+        workloads=WITH_TWO,
+    ),
+    Entrant(name="pg-boss", kind=Kind.NODE, target="pg-boss.mjs", package="pg-boss", workloads=WITH_TWO),
 )
 ENTRANTS: Final = (RAW, TWICE, SEAPOST, ASYNCPG, *RIVALS)

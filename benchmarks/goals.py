@@ -48,6 +48,7 @@ GOALS: Final = (
     Goal("Drain, handler inserts a row, against PgQueuer", 2.2, "insert", "insert"),
     Goal("Drain, batch handler, against PgQueuer", 6, "insert", "batch"),
     Goal("Drain, empty handler, against PgQueuer", 1.5, DRAIN, SEAPOST.name),
+    Goal("Drain, empty handler over HTTP, against PgQueuer", 1.2, "no-op", "http"),
     Goal("Rate kept under an old snapshot, Seapost", 0.9, SEAPOST_SNAPSHOT, HELD),
     Goal("Rate kept under an old snapshot, Orbit", 0.9, ORBIT_SNAPSHOT, HELD),
     *(Goal(f"Orbit: {name.lower()}, against {COMMIT}", 2, name, CURRENT) for name in (DELIVERIES, *SUBMITS)),

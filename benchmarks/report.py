@@ -7,7 +7,7 @@ from statistics import median
 from typing import Final
 
 from benchmarks.counters import COUNTERS
-from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, LATENCY, PGQUEUER
+from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, DRAIN_TWO, LATENCY, PGQUEUER
 from benchmarks.formatting import UNCONVERGED, paired, quantity, rough, table
 from benchmarks.handlers.measure import REUSED
 from benchmarks.handlers.workloads import COMPARED, MEMORY, STORAGE
@@ -21,6 +21,7 @@ TITLES: Final = {
     APPEND_ONE: "Append, 1 per transaction",
     APPEND_MANY: "Append, 100 per transaction",
     DRAIN: "Drain, empty handler",
+    DRAIN_TWO: "Drain, empty handler, two processes",
     LATENCY: "Append to handler at 50 per second",
 }
 OPENING: Final = (

@@ -169,7 +169,7 @@ class _Pipeline:
 
 
 def _event(number: int) -> seapost.PreparedEvent:
-    """Each has its own key, because the events of one key are published one at a time."""
+    """Each has its own key, because each event of one key awaits the broker's confirmation."""
     return seapost.prepare(Measured(number=number, filler="x" * 480), key=f"bench-{number}", revision=1)
 
 

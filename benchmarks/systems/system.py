@@ -15,6 +15,7 @@ from typing import Final, Protocol
 FILLER: Final = "x" * 500
 START_SECONDS: Final = 0.5
 LOOK_SECONDS: Final = 0.002
+SHARED_LOOK_SECONDS: Final = 0.02
 SETTLE_SECONDS_MAX: Final = 30.0
 
 Commit = Callable[[Sequence[int]], Awaitable[None]]
@@ -55,7 +56,7 @@ class System(Protocol):
         ...
 
     async def drain(self, count: int) -> Drained:
-        """Work until `count` jobs are done."""
+        """Work until `count` jobs are done. With 0, another process shares the queue: work until it is empty."""
         ...
 
     async def latency(self, count: int, per_second: float) -> list[float]:
@@ -74,6 +75,7 @@ class Handler:
     handled: int = 0
     first: float = 0.0
     last: float = 0.0
+    is_shared: bool = False
     arrived: dict[int, float] = field(default_factory=dict[int, float])
 
     def reset(self) -> None:
@@ -98,7 +100,7 @@ class Handler:
 
     async def until(self, count: int) -> None:
         """Return when `count` jobs were handled."""
-        seen, since = -1, time.monotonic()
+        seen, since, self.is_shared = -1, time.monotonic(), count == 0
         while self.handled < count:
             if self.handled != seen:
                 seen, since = self.handled, time.monotonic()
@@ -110,11 +112,13 @@ class Handler:
     async def drained(self, left: Callable[[], Awaitable[int]]) -> Drained:
         """The drain of a worker that still runs; it ends when the database has nothing left to do."""
         deadline = time.monotonic() + SETTLE_SECONDS_MAX
-        while await left():
+        seen = -1
+        while (self.is_shared and seen != self.handled) or await left():  # counting would slow a busy worker
+            seen = self.handled
             if time.monotonic() > deadline:
                 message = "handled jobs were not recorded as done"
                 raise TimeoutError(message)
-            await asyncio.sleep(LOOK_SECONDS)
+            await asyncio.sleep(SHARED_LOOK_SECONDS if self.is_shared else LOOK_SECONDS)
         return Drained(self.handled, self.first, time.monotonic())
 
     async def paced(self, count: int, per_second: float, commit: Commit) -> list[float]:

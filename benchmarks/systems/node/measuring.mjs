@@ -3,6 +3,7 @@
 const FILLER = "x".repeat(500);
 const START_SECONDS = 0.5;
 const LOOK_MILLISECONDS = 2;
+const SHARED_LOOK_MILLISECONDS = 20;
 const SETTLE_SECONDS_MAX = 30;
 
 /** Seconds of the monotonic clock, the same as Python's time.monotonic() on this machine. */
@@ -48,6 +49,7 @@ export class Handler {
 
   /** Return when `count` jobs were handled. */
   async until(count) {
+    this.isShared = count === 0;
     let seen = -1;
     let since = now();
     while (this.handled < count) {
@@ -64,9 +66,11 @@ export class Handler {
   /** The drain of a worker that still runs; it ends when the database has nothing left to do. */
   async drained(left) {
     const deadline = now() + SETTLE_SECONDS_MAX;
-    while ((await left()) > 0) {
+    let seen = -1;
+    while ((this.isShared && seen !== this.handled) || (await left()) > 0) {
+      seen = this.handled;
       if (now() > deadline) throw new Error("handled jobs were not recorded as done");
-      await sleep(LOOK_MILLISECONDS);
+      await sleep(this.isShared ? SHARED_LOOK_MILLISECONDS : LOOK_MILLISECONDS);
     }
     return { handled: this.handled, first: this.first, last: now() };
   }

@@ -49,9 +49,10 @@ export const system = {
 
   async drain(count) {
     handler.reset();
-    while (handler.handled < count) {
+    while (count === 0 || handler.handled < count) {
       const jobs = await boss.fetch(QUEUE, { batchSize: BATCH });
       if (jobs.length === 0) {
+        if (count === 0) break;
         await sleep(5);
         continue;
       }
