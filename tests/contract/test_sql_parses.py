@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from graphlib import TopologicalSorter
 
 import pglast
 from pglast.parser import ParseError
@@ -87,3 +88,15 @@ def test_lines_are_narrow() -> None:
         for number, line in enumerate(text.splitlines(), start=1)
         if len(line) > COLUMNS_MAX
     ]
+
+
+def test_append_functions_form_no_cycle() -> None:
+    """No append function calls itself, directly or through other functions of the outbox."""
+    calls = {
+        one.expected_name: set(re.findall(r"\b(seapost\.outbox_\w+)\s*\(", one.text.partition("$$")[2]))
+        for one in FUNCTIONS
+        if one.expected_name.startswith("seapost.outbox_")
+    }
+    assert calls["seapost.outbox_append_v1"]
+    calls["seapost.outbox_same_payload"].remove("seapost.outbox_same_payload")  # it descends into nested JSON
+    TopologicalSorter(calls).prepare()  # raises CycleError, which lists the cycle

@@ -1,7 +1,7 @@
 """Appends events and their deliveries in the caller's transaction.
 
 Nothing here commits, rolls back or opens a connection, so an event is stored if and only if the caller's other changes
-are (F01). `append` and `append_async` are thin wrappers around `seapost.outbox_append_prepared_v3`; both exist because
+are (F01). `append` and `append_async` are thin wrappers around `seapost.outbox_append_prepared_v4`; both exist because
 they run inside application code. Other clients call `seapost.outbox_append_v1`, which validates their envelopes in the
 database.
 """

@@ -19,18 +19,18 @@ from seapost.store.inbox import KnownReceipt, NewReceipt
 from seapost.store.outbox import Batch, Call, named_append
 
 APPEND_NAMED: Final = (
-    "select seapost.outbox_append_prepared_v3("
-    ":envelopes, :generated, :not_before, :event_type, :schema_version, :headers)"
+    "select seapost.outbox_append_prepared_v4("
+    ":envelopes, :generated, :not_before, :event_type, :schema_version, :headers, null)"
 )
 """For SQLAlchemy's `text`; the parameters are those of `store.outbox.append`."""
-APPEND_FORMAT: Final = "select seapost.outbox_append_prepared_v3(%s, %s, %s::timestamptz[], %s, %s, %s)"
+APPEND_FORMAT: Final = "select seapost.outbox_append_prepared_v4(%s, %s, %s::timestamptz[], %s, %s, %s, null)"
 """For Django's cursor, over psycopg 3 or psycopg2; the parameters are those of `store.outbox.append`."""
 INGEST_NAMED: Final = (
     "select seapost.outbox_ingest_v2("
     ":source, :message_id, :envelope, :generated, :not_before, :compare_content, cast(:fields as text)::jsonb, true)"
 )
 
-_APPEND: Final = "select seapost.outbox_append_prepared_v3($1, $2, $3, $4, $5, $6)"
+_APPEND: Final = "select seapost.outbox_append_prepared_v4($1, $2, $3, $4, $5, $6, null)"
 # Through text, because the application may have given its connections a codec for jsonb.
 _INGEST: Final = "select seapost.outbox_ingest_v2($1, $2, $3, $4, $5, $6, $7::text::jsonb, true)"
 _RECEIVE_AT: Final = (

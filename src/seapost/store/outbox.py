@@ -14,11 +14,11 @@ if TYPE_CHECKING:
 
     import psycopg
 
-_APPEND: Final = "select seapost.outbox_append_prepared_v3(%b, %s, %s::timestamptz[], %s, %s, %b)"
+_APPEND: Final = "select seapost.outbox_append_prepared_v4(%b, %s, %s::timestamptz[], %s, %s, %b, null)"
 INGEST: Final = "select seapost.outbox_ingest_v2(%s, %s, %s, %s, %s, %s, %s::text::jsonb, true)"
 _APPEND_WITH_NAMES: Final = (
     "select seapost.outbox_append_prepared_v4("
-    "cast(%s as bytea[]), cast(%s as int[]), cast(%s as timestamptz[]), cast(%s as text[]))"
+    "cast(%s as bytea[]), cast(%s as int[]), cast(%s as timestamptz[]), null, null, null, cast(%s as text[]))"
 )
 _REPLACE: Final = "select seapost.outbox_append_named_v1(%s, %s, cast(%s as timestamptz), true, cast(%s as int), true)"
 _CANCEL: Final = "select seapost.outbox_cancel_v1(cast(%s as uuid), cast(%s as text))"
@@ -36,7 +36,7 @@ class Call(NamedTuple):
 
 
 class Batch(NamedTuple):
-    """The arguments of `seapost.outbox_append_prepared_v3`, and the events' names if any has one."""
+    """The arguments of `seapost.outbox_append_prepared_v4`. `names` is None unless an event has one."""
 
     envelopes: list[bytes]
     generated: list[int] | None = None

@@ -116,6 +116,26 @@ def test_a_wrong_header_is_refused_at_strict_and_audited_at_lean(database, field
         kernel.value(APPEND, *wrong)
 
 
+@pytest.mark.parametrize(
+    ("call", "revisions", "mismatch"),
+    [
+        ("v1(%s, %s)", [1, 1], "p_generated must have"),
+        ("v2(%s, %s, null)", [1, 2], "each array of options"),
+        ("v3(%s, %s, null, null, null, null)", [1, 1], "p_generated must have"),
+        ("v3(%s, %s, '{null}', null, null, null)", [1, 2], "each array of options"),
+    ],
+    ids=["v1", "v2", "v3", "v3 with times"],
+)
+def test_each_released_version_reads_its_options_as_before(database, call, revisions, mismatch):
+    """Bit 4 assigns revisions in version 2, and in version 3 with an array of times."""
+    kernel, query = routed(database), f"select seapost.outbox_append_prepared_{call}"
+    envelopes = [prepare(Weighed(grams=n), key="k", revision=1).envelope for n in range(2)]
+    assert [kernel.value(query, [envelope], "{4}") for envelope in envelopes] == [1, 1]
+    assert kernel.value("select array_agg(aggregate_revision order by event_id) from seapost.event") == revisions
+    with refused("SP013", mismatch):
+        kernel.value(query, envelopes[:1], "{0,0}")
+
+
 @pytest.mark.parametrize("key", ["a\tb", "a\nb"], ids=["tab", "newline"])
 def test_a_separator_in_an_unchecked_key_is_stored_whole(database, key):
     """At lean, outbox_append_prepared_v1 does not check identifiers."""

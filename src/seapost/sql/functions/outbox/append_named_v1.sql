@@ -33,6 +33,6 @@ begin
     perform pg_advisory_xact_lock_shared(seapost.delivery_set_lock_key());
     v_answer := seapost.outbox_take_name(v_event_id, p_name, p_replace);
     perform seapost.outbox_append_prepared_v4(
-        array[p_envelope], array[p_generated], array[p_not_before], array[p_name]);
+        array[p_envelope], array[p_generated], array[p_not_before], null, null, null, array[p_name]);
     return v_answer;
 end $$;

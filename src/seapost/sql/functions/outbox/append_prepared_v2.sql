@@ -11,5 +11,8 @@ security definer
 set search_path = pg_catalog, pg_temp
 as $$
 begin
-    return seapost.outbox_append_prepared_v4(p_envelopes, p_generated, p_not_before, null);
+    -- Version 4 ignores bit 4 of `p_generated` unless it gets an array of times.
+    return seapost.outbox_append_prepared_v4(p_envelopes, p_generated,
+        coalesce(p_not_before, array_fill(null::timestamptz, array[coalesce(cardinality(p_envelopes), 0)])),
+        null, null, null, null);
 end $$;
