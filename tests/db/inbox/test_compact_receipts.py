@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from hashlib import sha256
 from uuid import UUID
@@ -91,6 +92,16 @@ def test_any_other_receipt_is_stored_whole(lean_kernel: Kernel) -> None:
     lean_kernel.rows(WRITERS[0], *receipt_arguments("mail", receipts))
     assert _compact(lean_kernel) == set()
     _assert_read_back(lean_kernel, "mail", receipts)
+
+
+def test_compaction_is_inlined_with_constant_offsets(lean_kernel: Kernel) -> None:
+    """No row pays for a function call, or for measuring the template."""
+    plan = lean_kernel.rows(
+        "explain (verbose) select c.* from seapost.inbox_receipt as r,"
+        " seapost.inbox_compact(r.consumer, r.event_id, r.event_digest, r.receipt_ref, r.receipt_candidate) as c"
+    )
+    assert "inbox_compact" not in str(plan)
+    assert re.findall(r"\((\d+) \+ octet_length", str(plan)) == ["342", "126"]
 
 
 def test_a_missing_reference_or_receipt_is_refused(lean_kernel: Kernel) -> None:

@@ -2,7 +2,7 @@
 -- loses its reference if that is the default. Any other is kept whole. The fields are read at their usual offsets and
 -- count only if they rebuild the same bytes, by the template of the view inbox_receipts. Stored rows depend on that
 -- template, so it must never change. To let the planner inline it, the function is one query with qualified names and
--- no search_path setting.
+-- no search_path setting. The planner folds the constant part of each offset into one number.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.inbox_compact(
@@ -30,10 +30,19 @@ as $$
                 pg_catalog.split_part(t.tail, '"', 5) as event_type
             from (  -- `escape` accepts any bytes, unlike a conversion from UTF-8
                 select d.destination, pg_catalog.encode(pg_catalog.substr(p_receipt_candidate,
-                    342 + pg_catalog.octet_length(p_consumer || d.destination), 250), 'escape') as tail
+                    1 + pg_catalog.octet_length(  -- the template up to the schema version, without its values
+                        '{"consumerName":"","consumerReceiptDigestAlgorithmVersion":"jcs-sha256-v1"'
+                        ',"consumerReceiptSchemaVersion":"1","destination":"'
+                        '","eventEnvelopeDigestAlgorithmVersion":"jcs-sha256-v1","eventEnvelopeSha256":"'
+                        '","eventId":"","eventSchemaVersion":"')
+                    + 64 + 36  -- the digest in hexadecimal and the event ID
+                    + pg_catalog.octet_length(p_consumer || d.destination), 250), 'escape') as tail
                 from (
                     select pg_catalog.split_part(pg_catalog.encode(pg_catalog.substr(p_receipt_candidate,
-                        126 + pg_catalog.octet_length(p_consumer), 100), 'escape'), '"', 1) as destination
+                        1 + pg_catalog.octet_length(  -- the template up to the destination, without the consumer
+                            '{"consumerName":"","consumerReceiptDigestAlgorithmVersion":"jcs-sha256-v1"'
+                            ',"consumerReceiptSchemaVersion":"1","destination":"')
+                        + pg_catalog.octet_length(p_consumer), 100), 'escape'), '"', 1) as destination
                     offset 0) as d  -- OFFSET evaluates each step once
                 offset 0) as t
             offset 0) as f
