@@ -140,7 +140,7 @@ class RunTransport:
         return True
 
 
-def is_complete(answers: object, claims: Sequence[Claim]) -> bool:
+def is_complete(answers: Sequence[object], claims: Sequence[Claim]) -> bool:
     """Whether a transport has returned one outcome for each claim."""
     return (
         isinstance(answers, Sequence)
