@@ -1,7 +1,8 @@
 """`make bench WHAT=one-key`: the drain rate of one ordered key, against the same backlog on many keys.
 
 Each pipeline has real processes at default settings, and a handler that inserts a row. The pipelines take turns, and a
-ratio is the median over the rounds. `--against` adds the same pipelines on another checkout.
+ratio is the median over the rounds. `--against` adds the same pipelines on another checkout. With
+`BENCH_SEVERAL=1`, the handler has `several_per_key=True`, which the other checkout must know too.
 """
 
 from __future__ import annotations
@@ -40,6 +41,7 @@ _SETTINGS: Final = {
     "subscriber": '[subscriptions.{name}]\nurl = "{url}"\nsubscriber = "ledger"\npublic_key_files = ["public.pem"]\n',
     "worker": "",
 }
+_OPTIONS: Final[dict[str, Any]] = {"several_per_key": True} if os.environ.get("BENCH_SEVERAL") else {}
 _TABLE: Final = "create table posting (id serial, key text, step int, at timestamptz default clock_timestamp())"
 _RESULT: Final = """
     select array[count(*) / extract(epoch from max(at) - min(at)), count(*) filter (where step <= earlier)]::float8[]
@@ -58,7 +60,7 @@ direct.route(Moved, seapost.Destination("ledger", ordered=True))
 published.route(Moved, seapost.Destination("out", publish_only=True, ordered=True))
 
 
-@inbox.consumer(Moved)
+@inbox.consumer(Moved, **_OPTIONS)
 async def post(transaction: psycopg.AsyncConnection[Any], event: Moved) -> None:
     """Record the order of arrival."""
     _ = await transaction.execute("insert into posting (key, step) values (%s, %s)", (event.key, event.step))
@@ -92,10 +94,9 @@ class _Pipeline:
         steps = range(self._steps + 1, self._steps + 1 + max(1, self._events[keys] // keys))
         events = [Moved(key=str(key), step=step) for step in steps for key in range(keys)]
         self._steps = steps[-1]
-        prepared = [seapost.prepare(one, key=one.key, revision=one.step) for one in events]
+        envelopes = [seapost.prepare(one, key=one.key, revision=one.step).envelope for one in events]
         _ = self._consumer.execute("truncate posting")
-        with self._producer.transaction():
-            _ = seapost.append_many(self._producer, prepared)
+        _ = self._producer.execute("select seapost.outbox_append_v1(%s)", (envelopes,))  # every release has it
         deadline = time.monotonic() + TURN_SECONDS_MAX
         while (count := meters.scalar(self._consumer, "select count(*) from posting")) < len(events):
             if time.monotonic() > deadline:

@@ -19,14 +19,12 @@ from seapost.dispatcher.context import Context
 from seapost.dispatcher.policy import SKIPPED, is_consumer_failure
 from seapost.model.delivery import Claim
 from seapost.model.outcome import OUTCOMES, Acknowledged, Outcome, Retryable
-from seapost.transport.deadline import NOT_SENT
+from seapost.transport.deadline import NOT_SENT, RUN_SECONDS_MAX
 from seapost.transport.progress import OnProgress, Progress, deliver_with_progress
 from seapost.transport.protocol import Transport
 
 TARGET_SECONDS: Final = 0.1
 """Runs are sized for a call this long, because the other keys of a batch wait for its end."""
-ROUNDS_SECONDS_MAX: Final = 0.5
-"""No round starts later in a call."""
 
 
 class RunLength:
@@ -110,7 +108,7 @@ class RunTransport:
         if not any(claim.run for claim in claims):
             return await deliver_with_progress(self.transport, claims, timeout_seconds, on_progress)
         call, started_at, spent = _Call(claims, on_progress), self.context.clock(), 0.0
-        while call.waiting and spent < min(ROUNDS_SECONDS_MAX, timeout_seconds / 4):
+        while call.waiting and spent < min(RUN_SECONDS_MAX, timeout_seconds / 4):
             sent = call.next_round(self.keeps_order)
             answers = await deliver_with_progress(self.transport, sent, timeout_seconds - spent, call.report)
             if not is_complete(answers, sent):

@@ -58,7 +58,7 @@ class Handler:
         batch_max: set if it takes a list of events.
         prepare: runs before the transaction, and makes the argument that follows the event.
         decides: its result is the outcome. Otherwise a returned `Retry` or `Reject` is raised.
-        several_per_key: its list may have several events of an ordered key.
+        several_per_key: it may share a transaction with earlier events of its ordered key.
     """
 
     event: type[Event]
@@ -90,11 +90,6 @@ class Handler:
     def source(self) -> type[Event]:
         """The class that decodes the payload."""
         return self.upcasters[0].old if self.upcasters else self.event
-
-    @property
-    def takes_runs(self) -> bool:
-        """Whether it may start before the previous event of an ordered key has committed."""
-        return self.effect is None and self.prepare is None and (self.batch_max is None or self.several_per_key)
 
     def decode(self, envelope: bytes) -> Event:
         """A new instance of the event in an envelope, as the function takes it."""

@@ -107,6 +107,7 @@ class Inbox:
         self,
         event: type[EventT],
         *,
+        several_per_key: bool = False,
         prepare: TakesFirst[EventT, object] | None = None,
         prepare_timeout_seconds: float = EFFECT_TIMEOUT_SECONDS,
         prepare_concurrency: int | None = None,
@@ -118,6 +119,8 @@ class Inbox:
         that library's session or connection, and must be asynchronous exactly if the adapter is.
 
         Args:
+            several_per_key: on an ordered destination, consecutive events of one key may share a transaction. They
+                then have the same `now()`, and deferred constraints are checked only after the last one.
             prepare: a plain or `async def` function of `(event)` or `(event, received)` that runs before the
                 transaction, with no connection held. The handler then takes `(transaction, event, prepared)` or
                 `(transaction, event, prepared, received)`, where `prepared` is a deep copy of the result. Like an
@@ -126,9 +129,10 @@ class Inbox:
 
         Raises:
             InvalidSetting: the event already has a handler, a function has the wrong signature or does not match the
-                adapter, a limit is out of range, or the inbox has started.
+                adapter, a limit is out of range, `several_per_key` is set with `prepare`, or the inbox has started.
         """
-        return self._transactional(event, None, _preparer(event, prepare, prepare_timeout_seconds, prepare_concurrency))
+        preparer = _preparer(event, prepare, prepare_timeout_seconds, prepare_concurrency)
+        return self._transactional(event, None, preparer, several_per_key=several_per_key)
 
     def batch(
         self,
@@ -154,20 +158,21 @@ class Inbox:
                 event, and `prepared[i]` is its result for `events[i]`.
 
         Raises:
-            InvalidSetting: `size_max` is out of range, `several_per_key` is set with `prepare`, or as for `consumer`.
+            InvalidSetting: `size_max` is out of range, or as for `consumer`.
         """
         if type(size_max) is not int or not 1 <= size_max <= EVENTS_MAX:
             raise InvalidSetting(f"size_max: must be an integer from 1 to {EVENTS_MAX}, not {size_max!r}.")
-        if several_per_key and prepare is not None:
-            raise InvalidSetting(
-                "several_per_key: must not be set with prepare, which awaits the key's previous event."
-            )
         preparer = _preparer(event, prepare, prepare_timeout_seconds, prepare_concurrency)
         return self._transactional(event, size_max, preparer, several_per_key=several_per_key)
 
     def _transactional(
-        self, event: type[Event], batch_max: int | None, prepare: Handler | None, *, several_per_key: bool = False
+        self, event: type[Event], batch_max: int | None, prepare: Handler | None, *, several_per_key: bool
     ) -> Callable[[Function], Function]:
+        if several_per_key and prepare is not None:
+            raise InvalidSetting(
+                "several_per_key: must not be set with prepare, which awaits the key's previous event."
+            )
+
         def register(function: Function) -> Function:
             wants_async = isinstance(self.transactions, AsyncTransactions)
             if self.transactions is not None and wants_async is not is_async(function):

@@ -51,7 +51,7 @@ class Versions:
         if len(self._receivings) > 1 or isinstance(inbox, DecidingInbox) or member.consumer_name != inbox.name:
             return False
         handler = inbox.handlers.get((member.event_type, member.schema_version))
-        return handler is not None and handler.takes_runs
+        return handler is not None and handler.several_per_key
 
     async def receive(self, request: DeliveryRequest) -> Sequence[Outcome]:
         """One outcome for each delivery, in order."""

@@ -15,7 +15,6 @@ from uuid import UUID
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from seapost.contracts.receipt_registry import PUBLISH_RECEIPT
-from seapost.dispatcher.runs import ROUNDS_SECONDS_MAX
 from seapost.dispatcher.session import Pool
 from seapost.model.delivery import Claim
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
@@ -26,7 +25,7 @@ from seapost.streams.session import Runner
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport.brokers.interface import Broker, BrokerUnavailable, Confirmed, Message, Unconfirmed
-from seapost.transport.deadline import NOT_SENT
+from seapost.transport.deadline import NOT_SENT, RUN_SECONDS_MAX
 from seapost.transport.publish_receipt import published
 
 MANIFEST_EVENTS_MAX: Final = 200
@@ -130,7 +129,7 @@ class Publisher:
             answers = await self._broker.publish(list(due.values()), timeout_seconds=seconds - spent)
             results.update(zip(due, answers, strict=True))
             spent = time.monotonic() - started_at
-            if spent >= min(ROUNDS_SECONDS_MAX, seconds / 4) or any(isinstance(one, Unconfirmed) for one in answers):
+            if spent >= min(RUN_SECONDS_MAX, seconds / 4) or any(isinstance(one, Unconfirmed) for one in answers):
                 break
         return results
 

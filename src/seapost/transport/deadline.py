@@ -13,6 +13,8 @@ MARGIN_SHARE: Final = 0.1
 MARGIN_SECONDS_MIN: Final = 0.25
 MARGIN_SECONDS_MAX: Final = 5.0
 ANSWER_SECONDS_MIN: Final = 0.001
+RUN_SECONDS_MAX: Final = 0.5
+"""A run of an ordered key starts no further event this late in a call, so that a pause takes effect."""
 
 NOT_SENT: Final = Retryable(ErrorCode.DEFERRED)
 """The outcome of a delivery for which the earlier requests of its call left too little time."""

@@ -6,6 +6,7 @@ import pytest
 
 import seapost
 from seapost.errors import InvalidSetting
+from seapost.inbox.scheduling import backlog
 from seapost.runtime import Worker, apply_routes, load_settings
 from seapost.store.inbox import NewReceipt, record
 from tests.kit.eventually import eventually_async
@@ -112,9 +113,9 @@ async def test_order_holds_through_failures(bank, second):
         fail("early", event, received)
         bank.connection.execute(INSERT, (event.key, event.step))
 
-    inbox.consumer(Moved)(post)
+    inbox.consumer(Moved, several_per_key=True)(post)
     register, function = {
-        "async": (lambda: inbox.consumer(Noted), post_async),
+        "async": (lambda: inbox.consumer(Noted, several_per_key=True), post_async),
         "plain": (lambda: inbox.consumer(Noted), post),
         "batch": (lambda: inbox.batch(Noted), post_all),
         "batch of runs": (lambda: inbox.batch(Noted, several_per_key=True), post_all),
@@ -133,7 +134,7 @@ async def test_a_rejected_event_blocks_the_rest_of_its_run(bank, has_written):
     """The events before it are kept, and no later handler is called."""
     inbox, called = seapost.Inbox("ledger"), set()
 
-    @inbox.consumer(Moved)
+    @inbox.consumer(Moved, several_per_key=True)
     async def post(transaction, event):
         called.add((event.key, event.step))
         if has_written or (event.key, event.step) != ("a", 7):
@@ -167,7 +168,7 @@ async def test_a_conflicting_receipt_blocks_the_rest_of_its_run(bank):
     """The consumer has applied other bytes under the ID of step 7."""
     inbox = seapost.Inbox("ledger")
 
-    @inbox.consumer(Moved)
+    @inbox.consumer(Moved, several_per_key=True)
     async def post(transaction, event):
         await transaction.execute(INSERT, (event.key, event.step))
 
@@ -176,3 +177,32 @@ async def test_a_conflicting_receipt_blocks_the_rest_of_its_run(bank):
     record(bank.connection, consumer="ledger", receipts=[NewReceipt(event_id, bytes(32), "other", b"{}")])
     await bank.work(inbox, left=13)
     assert bank.steps() == {"a": list(range(1, 7))}
+
+
+@pytest.mark.parametrize("several_per_key", [False, True])
+async def test_events_of_a_key_share_a_transaction_only_by_choice(bank, several_per_key):
+    """A handler may rely on `now()` or a deferred constraint for each event of a key."""
+    inbox, transactions = seapost.Inbox("ledger"), set()
+
+    @inbox.consumer(Moved, several_per_key=several_per_key)
+    def post(transaction, _):
+        transactions.add(transaction.execute("select txid_current()").fetchone())
+
+    bank.append("a", 50)
+    await bank.work(inbox)
+    assert (len(transactions) < 50) == several_per_key
+
+
+async def test_an_inbox_starts_no_follower_late_in_a_call(bank, monkeypatch):
+    """Each then needs a claim of its own, which a pause stops."""
+    monkeypatch.setattr(backlog, "RUN_SECONDS_MAX", 0)
+    inbox = seapost.Inbox("ledger")
+
+    @inbox.consumer(Moved, several_per_key=True)
+    def post(transaction, event):
+        transaction.execute(INSERT, (event.key, event.step))
+
+    bank.append("a", 6)
+    await bank.work(inbox)
+    assert bank.steps() == {"a": [1, 2, 3, 4, 5, 6]}
+    assert bank.rows("select count(distinct token) from seapost.delivery_attempt_start") == [(6,)]

@@ -152,7 +152,7 @@ class Answers:
 def startable(events: list[Pending], first: Pending) -> list[Pending]:
     """Defer the events that must not start now. After a stop, only those whose `prepare` has run are finished."""
     has_time, is_stopping = first.call.has_time_for(first.pace.seconds), first.call.is_stopping()
-    behind = first.call.behind_failures()
+    behind = first.call.cut_off()
     if has_time and not is_stopping and not behind:
         return events
     for event in events:

@@ -15,6 +15,7 @@ from seapost.inbox.examine import Accepted
 from seapost.inbox.handler import Handler
 from seapost.inbox.scheduling.pacing import EVENTS_MAX, Pace
 from seapost.model.outcome import Acknowledged, Outcome
+from seapost.transport.deadline import RUN_SECONDS_MAX
 
 DEADLINE_MARGIN: Final = 1.25
 TURNS_FROM_SECONDS: Final = 0.002
@@ -40,7 +41,8 @@ class Call:
     def __init__(self, timeout_seconds: float | None, is_stopping: Callable[[], bool] = lambda: False) -> None:
         self.is_stopping = is_stopping
         self.timeout_seconds = math.inf if timeout_seconds is None else timeout_seconds
-        self.deadline = monotonic() + self.timeout_seconds
+        self._began_at = monotonic()
+        self.deadline = self._began_at + self.timeout_seconds
         self.outcomes: dict[int, Outcome] = {}
         self.runs: Sequence[Sequence[int]] = ()
         self.unanswered = 0
@@ -65,8 +67,10 @@ class Call:
         """Stop waiting for the scheduler."""
         self.is_closed = True
 
-    def behind_failures(self) -> set[int]:
-        """The positions that must not start, because an earlier event of their run has an outcome without a receipt."""
+    def cut_off(self) -> set[int]:
+        """The positions of runs that must not start: those behind a failure, and late in the call all but the first."""
+        if self.runs and monotonic() - self._began_at >= RUN_SECONDS_MAX:
+            return {position for run in self.runs for position in run[1:]}
         found: set[int] = set()
         for run in self.runs:
             for place, position in enumerate(run):
