@@ -31,8 +31,8 @@ def servers(database_server: DatabaseServer) -> Iterator[Servers]:
 def test_a_fault_loses_and_doubles_nothing(
     kind: type[Fault], servers: Servers, nursery: Nursery, tmp_path: Path
 ) -> None:
-    """What was committed is held once by every consumer that must have it, each call has its attempt, no late word is
-    believed, and a drain leaves no lease. Only `make faults`, which has the machine to itself, judges the times.
+    """What was committed is held once by every consumer that must have it, each call has its attempt, no stale
+    settlement is accepted, and a graceful stop leaves no lease. Only `make faults` checks the time limits.
     """
     if (reason := kind.gap()) is not None:
         pytest.skip(reason)
