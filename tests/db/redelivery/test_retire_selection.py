@@ -1,5 +1,6 @@
 """Selected deliveries of a live destination can be retired."""
 
+import asyncio
 import json
 from datetime import timedelta
 from uuid import UUID
@@ -107,6 +108,20 @@ async def test_a_selection_waits_for_its_leases(database, lean_kernel):
         job = await resume_redelivery(jobs.connection, "k", actor="ada", options=SMALL)
     assert (job.state, kernel.acknowledge(abandoned)[0][2]) == ("finished", "stale")
     assert [kernel.status(one) for one in event_ids] == ["acknowledged", "retired", "retired"]
+
+
+async def test_the_command_fails_if_a_selected_delivery_was_delivered(database, lean_kernel, capsys):
+    """The operator wanted to stop it, so exit code 0 would be wrong."""
+    kernel, jobs = lean_kernel, await Jobs.open(database)
+    event_ids = kernel.append_new(PLACED, 2)
+    answered, failed = kernel.claim()
+    await jobs.start(await jobs.preview("retire", destination=BILLING, event_ids=event_ids), key="k")
+    kernel.acknowledge(answered)
+    kernel.retry(failed)
+    assert await asyncio.to_thread(run, ["redelivery", "resume", "k", "--actor", "ada", "--dsn", database.dsn]) == 8
+    printed = capsys.readouterr().out
+    assert "1 deliveries retired; the job is finished." in printed
+    assert "not_retired (1)" in printed
 
 
 @pytest.mark.req("KEY-03")

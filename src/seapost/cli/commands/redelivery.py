@@ -48,16 +48,25 @@ def report(output: Output, jobs: Redelivery, job: RedeliveryJob) -> ExitCode:
     held = f"{destination} stays held until `seapost destination reconcile {destination}` compares all its events."
     verb = "retired" if job.kind == "retire" else "queued"
     following = "resume" if job.state == "running" else "show"
+    missed = (
+        max(0, job.preview.get("total", 0) - job.processed) if (job.kind, job.state) == ("retire", "finished") else 0
+    )
+    late = (
+        f"not_retired ({missed}): ended before the job could retire them, and may have been delivered. "
+        "`seapost event show` has the outcome of each."
+    )
     output.emit(
-        {"preview": job.preview, "job": _document(job), "held": is_held},
+        {"preview": job.preview, "job": _document(job), "held": is_held, "notRetired": missed},
         f"{job.processed} deliveries {verb}; the job is {job.state}.",
+        *([late] if missed else []),
         *problem_lines(job.preview),
         *([held] if is_held else []),
         f"next: seapost redelivery {following} {shlex.quote(job.idempotency_key)}",
     )
     if job.state != "finished":
         return ExitCode.PARTIAL
-    return exit_code(job.preview) or (ExitCode.PARTIAL if is_held else ExitCode.DONE)
+    is_selection = job.selection.keys() != {"destination"}  # a whole destination only has to end up empty
+    return exit_code(job.preview) or (ExitCode.PARTIAL if is_held or (missed and is_selection) else ExitCode.DONE)
 
 
 @app.command("list")
