@@ -14,6 +14,7 @@ from tests.kit.clock import Clock
 from tests.kit.commands import seapost
 from tests.kit.dispatching import QUICK, ScriptedTransport, all_acknowledged, serving
 from tests.kit.eventually import eventually_async
+from tests.kit.ordering import revisions, take
 from tests.kit.plans import Watched
 
 pytestmark = pytest.mark.req("MET-01")
@@ -55,6 +56,20 @@ async def test_silence_is_never_healthy(lean_kernel, operator):
     assert await _verdict(operator) == ("unknown", "warning")
     clock.advance(31)
     assert await _verdict(operator) == ("no_dispatcher", "error")
+
+
+async def test_events_behind_a_scheduled_revision_are_not_in_progress(lean_kernel, operator):
+    """They wait until it is due."""
+    Clock(lean_kernel.connection)
+    await operator.set_ordered(BILLING, ordered=True)
+    _report(lean_kernel)
+    lean_kernel.run("select seapost.outbox_append_v2(%s, array[now() + '1 day', null])", revisions("a1 a2"))
+    assert lean_kernel.claim() == []
+    found = await _diagnosis(operator)
+    assert (found.code, found.message) == ("waiting", "Nothing is due now: key order/a waits for a scheduled revision.")
+    lean_kernel.append(*revisions("b1"))
+    take(lean_kernel, "b1")
+    assert await _verdict(operator) == ("delivering", "ok")
 
 
 async def test_a_failure_leads_to_its_delivery(database, lean_kernel, operator, tmp_path):

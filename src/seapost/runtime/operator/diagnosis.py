@@ -140,7 +140,7 @@ def _delays(seen: Evidence) -> Diagnosis | None:
     since = queue.next_available_at if queue.due else queue.oldest_created_at
     if since is None or queue.read_at - since <= OVERDUE or seen.is_moving:
         return None
-    if not queue.due and (key := next((one for one in seen.blocked_keys if one.waiting), None)):
+    if not queue.due and (key := _held_by_schedule(seen)):
         text = f"Key {key.key} is blocked by revision {key.revision}, which is scheduled for later"
         return _diagnosis("blocked_key", "warning", text, Failure(key.event_id, None, None))
     cause = "calls to the consumer are still running" if queue.leased else "the cause is unknown"
@@ -151,6 +151,8 @@ def _progress(seen: Evidence) -> Diagnosis:
     queue = seen.queue
     if queue.quarantined_unacknowledged:
         return _diagnosis("quarantined", "warning", "Quarantined deliveries need review", seen.quarantined)
+    if not (queue.due or queue.leased) and (key := _held_by_schedule(seen)):
+        return _diagnosis("waiting", "ok", f"Nothing is due now: key {key.key} waits for a scheduled revision")
     if queue.pending or queue.leased:
         return _diagnosis("delivering", "ok", "Deliveries are in progress")
     owed = {"scheduled for later": queue.scheduled, "reviewed but still quarantined": queue.quarantined}
@@ -162,6 +164,11 @@ def _progress(seen: Evidence) -> Diagnosis:
         if one.state != "ok" or one.lag or one.held or one.awaited:
             return _diagnosis("waiting", "ok", f"Nothing is due now, but the stream {one.stream} may still owe events")
     return _diagnosis("idle", "ok", "Nothing is owed")
+
+
+def _held_by_schedule(seen: Evidence) -> BlockedKey | None:
+    """A key whose later revisions wait for a scheduled one."""
+    return next((key for key in seen.blocked_keys if key.waiting and key.state == "scheduled"), None)
 
 
 def _diagnosis(code: DiagnosisCode, severity: Severity, text: str, sample: Failure | None = None) -> Diagnosis:
