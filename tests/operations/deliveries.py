@@ -6,10 +6,12 @@ import time
 from datetime import timedelta
 from unittest.mock import patch
 
+import pytest
 from hypothesis import strategies as st
 
 from seapost.dispatcher.stall import StallWatch
 from seapost.transport import progress
+from tests.kit.ordering import use_long_runs
 from tests.kit.server_defaults import frozen
 from tests.operations import shop
 from tests.operations.model import JOB, PICKS, ROLES, SALES, TRAFFIC, Model, action
@@ -83,6 +85,14 @@ class Deliveries(Model):
         self.cleanup.enter_context(patch.dict(DESTINATION))
         DESTINATION.pop("lanes", None)
         self.trade(["deliver"])
+
+    @action(2, backlog=st.lists(SALES, min_size=4, max_size=10))
+    def drain_one_key(self, backlog):
+        """Let one key pile up, and deliver it in the longest runs possible."""
+        self.trade(["stop", *(sale._replace(key="a") for sale in backlog)])
+        with pytest.MonkeyPatch.context() as patches:
+            use_long_runs(patches)
+            self.trade(["deliver", "stop"])
 
     @action(1, backlog=st.lists(SALES, min_size=2, max_size=6))
     def replace_transports(self, backlog):

@@ -133,7 +133,7 @@ def inbox(role: str, consumer: str, destination: str, bugs: dict[tuple[str, int]
     decorator, handler = {
         "search": (built.consumer(OrderChanged, prepare=look_up), index),
         "billing": (built.consumer(OrderChanged), bill),
-        "ledger": (built.batch(OrderChanged), book),
+        "ledger": (built.batch(OrderChanged, several_per_key=True), book),
     }[role]
     decorator(handler)
     return built

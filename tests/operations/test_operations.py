@@ -140,6 +140,14 @@ HISTORIES = {
         ("restore_both", {"lost": [A, A], "then": [A, DELIVER]}),
         ("restore_both", {"lost": [A], "is_wiped": True, "then": [A]}),
     ],
+    "runs of one key fail in the middle, and are then restored and purged": [
+        ("add_route", {}),
+        ("drain_one_key", {"backlog": [A, A, Sale("a", "ledger:crash"), A, Sale("a", "search:reject"), A, A]}),
+        ("redeliver", {"is_fixed": True, "then": [DELIVER]}),
+        ("restore_consumer", {"lost": [A, A, A], "at_once": False}),
+        ("drain_one_key", {"backlog": [A, A, Sale("a", "commit", 1), A]}),
+        ("pass_days", {"days": 70, "then": [A, DELIVER]}),
+    ],
 }
 
 
