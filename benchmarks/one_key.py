@@ -1,8 +1,8 @@
 """`make bench WHAT=one-key`: the drain rate of one ordered key, against the same backlog on many keys.
 
 Each pipeline has real processes at default settings, and a handler that inserts a row. The pipelines take turns, and a
-ratio is the median over the rounds. `--against` adds the same pipelines on another checkout. With
-`BENCH_SEVERAL=1`, the handler has `several_per_key=True`, which the other checkout must know too.
+ratio is the median over the rounds. The handler runs at its defaults and with `several_per_key=True`. `--against` adds
+the default handler on another checkout, which then is the reference.
 """
 
 from __future__ import annotations
@@ -41,7 +41,8 @@ _SETTINGS: Final = {
     "subscriber": '[subscriptions.{name}]\nurl = "{url}"\nsubscriber = "ledger"\npublic_key_files = ["public.pem"]\n',
     "worker": "",
 }
-_OPTIONS: Final[dict[str, Any]] = {"several_per_key": True} if os.environ.get("BENCH_SEVERAL") else {}
+_SEVERAL: Final = "several_per_key"
+_OPTIONS: Final[dict[str, Any]] = {_SEVERAL: True} if os.environ.get("BENCH_VARIANT") == _SEVERAL else {}
 _TABLE: Final = "create table posting (id serial, key text, step int, at timestamptz default clock_timestamp())"
 _RESULT: Final = """
     select array[count(*) / extract(epoch from max(at) - min(at)), count(*) filter (where step <= earlier)]::float8[]
@@ -67,10 +68,12 @@ async def post(transaction: psycopg.AsyncConnection[Any], event: Moved) -> None:
 
 
 class _Pipeline:
-    """The databases and processes of one checkout and path."""
+    """The databases and processes of one variant and path."""
 
-    def __init__(self, stack: ExitStack, server: str, folder: Path, checkout: Path, broker: str | None) -> None:
-        self._stack, self._server, self._folder, self._checkout = stack, server, folder, checkout
+    def __init__(
+        self, stack: ExitStack, server: str, folder: Path, variant: dict[str, str], broker: str | None
+    ) -> None:
+        self._stack, self._server, self._folder, self._variant = stack, server, folder, variant
         self._names = {"url": broker, "name": f"bench{id(self)}"}
         self._steps, self._events = 0, {1: EVENTS_MIN, KEYS: KEYS}
         self._consumer = self._start("subscriber" if broker else "worker", "direct", "--app", f"{_MODULE}:inbox")
@@ -82,7 +85,7 @@ class _Pipeline:
         file = self._folder / f"{role}{id(self)}.toml"
         _ = file.write_text(_SETTINGS[role].format(**self._names), encoding="utf-8")
         environment = os.environ | {"SEAPOST_CONFIG": str(file), "SEAPOST_DATABASE_DSN": dsn}
-        environment |= {"PYTHONPATH": f"{self._checkout / 'src'}{os.pathsep}{ROOT}", "SEAPOST_LOG_LEVEL": "error"}
+        environment |= self._variant | {"SEAPOST_LOG_LEVEL": "error"}
         for command in (("migrate",), ("routes", "apply", f"{_MODULE}:{application}")):
             _ = subprocess.run([*_CLI, *command], env=environment, check=True, stdout=subprocess.DEVNULL)
         process = self._stack.enter_context(subprocess.Popen([*_CLI, "dispatch", *options], env=environment))
@@ -115,15 +118,19 @@ def main() -> int:
     _ = parser.add_argument("--against", type=Path, metavar="CHECKOUT", help="another checkout to compare with")
     _ = parser.add_argument("--rounds", type=int, default=5, choices=range(1, 51), metavar="N")
     options = parser.parse_args()
-    checkouts = {"this": ROOT} | ({"other": options.against.resolve()} if options.against else {})
+    checkouts = {_SEVERAL: ROOT, "default": ROOT} | ({"other": options.against.resolve()} if options.against else {})
+    variants = {
+        name: {"BENCH_VARIANT": name, "PYTHONPATH": f"{checkout / 'src'}{os.pathsep}{ROOT}"}
+        for name, checkout in checkouts.items()
+    }
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         _ = ensure_pair(folder / "private.pem", folder / "public.pem")
         server, broker = stack.enter_context(measured_server(None)), stack.enter_context(NatsCluster(folder / "nats"))
         pipelines = {
-            (path, name): _Pipeline(stack, server, folder, checkout, broker.url if path == STREAM else None)
+            (path, name): _Pipeline(stack, server, folder, variant, broker.url if path == STREAM else None)
             for path in (IN_PROCESS, STREAM)
-            for name, checkout in checkouts.items()
+            for name, variant in variants.items()
         }
         rounds = [
             {(*case, keys): pipeline.turn(keys) for keys in (1, KEYS) for case, pipeline in pipelines.items()}
@@ -135,8 +142,8 @@ def main() -> int:
         rates = [rough(median(found[case] for found in rounds), "/s") for case in (one, many)]
         pairs = ((one, many), (one, (*base, 1)), (many, (*base, KEYS)))
         rows.append((path, name, *rates, *(rough(median(found[a] / found[b] for found in rounds)) for a, b in pairs)))
-    heads = ("one key", f"{KEYS:,} keys", "one / many", "one / other's one", "many / other's many")
-    print(table(("path", "checkout", *heads), rows))
+    heads = ("one key", f"{KEYS:,} keys", "one / many", "one / reference's", "many / reference's")
+    print(table(("path", "variant", *heads), rows))
     return 0
 
 
