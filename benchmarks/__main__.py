@@ -8,7 +8,6 @@ import time
 import traceback
 from collections.abc import Mapping
 from dataclasses import replace
-from math import inf
 from pathlib import Path
 
 from benchmarks import headline, machine
@@ -16,7 +15,7 @@ from benchmarks.entrants import interpreter_mismatch
 from benchmarks.goals import goals_table
 from benchmarks.publish import BUILT, write
 from benchmarks.results import Results
-from benchmarks.sections import LATEST_START_SECONDS, SECTIONS, Section
+from benchmarks.sections import SECTIONS, Section
 from benchmarks.settings import SMOKE, Settings
 from seapost.telemetry import logging
 
@@ -70,10 +69,8 @@ def measure(sections: Mapping[str, Section], settings: Settings, results: Result
     for name, section in sections.items():
         say(f"section {name}")
         _ = results.failures.pop(name, None)
-        if is_late := settings.name == "full" and time.monotonic() - started > LATEST_START_SECONDS.get(name, inf):
-            say("the run is late, so this section takes only its minimum of rounds")
         try:
-            section(settings.hurried() if is_late else settings, results, say)
+            section(settings, results, say)
         except Exception as error:  # noqa: BLE001 - reported in the results
             traceback.print_exc()
             results.failures[name] = f"failed: {type(error).__name__}: {error}".splitlines()[0]

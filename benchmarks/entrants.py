@@ -50,7 +50,6 @@ class Entrant:
         python: lowest Python version of a rival, `(major, minor)`.
         workloads: what is measured.
         drain_jobs_min: the smallest backlog of a drain. High if it records completions with a delay.
-        source: a folder of packages to import instead of the installed ones.
     """
 
     name: str
@@ -61,7 +60,6 @@ class Entrant:
     python: tuple[int, int] = (3, 11)
     workloads: tuple[str, ...] = (*APPENDS, DRAIN, LATENCY)
     drain_jobs_min: int = 3_000
-    source: Path | None = None
 
     @property
     def is_rival(self) -> bool:
@@ -80,8 +78,7 @@ class Entrant:
     def environment(self) -> dict[str, str]:
         """This process's environment without Seapost settings, and with the location of the Node packages."""
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("SEAPOST_")}
-        source = {"PYTHONPATH": str(self.source)} if self.source else {}
-        return inherited | source | {"BENCH_NODE_MODULES": str(RIVAL_NODE)}
+        return inherited | {"BENCH_NODE_MODULES": str(RIVAL_NODE)}
 
     def missing(self) -> str | None:
         """Why it cannot run here; None when it can."""

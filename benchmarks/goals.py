@@ -9,7 +9,6 @@ from benchmarks.decay import HELD
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, ASYNCPG, DRAIN, LATENCY, SEAPOST
 from benchmarks.formatting import paired, quantity, table
 from benchmarks.handlers.workloads import STORAGE
-from benchmarks.orbit.compared import COMMIT, CURRENT, DELIVERIES, SUBMITS
 from benchmarks.results import ORBIT_SNAPSHOT, SEAPOST_SNAPSHOT, Results
 
 STORED_BYTES_MAX: Final = 1_700
@@ -51,7 +50,6 @@ GOALS: Final = (
     Goal("Drain, empty handler over HTTP, against PgQueuer", 1.2, "no-op", "http"),
     Goal("Rate kept under an old snapshot, Seapost", 0.9, SEAPOST_SNAPSHOT, HELD),
     Goal("Rate kept under an old snapshot, Orbit", 0.9, ORBIT_SNAPSHOT, HELD),
-    *(Goal(f"Orbit: {name.lower()}, against {COMMIT}", 2, name, CURRENT) for name in (DELIVERIES, *SUBMITS)),
 )
 
 

@@ -26,8 +26,8 @@ CONTESTS: Final = {
     "latency": (LATENCY,),
     "drain": (DRAIN,),
 }
-ORBIT: Final = {"orbit-deliveries": compared.deliveries, "orbit-submit": compared.submits}
-SNAPSHOTS: Final = {
+SEPARATE: Final = {
+    "orbit-submit": (compared.SUBMITS, compared.submits),
     "snapshot": (SEAPOST_SNAPSHOT, decay.old_snapshot),
     "orbit-snapshot": (ORBIT_SNAPSHOT, compared.old_snapshot),
 }
@@ -36,7 +36,7 @@ SCALE_MAX: Final = 10
 
 def main(arguments: list[str] | None = None) -> int:
     """Measure and print. Returns 1 when a contestant failed or could not run; speed never decides."""
-    names = [*CONTESTS, *(one.name for one in (*COMPARED, STORAGE, *MEMORY)), *ORBIT, *SNAPSHOTS]
+    names = [*CONTESTS, *(one.name for one in (*COMPARED, STORAGE, *MEMORY)), *SEPARATE]
     parser = argparse.ArgumentParser(prog="python -m benchmarks.pair")
     _ = parser.add_argument("rows", nargs="+", choices=names, metavar="ROW", help=", ".join(names).replace("%", "%%"))
     _ = parser.add_argument("--scale", type=float, default=1.0, help="multiplies every turn and the churn (default 1)")
@@ -63,10 +63,8 @@ def _measure(settings: Settings, dsn: str, rows: list[str]) -> list[Rounds]:
     contested = contest.run(settings, dsn, (SEAPOST, ASYNCPG, PGQUEUER), say, workloads).workloads
     found = {report.TITLES[name]: rounds for name, rounds in contested.items()}
     for name in rows:
-        if name in ORBIT:
-            found |= ORBIT[name](settings, dsn, say)
-        elif name in SNAPSHOTS:
-            title, compare = SNAPSHOTS[name]
+        if name in SEPARATE:
+            title, compare = SEPARATE[name]
             found[title] = compare(settings, dsn, say)
     if found:
         show(report.tables(found))

@@ -11,7 +11,6 @@ from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, DRAIN_TWO, LATEN
 from benchmarks.formatting import UNCONVERGED, paired, quantity, rough, table
 from benchmarks.handlers.measure import REUSED
 from benchmarks.handlers.workloads import COMPARED, MEMORY, STORAGE
-from benchmarks.orbit.compared import COMMIT
 from benchmarks.results import Results
 from benchmarks.rounds import Rounds
 from seapost.harness.percentiles import percentile
@@ -46,8 +45,9 @@ DECAY: Final = (
     "snapshot was held for {churn:,} deliveries before the first round, and Orbit's for {half:,} by the last."
 )
 ORBIT: Final = (
-    f"The reference is release 0.2.0 (commit {COMMIT}), measured in the same rounds. The SDK runs in one process and "
-    "`orbit serve` in another; client CPU covers both. The other queues connect to PostgreSQL directly."
+    "The SDK runs in one process and `orbit serve` in another; client CPU covers both. The other queues connect to "
+    "PostgreSQL directly. The rate of deliveries on one subscription is under "
+    "[old snapshots](#large-tables-and-old-snapshots)."
 )
 HEADS: Final = ("ratio", "halves", "rounds", "server CPU", "client CPU")
 

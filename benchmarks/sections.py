@@ -43,7 +43,7 @@ def _handlers(settings: Settings, results: Results, say: Say) -> None:
 def _orbit(settings: Settings, results: Results, say: Say) -> None:
     results.orbit, results.orbit_latency = {}, None
     with bench_server(settings.dsn) as dsn:
-        results.orbit = compared.deliveries(settings, dsn, say) | compared.submits(settings, dsn, say)
+        results.orbit = {compared.SUBMITS: compared.submits(settings, dsn, say)}
         with bench_database(dsn) as database:
             results.orbit_latency = asyncio.run(plan.latency(database, plan.FULL.seconds * settings.scale))
 
@@ -89,5 +89,3 @@ SECTIONS: Final[dict[str, Section]] = {
     "counters": _counters,
     "large": _decay(LARGE_TABLES, decay.large_tables),  # last, because the disk stays busy afterwards
 }
-LATEST_START_SECONDS: Final = {"orbit": 340, "handlers": 440, "snapshot": 620, "large": 780}
-"""A section that starts later than this adds no rounds for convergence, so that a noisy run still ends in time."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass, replace
-from typing import Final, Self
+from typing import Final
 
 from benchmarks.rounds import Budget
 
@@ -40,11 +40,6 @@ class Settings:
         if (rows := int(os.environ.get("BENCH_ROWS", chosen.rows))) not in ROWS:
             raise ValueError(f"BENCH_ROWS must be from {ROWS[0]} to {ROWS[-1]}, not {rows}")
         return replace(chosen, rows=rows, dsn=os.environ.get("BENCH_DSN"))
-
-    def hurried(self) -> Self:
-        """The same, but no figure gets more than its minimum of rounds."""
-        goal, survey = (replace(one, seconds_max=one.seconds_min) for one in (self.goal, self.survey))
-        return replace(self, goal=goal, survey=survey)
 
     def scaled(self, events: int, events_min: int = 20) -> int:
         """The events of one turn."""

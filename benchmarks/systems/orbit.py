@@ -1,17 +1,15 @@
-"""Orbit through its SDK, against an `orbit serve` of its own. The same file drives this tree and a released one."""
+"""Orbit through its SDK, against an `orbit serve` of its own."""
 
 from __future__ import annotations
 
 import asyncio
 import time
 from contextlib import AsyncExitStack
-from pathlib import Path
 from typing import Final
 from uuid import uuid4
 
 import psycopg
 
-import orbit
 from benchmarks.systems.system import SETTLE_SECONDS_MAX, payload
 from orbit.bench.hosting import old_snapshot
 from orbit.bench.serving import serving
@@ -45,10 +43,10 @@ class Orbit:
         self._seen: set[str] = set()
         self._wanted = 0
         self._reached = asyncio.Event()
-        self.settings = str(Path(orbit.__file__).resolve().parents[1])
+        self.settings = f"{commit} commit"
 
     def versions(self) -> dict[str, str]:
-        """None: `settings` names the source tree."""
+        """None: Orbit has the version of Seapost."""
         return {}
 
     async def setup(self, dsn: str, *, install: bool) -> None:

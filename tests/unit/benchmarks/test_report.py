@@ -16,10 +16,9 @@ from benchmarks.contest import Contest
 from benchmarks.entrants import APPEND_ONE, DRAIN, LATENCY, PGQUEUER, Entrant
 from benchmarks.formatting import quantity
 from benchmarks.goals import goals_table
-from benchmarks.orbit.compared import released_source
 from benchmarks.publish import BEGIN, END, NothingToPublish, publish, write
 from benchmarks.results import Results
-from benchmarks.rounds import NotRun, Rounds, Sample
+from benchmarks.rounds import Rounds, Sample
 from benchmarks.settings import FULL, QUICK
 from seapost.harness.percentiles import percentile
 
@@ -70,13 +69,6 @@ def test_the_page_has_cpu_beside_rates_and_names_who_did_not_run() -> None:
 def test_the_chart_has_a_bar_for_each_figure() -> None:
     """Two converged ratios and their references; the three in the legend and the background are not bars."""
     assert len(re.findall(r'<rect [^>]*height="16"', chart(_results()))) == 4
-
-
-def test_without_history_the_release_is_not_run(tmp_path) -> None:
-    """As in a source archive."""
-    (tmp_path / ".git").touch()
-    with pytest.raises(NotRun, match="history has commit 1169abb"):
-        released_source(tmp_path)
 
 
 def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
