@@ -21,6 +21,7 @@ from tests.kit import archives, builders, dispatching, old_events, serving
 from tests.kit.builders import BILLING, PLACED
 from tests.kit.clock import Clock
 from tests.kit.kernel import Kernel
+from tests.kit.ordering import revisions, take
 from tests.kit.redelivery import Jobs, archive_all, claimed, purge, quarantined
 
 pytestmark = pytest.mark.req("RTY-07")
@@ -142,6 +143,20 @@ async def test_a_release_waits_for_leases_and_ignores_an_outdated_report(databas
     assert (await resume_redelivery(jobs.connection, "k", actor="ada", consumer=jobs.connection)).state == "finished"
     assert kernel.value("select seapost.reconcile_require_v1('billing', %s, 'late')", acknowledged_at) is False
     assert claimed(kernel) == [first.fence.event_id]
+
+
+async def test_a_release_chooses_a_waiting_head_again(database, lean_kernel):
+    """A claim reads only some signals, so the release itself must put the lost revision first."""
+    kernel, jobs = lean_kernel, await Jobs.open(database)
+    kernel.run(ORDER)
+    kernel.append(*revisions("a1 a2 b1"))
+    lost, running = take(kernel, "a1 b1")
+    kernel.acknowledge(lost)
+    assert (await jobs.start(await jobs.preview("reconcile", destination=BILLING), key="k")).state == "running"
+    kernel.retry(running, delay=timedelta(days=1))
+    kernel.run("delete from seapost.ordering_signal")
+    assert (await resume_redelivery(jobs.connection, "k", actor="ada", consumer=jobs.connection)).state == "finished"
+    take(kernel, "a1")
 
 
 async def test_a_lost_archive_matters_only_for_missing_events(database, lean_kernel, tmp_path):
