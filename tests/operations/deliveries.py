@@ -59,9 +59,11 @@ class Deliveries(Model):
         """Give up one delivery that is waiting, delayed or quarantined."""
         waiting = self._undelivered()
         role, step = waiting[pick % len(waiting)]
-        self.site.succeed(
+        done = self.site.run(
             f"destination retire {self.destination(role)} --event {self.oracle.events[step].event_id} {JOB}"
         )
+        # A stop can leave an attempt without an answer.
+        assert done.code == 0 or (done.code, list(done.document["notStopped"])) == (8, ["unanswered"]), done.stdout
         self.oracle.retire([(role, step)])
 
     @action(1, backlog=st.lists(SALES, min_size=2, max_size=6))

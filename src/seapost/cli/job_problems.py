@@ -22,8 +22,13 @@ _LEFT_OUT: Final = {
     "deleted": "deleted by maintenance.delete_after_days, so it cannot be sent again",
     "expired": "at or below the consumer's receipt horizon, so it cannot be applied; see `seapost retention plan`",
     "not_matched": "named with --event, but unknown or without a delivery that this command can select",
+    "not_retired": "ended before the job could retire them, and may have been delivered; see `seapost event show`",
     "quarantined": "run `seapost quarantine redeliver`",
     "renamed": "sent to this consumer under a former destination name; use `seapost destination reconcile`",
+    "unanswered": (
+        "retired, but an attempt got no answer. The consumer may have applied these events, and a handler that still "
+        "runs may do so after later events of their keys. Check its data before you append a replacement"
+    ),
     "unreadable": "purged, and the archive cannot be read",
     "version_not_routed": "the destination takes only other versions of the event type",
 }
@@ -36,7 +41,7 @@ def problem_lines(preview: Mapping[str, Any]) -> list[str]:
         count, events = problem["count"], problem["eventIds"]
         lines.append(f"{reason} ({count}): {(_DIFFERENCES | _LEFT_OUT).get(reason, 'left out')}.")
         lines += [f"  {event_id}" for event_id in events]
-        lines += [f"  and {count - len(events)} more"] if count > len(events) else []
+        lines += [f"  and {count - len(events)} more"] if count > len(events) > 0 else []
     return lines
 
 

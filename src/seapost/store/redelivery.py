@@ -12,7 +12,7 @@ from psycopg import AsyncConnection
 from psycopg.types.json import Jsonb
 
 from seapost.model.errors import InvalidArgument, UnknownDelivery
-from seapost.model.redelivery import JobKind, RedeliveryJob
+from seapost.model.redelivery import JobKind, Problem, RedeliveryJob
 from seapost.store.calls import call_async, records_async
 
 Connection = AsyncConnection[Any]
@@ -115,6 +115,27 @@ async def redelivery_outcomes(connection: Connection, key: str) -> dict[str, int
     job = await redelivery_job(connection, key)
     query = "select status, count(*) from seapost.outbox_redeliveries where job_id = %s group by 1 order by 1"
     return {row[0]: row[1] for row in await call_async(connection, query, (job.job_id,))}
+
+
+async def retired_unanswered(connection: Connection, job_id: UUID) -> Problem | None:
+    """The job's retired deliveries with an attempt that got no answer, and no later word from a handler."""
+    query = """
+        select count(*), (array_agg(r.event_id order by r.event_id))[:100] from seapost.outbox_redeliveries as r
+        where r.job_id = %s and r.status = 'retired' and (
+            select a.is_unanswered from seapost.outbox_delivery_attempt_starts as s
+            join seapost.outbox_delivery_attempt_finishes as f using (event_id, attempt_id)
+            cross join lateral (select f.normalized_error_code, coalesce(f.sanitized_error_ref, '')) as e (code, ref)
+            cross join lateral (select case
+                when e.ref ~ '-HandlerTimedOut|^(disconnected|no_results|results_lost|stalled|http-50[24])' then true
+                when e.ref ~ '^(handler-|route_)' then false
+                -- At a call's deadline, the events of a shared transaction are deferred although it may still commit.
+                when e.code in ('deferred', 'policy_max_attempts') then e.ref ~ '^[0-9a-f]*$'
+                else e.code in ('timeout', 'lease_expired', 'ack_invalid', 'worker_stopped') end) as a (is_unanswered)
+            where s.event_id = r.event_id and s.destination = r.destination
+              and (a.is_unanswered or e.ref ~ '^handler-' or f.outcome = 'acknowledged')
+            order by s.attempt_id desc limit 1)"""
+    [(count, event_ids)] = await call_async(connection, query, (job_id,))
+    return Problem(count, event_ids) if count else None
 
 
 async def cancel_redelivery(connection: Connection, key: str, *, actor: str) -> RedeliveryJob:

@@ -117,11 +117,45 @@ async def test_the_command_fails_if_a_selected_delivery_was_delivered(database, 
     answered, failed = kernel.claim()
     await jobs.start(await jobs.preview("retire", destination=BILLING, event_ids=event_ids), key="k")
     kernel.acknowledge(answered)
-    kernel.retry(failed)
+    kernel.retry(failed, code="revision_gap")
     assert await asyncio.to_thread(run, ["redelivery", "resume", "k", "--actor", "ada", "--dsn", database.dsn]) == 8
     printed = capsys.readouterr().out
     assert "1 deliveries retired; the job is finished." in printed
     assert "not_retired (1)" in printed
+
+
+@pytest.mark.parametrize(
+    ("attempts", "code"),
+    [
+        (["timeout"], 8),
+        (["expire"], 8),
+        (["timeout handler-HandlerTimedOut"], 8),
+        (["deferred"], 8),
+        (["dependency_unavailable disconnected"], 8),
+        (["dependency_unavailable http-504"], 8),
+        (["deferred results_lost"], 8),
+        (["timeout", "dependency_unavailable unreachable"], 8),
+        (["timeout", "dependency_unavailable handler-KeyError"], 0),
+        (["timeout handler-QueryCanceled"], 0),
+        (["dependency_unavailable http-500"], 0),
+        (["deferred earlier_event"], 0),
+    ],
+)
+def test_the_command_fails_if_a_retired_event_may_have_been_applied(database, lean_kernel, capsys, attempts, code):
+    """Only a handler's later failure shows that an attempt without an answer left no receipt."""
+    kernel, clock = lean_kernel, Clock(lean_kernel.connection)
+    [event_id] = kernel.append_new()
+    for attempt in attempts:
+        claim, (error, _, reference) = kernel.claim_one(), attempt.partition(" ")
+        if error != "expire":
+            kernel.retry(claim, code=error, reference=reference or None)
+        clock.advance(60)
+        kernel.recover()
+    assert (
+        run(["destination", "retire", BILLING, f"--event={event_id}", "--case=C", "--yes", "--dsn", database.dsn])
+        == code
+    )
+    assert (f"replacement.\n  {event_id}" in capsys.readouterr().out, kernel.status(event_id)) == (code == 8, "retired")
 
 
 @pytest.mark.req("KEY-03")

@@ -48,25 +48,28 @@ def report(output: Output, jobs: Redelivery, job: RedeliveryJob) -> ExitCode:
     held = f"{destination} stays held until `seapost destination reconcile {destination}` compares all its events."
     verb = "retired" if job.kind == "retire" else "queued"
     following = "resume" if job.state == "running" else "show"
-    missed = (
-        max(0, job.preview.get("total", 0) - job.processed) if (job.kind, job.state) == ("retire", "finished") else 0
-    )
-    late = (
-        f"not_retired ({missed}): ended before the job could retire them, and may have been delivered. "
-        "`seapost event show` has the outcome of each."
-    )
+    stored = job.preview | {"problems": job.preview.get("problems", {}) | (doubts := _not_stopped(jobs, job))}
     output.emit(
-        {"preview": job.preview, "job": _document(job), "held": is_held, "notRetired": missed},
+        {"preview": job.preview, "job": _document(job), "held": is_held, "notStopped": doubts},
         f"{job.processed} deliveries {verb}; the job is {job.state}.",
-        *([late] if missed else []),
-        *problem_lines(job.preview),
+        *problem_lines(stored),
         *([held] if is_held else []),
         f"next: seapost redelivery {following} {shlex.quote(job.idempotency_key)}",
     )
     if job.state != "finished":
         return ExitCode.PARTIAL
-    is_selection = job.selection.keys() != {"destination"}  # a whole destination only has to end up empty
-    return exit_code(job.preview) or (ExitCode.PARTIAL if is_held or (missed and is_selection) else ExitCode.DONE)
+    is_whole = job.selection.keys() == {"destination"}  # a whole destination only has to end up empty
+    return exit_code(job.preview if is_whole else stored) or (ExitCode.PARTIAL if is_held else ExitCode.DONE)
+
+
+def _not_stopped(jobs: Redelivery, job: RedeliveryJob) -> dict[str, object]:
+    """The deliveries of a retirement that the consumer may have applied all the same, as a preview's problems."""
+    found: dict[str, object] = {}
+    if (job.kind, job.state) == ("retire", "finished") and (missed := job.preview.get("total", 0) - job.processed) > 0:
+        found["not_retired"] = {"count": missed, "eventIds": []}
+    if unanswered := asyncio.run(jobs.unanswered(job)):
+        found["unanswered"] = {"count": unanswered.count, "eventIds": unanswered.event_ids}
+    return found
 
 
 @app.command("list")

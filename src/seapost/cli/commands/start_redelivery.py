@@ -240,7 +240,7 @@ def _execute(jobs: Redelivery, kind: JobKind, selection: Selection, request: _Re
 
 def _describe(preview: RedeliveryPreview) -> list[str | Table]:
     rows = [(*group, count) for group, count in preview.groups.items()]
-    action = "retire without delivering them" if preview.kind == "retire" else "queue"
+    action = "retire without a further attempt" if preview.kind == "retire" else "queue"
     archived = f", {preview.from_archives} of them from archives" if preview.from_archives else ""
     return [
         *([Table(("destination", "event type", "state", "deliveries"), rows)] if rows else []),

@@ -103,7 +103,12 @@ async def act(visit: Visit, operator: Operator) -> Response:
         authorization=_authorization(visit),
         options=_OPTIONS,
     )
-    return visit.redirect(back, _notice(job, f" of {len(event_ids):,}"))
+    notice = _notice(job, f" of {len(event_ids):,}")
+    if unanswered := await operator.redelivery.unanswered(job):
+        notice += (
+            f" Without an answer to an attempt: {unanswered.count:,}. The consumer may have applied them, or still may."
+        )
+    return visit.redirect(back, notice)
 
 
 async def redeliver_group(visit: Visit, operator: Operator) -> Response:

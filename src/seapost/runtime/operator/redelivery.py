@@ -8,12 +8,13 @@ from datetime import datetime
 from uuid import UUID
 
 from seapost.model.errors import InvalidSetting, SchemaMissing
-from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
+from seapost.model.redelivery import JobKind, Problem, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
 from seapost.runtime.databases import Session, acting, examining
 from seapost.runtime.operator.arguments import check_texts
 from seapost.runtime.operator.connections import Readers
 from seapost.runtime.settings import Settings
 from seapost.store import reconcile
+from seapost.store.redelivery import retired_unanswered
 from seapost.upkeep import redelivery as jobs
 
 __all__ = ["Redelivery", "RedeliveryJob", "RedeliveryOptions", "RedeliveryPreview", "Selection"]
@@ -130,6 +131,13 @@ class Redelivery:
         """Count a job's deliveries by status: queued, acknowledged, quarantined or retired."""
         async with acting(self._settings.database) as connection:
             return await jobs.redelivery_outcomes(connection, key)
+
+    async def unanswered(self, job: RedeliveryJob) -> Problem | None:
+        """The deliveries that a job retired after an attempt without an answer. Their events may have been applied."""
+        if job.kind != "retire":
+            return None
+        async with acting(self._settings.database) as connection:
+            return await retired_unanswered(connection, job.job_id)
 
     async def is_held(self, destination: str) -> bool:
         """Whether an ordered destination gets no deliveries because its consumer has lost receipts."""
