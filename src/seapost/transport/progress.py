@@ -63,7 +63,8 @@ def reporting(on_progress: OnProgress | None, look: Look) -> Generator[None]:
     def report() -> None:
         nonlocal timer
         now = monotonic()
-        timer = loop.call_later(min(max((now - began_at) / LOOKS_PER_AGE, LOOK_SECONDS_MIN), LOOK_SECONDS_MAX), report)
+        delay = min(max((now - began_at) / LOOKS_PER_AGE, LOOK_SECONDS_MIN), LOOK_SECONDS_MAX)
+        timer = loop.call_later(delay, report)  # noqa: F821 - deleted only after the timer is cancelled
         outcomes, running = look()
         if now - began_at >= LONG_SECONDS or now - min(running.values(), default=now) >= SLOW_SECONDS:
             finished = {event_id: outcome for event_id, outcome in outcomes.items() if event_id not in ended}
@@ -78,3 +79,4 @@ def reporting(on_progress: OnProgress | None, look: Look) -> Generator[None]:
         yield
     finally:
         timer.cancel()
+        del report  # it refers to itself, which would keep the call's envelopes until the next garbage collection
