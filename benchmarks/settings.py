@@ -48,7 +48,7 @@ class Settings:
 
 _TWO_ROUNDS: Final = Budget(2, 0, 2, 0)
 FULL: Final = Settings(
-    name="full", goal=Budget(8, 12, 48, 36), survey=Budget(8, 0, 16, 20), scale=1.0, churn=200_000, rows=250_000
+    name="full", goal=Budget(8, 12, 48, 120), survey=Budget(8, 0, 24, 90), scale=1.0, churn=200_000, rows=250_000
 )
 QUICK: Final = Settings(
     name="quick", goal=Budget(4, 4, 24, 12), survey=_TWO_ROUNDS, scale=0.5, churn=30_000, rows=50_000
