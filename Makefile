@@ -49,7 +49,7 @@ venv: $(VENV)/.dev ## Create or refresh .venv for tests, checks and docs
 demo: $(addsuffix -demo,$(or $(WHAT),seapost)) ## Deliver real data while killing processes (WHAT=orbit|oceanway, FLIGHTS=all, SEED=n, TRANSPORT=nats|stream)
 
 # The = matters: pytest takes a file that stands alone and exists for the only one to test.
-test: venv ## Test every feature on an embedded PostgreSQL; about four minutes (WORKERS=n, PYTEST_ARGS=...)
+test: venv ## Test every feature on an embedded PostgreSQL; about seven minutes on two cores (WORKERS=n, PYTEST_ARGS=...)
 	@$(PYTEST) --suite=fast --trace-json=build/trace-fast.json $(PYTEST_ARGS)
 
 test-slow: venv ## Run the remaining cases, the long fault runs and the executed guides
@@ -68,7 +68,7 @@ docs: venv ## Build the manual into build/site; fail on warnings
 verify: $(call choose,verify) ## Run one longer check, such as WHAT=faults; without WHAT, list them
 	$(if $^,@:,$(refuse))
 
-bench: $(if $(WHAT),$(call choose,bench),bench-all) ## Benchmark against other queues, about 15 min; WHAT=list shows the other benchmarks
+bench: $(if $(WHAT),$(call choose,bench),bench-all) ## Benchmark against other queues, about 25 min; WHAT=list shows the other benchmarks
 	$(if $^,@:,$(if $(filter list,$(WHAT)),@$(call list,tasks.mk,bench),$(refuse)))
 
 generate: manifest orbit-docs docs ## Regenerate the schema manifests and reference pages

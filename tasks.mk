@@ -172,7 +172,7 @@ orbit-stress: venv ##verify Stress one Orbit namespace, then check its invariant
 
 # Benchmarks ------------------------------------------------------------------------------------------
 
-bench-all: ##bench Benchmark Seapost and other PostgreSQL queues; 15 min (SECTIONS="handlers large", BENCH_PYTHON=..., BENCH_DSN=...)
+bench-all: ##bench Benchmark Seapost and other PostgreSQL queues; 25 min (SECTIONS="handlers large", BENCH_PYTHON=..., BENCH_DSN=...)
 	@benchmarks/run benchmarks $(SECTIONS)
 
 bench-quick: ##bench Run shorter, less precise benchmarks
