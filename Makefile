@@ -49,7 +49,7 @@ venv: $(VENV)/.dev ## Create or refresh .venv for tests, checks and docs
 demo: $(addsuffix -demo,$(or $(WHAT),seapost)) ## Deliver real data while killing processes (WHAT=orbit|oceanway, FLIGHTS=all, SEED=n, TRANSPORT=nats|stream)
 
 # The = matters: pytest takes a file that stands alone and exists for the only one to test.
-test: venv ## Test every feature on an embedded PostgreSQL; about seven minutes on two cores (WORKERS=n, PYTEST_ARGS=...)
+test: venv ## Test every feature on an embedded PostgreSQL; five to seven minutes on two cores (WORKERS=n, PYTEST_ARGS=...)
 	@$(PYTEST) --suite=fast --trace-json=build/trace-fast.json $(PYTEST_ARGS)
 
 test-slow: venv ## Run the remaining cases, the long fault runs and the executed guides
