@@ -148,6 +148,11 @@ HISTORIES = {
         ("drain_one_key", {"backlog": [A, A, Sale("a", "commit", 1), A]}),
         ("pass_days", {"days": 70, "then": [A, DELIVER]}),
     ],
+    "a second stream overtakes a delayed event, and then the key forks": [
+        ("add_stream", {"then": [Sale("c", "commit", 20), DELIVER]}),
+        ("add_second_stream", {"then": [Sale("c"), DELIVER]}),
+        ("restore_both", {"lost": [Sale("c")], "then": [Sale("c")]}),
+    ],
 }
 
 

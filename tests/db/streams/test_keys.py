@@ -153,6 +153,63 @@ async def test_a_second_stream_does_not_overtake_a_gap(stream):
     assert not books.rows("select from seapost.stream_event")
 
 
+async def _publish(shop, *steps):
+    async with shop.worker():
+        shop.append("a", *steps)
+        await shop.publishes()
+
+
+async def test_delivering_one_late_event_does_not_excuse_the_next(stream):
+    """Revision 5 has come through another stream."""
+    shop, books = await stream.producer(), await stream.subscriber()
+    books.values["subscriptions"]["shipments"] = books.values["subscriptions"]["orders"]
+    shop.append("a", 1, 2)
+    other = await stream.producer()
+    await stream.publish(other, more="shipments")
+    async with books.worker():
+        await _publish(other, 5)
+        await books.applies(1)
+        publish, is_open = stream.broker.publish, False
+
+        async def delay_second(messages, *, timeout_seconds):
+            if not is_open and any(map(has_step(2), messages)):
+                return [Unconfirmed("unavailable", "a pause")] * len(messages)
+            return await publish(messages, timeout_seconds=timeout_seconds)
+
+        stream.broker.publish = delay_second
+        async with shop.worker():
+            await books.reaches(state="late", late=1)
+            assert await _dismiss(books, "order") == 1
+            await books.applies(2)
+            is_open = True
+            await books.reaches(state="late", late=1)
+    assert books.applied() == [5, 1]
+
+
+async def test_the_end_of_a_fork_does_not_excuse_a_late_event(stream):
+    """The subscriber gave up revision 2, which the restored producer publishes again. Revision 3 is new."""
+    shop, books = await stream.producer(), await stream.subscriber()
+    async with books.worker():
+        await _publish(shop, 1)
+        await books.applies(1)
+        shop.append("a", 2)
+        backup = shop.back_up()
+        stream.broker.drops = has_step(2)
+        await _publish(shop, 4)
+        await books.reaches(state="gap")
+        await _dismiss(books, "gaps")
+        await books.applies(2)
+        stream.broker.drops = lambda _: False
+        shop.restore(backup)
+        async with shop.worker():
+            shop.append("a", 3)
+            await books.reaches(state="forked", held=2)
+            await _dismiss(books, "forked")
+            await books.applies(3)
+            await books.reaches(state="late", late=1)
+    assert books.applied() == [1, 4, 3]
+
+
 @pytest.mark.parametrize("is_lost_branch_last", [False, True])
 async def test_a_restored_producer_s_keys_wait_for_an_operator(stream, is_lost_branch_last):
     """Keys without lost events go on. The new events follow the lost ones, although they reuse their revisions."""

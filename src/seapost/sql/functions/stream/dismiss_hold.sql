@@ -23,7 +23,8 @@ begin
         select count(distinct s.event_id) into v_count from skipped as s;
         return v_count;
     end if;
-    update seapost.stream_event as e set hold = 'passed', place = e.held_place, held_place = null
+    update seapost.stream_event as e  -- the end of a fork does not excuse a late event, so release checks again
+    set hold = case when p_what = 'order' then 'passed' end, place = e.held_place, held_place = null
     where case p_what when 'forked' then e.hold = 'forked' else e.hold = 'late' and e.stream = p_stream end;
     get diagnostics v_count = row_count;
     if p_what = 'forked' then

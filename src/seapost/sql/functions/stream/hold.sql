@@ -2,7 +2,8 @@
 -- `forked`: a restored producer has published it after events of its key that it has lost. `late`: an ordered
 -- destination has been given a later revision, unless the same chain first published the two in that order, or that
 -- revision is from another producer of the stream, which counts for itself. What a destination was given during its
--- present pause does not count, because it sorts its backlog by revision.
+-- present pause does not count, because it sorts its backlog by revision. After a dismissed fork, event IDs tell a
+-- reused revision from a late one.
 -- Locks: the caller holds the advisory lock "intake".
 -- Errors: none.
 create or replace function seapost.stream_hold(p_stream text, p_positions jsonb, p_horizon uuid)
@@ -36,6 +37,10 @@ begin
                     and coalesce(k.newest_id > p.event_id, true) then 'late'  -- and not only by republished history
                 when coalesce(p.listed_at, 'infinity') >= f.forked_at then 'forked'
                 when o.is_older is not true then null
+                when (p.event_id < k.event_id or p.event_id > k.newest_id) and exists (
+                    select from seapost.stream_lost_revision as l
+                    where (l.order_key, l.event_id) = (k.order_key, k.event_id))
+                then case when p.event_id < k.event_id then 'late' end
                 when k.chain_id <> p.chain_id and exists (
                     select from seapost.stream_source as c where c.chain_id = k.chain_id and c.stream <> p_stream)
                 then 'late'

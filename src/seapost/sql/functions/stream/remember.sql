@@ -1,4 +1,5 @@
--- Purpose: advances the keys of released events to their positions. A key keeps its highest revision.
+-- Purpose: advances the keys of released events to their positions. A key keeps its highest revision. A late event
+-- leaves the key's place in its chain as it is, or the next late event of its own chain would seem to be in order.
 -- Locks: the caller holds the advisory lock "intake".
 -- Errors: none.
 create or replace function seapost.stream_remember(p_positions jsonb, p_event_ids uuid[])
@@ -22,6 +23,9 @@ begin
         revision = greatest(k.revision, excluded.revision),
         revision_before_pause = case when k.paused_at = excluded.paused_at
             then k.revision_before_pause else k.revision end,
-        paused_at = excluded.paused_at, listed_at = coalesce(excluded.listed_at, k.listed_at),
-        chain_id = coalesce(excluded.chain_id, k.chain_id), newest_id = greatest(k.newest_id, excluded.newest_id);
+        listed_at = case when excluded.revision < k.revision and excluded.newest_id < k.event_id
+            then k.listed_at else coalesce(excluded.listed_at, k.listed_at) end,
+        chain_id = case when excluded.revision < k.revision and excluded.newest_id < k.event_id
+            then k.chain_id else coalesce(excluded.chain_id, k.chain_id) end,
+        paused_at = excluded.paused_at, newest_id = greatest(k.newest_id, excluded.newest_id);
 end $$;
