@@ -19,7 +19,7 @@ from seapost.dispatcher.context import Context
 from seapost.dispatcher.policy import SKIPPED, is_consumer_failure
 from seapost.model.delivery import Claim
 from seapost.model.outcome import OUTCOMES, Acknowledged, Outcome, Retryable
-from seapost.transport.deadline import NOT_SENT, RUN_SECONDS_MAX
+from seapost.transport.deadline import NOT_SENT, RUN_SECONDS_MAX, UNFINISHED
 from seapost.transport.progress import OnProgress, Progress, deliver_with_progress
 from seapost.transport.protocol import Transport
 
@@ -77,7 +77,8 @@ class _Call:
                 if not isinstance(answer, Acknowledged):
                     may_have_crashed = isinstance(answer, Retryable) and not answer.answered
                     if claim.run is not None and not may_have_crashed and (has_failed or answer == NOT_SENT):
-                        answer = SKIPPED
+                        is_open = answer == UNFINISHED or "HandlerTimedOut" in (answer.reference or "")
+                        answer = UNFINISHED if is_open else SKIPPED
                     has_failed = True
                 self.outcomes[claim.fence.event_id] = answer
 

@@ -11,6 +11,9 @@ NO_HANDLER: Final = "no_handler"
 # `delivery_list_v2` applies the same rule.
 _LABEL: Final = re.compile(r"([a-z_]+(?:-\w+)?)-[0-9a-f]{16,32}|([a-z]+(?:_[a-z]+)+)")
 
+NO_RESULTS: Final = "no_results"
+"""The label of an attempt that the consumer has started, and may still commit."""
+
 STALLED: Final = "stalled"
 """The label of a failure whose cause is in the dispatcher's own process."""
 
@@ -63,7 +66,7 @@ _LABELS: Final = {
     "no_endpoint": "The application's lookup returned no endpoint. The event is sent once it does.",
     "no_handler": "Deploy a handler for this event type and version. Its deliveries are retried for the destination's "
     "`rollout_seconds`, and then quarantined.",
-    "no_results": "The consumer started the batch, but returned no results.",
+    NO_RESULTS: "The consumer started the batch, but returned no results.",
     "on_gone": "The endpoint answered 410, and `on_gone` failed with `{}`. The next 410 calls it again.",
     "results_lost": "The consumer shut down, or the broker lost a message.",
     "route_mismatch": "The destination's `url` or `nats_mode` does not match the kind of its route.",

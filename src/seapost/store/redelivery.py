@@ -128,13 +128,16 @@ async def retired_unanswered(connection: Connection, job_id: UUID) -> Problem | 
             cross join lateral (select case
                 when e.ref ~ '-HandlerTimedOut|^(disconnected|no_results|results_lost|stalled|http-50[24])' then true
                 when e.ref ~ '^(handler-|route_)' then false
+                when e.ref ~ '^http-5(?!03)' then not exists (  -- only a webhook answers with its status
+                    select from seapost.delivery_set_members as m
+                    where m.destination = r.destination and m.expected_receipt_type = any (%s))
                 -- At a call's deadline, the events of a shared transaction are deferred although it may still commit.
                 when e.code in ('deferred', 'policy_max_attempts') then e.ref ~ '^[0-9a-f]*$'
                 else e.code in ('timeout', 'lease_expired', 'ack_invalid', 'worker_stopped') end) as a (is_unanswered)
             where s.event_id = r.event_id and s.destination = r.destination
               and (a.is_unanswered or e.ref ~ '^handler-' or f.outcome = 'acknowledged')
             order by s.attempt_id desc limit 1)"""
-    [(count, event_ids)] = await call_async(connection, query, (job_id,))
+    [(count, event_ids)] = await call_async(connection, query, (job_id, ["WebhookReceipt", "EndpointReceipt"]))
     return Problem(count, event_ids) if count else None
 
 

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Final
 
+from seapost.model.causes import NO_RESULTS
 from seapost.model.outcome import ErrorCode, Retryable
 
 MARGIN_SHARE: Final = 0.1
@@ -15,6 +16,9 @@ MARGIN_SECONDS_MAX: Final = 5.0
 ANSWER_SECONDS_MIN: Final = 0.001
 RUN_SECONDS_MAX: Final = 0.5
 """A run of an ordered key starts no further event this late in a call, so that a pause takes effect."""
+
+UNFINISHED: Final = Retryable(ErrorCode.DEFERRED, NO_RESULTS)
+"""The outcome of an event of a run whose transaction outlives the call."""
 
 NOT_SENT: Final = Retryable(ErrorCode.DEFERRED)
 """The outcome of a delivery for which the earlier requests of its call left too little time."""

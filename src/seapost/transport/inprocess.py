@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
+from seapost.model.causes import NO_RESULTS
 from seapost.model.delivery import Claim
 from seapost.model.outcome import OUTCOMES, ErrorCode, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
@@ -56,7 +57,7 @@ class InProcessTransport:
         except TimeoutError:
             return [Retryable(ErrorCode.TIMEOUT, answered=False)] * number
         except Exception as error:  # noqa: BLE001 - no receiver error may stop the dispatcher
-            reference = new_reference()
+            reference = new_reference(NO_RESULTS)
             _log.error(LogEvent.TRANSPORT_FAILED, destination=request.destination, reference=reference, exc_info=error)
             return [Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, reference, answered=False)] * number
         if len(answers) != number or not all(isinstance(answer, OUTCOMES) for answer in answers):

@@ -137,7 +137,9 @@ async def test_the_command_fails_if_a_selected_delivery_was_delivered(database, 
         (["timeout", "dependency_unavailable unreachable"], 8),
         (["timeout", "dependency_unavailable handler-KeyError"], 0),
         (["timeout handler-QueryCanceled"], 0),
-        (["dependency_unavailable http-500"], 0),
+        (["dependency_unavailable http-500"], 8),
+        (["capacity_protected http-503"], 0),
+        (["deferred no_results"], 8),
         (["deferred earlier_event"], 0),
     ],
 )
@@ -156,6 +158,21 @@ def test_the_command_fails_if_a_retired_event_may_have_been_applied(database, le
         == code
     )
     assert (f"replacement.\n  {event_id}" in capsys.readouterr().out, kernel.status(event_id)) == (code == 8, "retired")
+
+
+def test_a_webhook_s_status_500_is_its_answer(database):
+    """An inbox that fails with 500 has lost its results instead."""
+    kernel = Kernel(database.connect(autocommit=True))
+    member = builders.member(PLACED, BILLING, expectedReceiptType="WebhookReceipt")
+    definition = builders.canonical(builders.definition_document("1", [member]))
+    kernel.register(definition)
+    kernel.activate("1", definition)
+    [event_id] = kernel.append_new()
+    kernel.retry(kernel.claim_one(), code="dependency_unavailable", reference="http-500")
+    assert not run(
+        ["destination", "retire", BILLING, f"--event={event_id}", "--case=C", "--yes", "--dsn", database.dsn]
+    )
+    assert kernel.status(event_id) == "retired"
 
 
 @pytest.mark.req("KEY-03")

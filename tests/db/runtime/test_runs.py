@@ -1,5 +1,6 @@
 """A worker applies the runs of an ordered key in order, with every kind of handler."""
 
+import asyncio
 import random
 
 import pytest
@@ -47,10 +48,11 @@ class Bank:
         with self.connection.transaction():
             seapost.append_many(self.connection, prepared)
 
-    async def work(self, inbox, *, left=0):
+    async def work(self, inbox, *, left=0, **destination):
         """Run until only `left` deliveries are queued."""
         backoff = {"backoff_min_seconds": 0.001, "backoff_base_seconds": 0.001, "backoff_max_seconds": 0.01}
-        values = {"database": {"dsn": self.dsn}, "consumer": {"dsn": self.dsn}, "destinations": {"ledger": backoff}}
+        values = {"database": {"dsn": self.dsn}, "consumer": {"dsn": self.dsn}}
+        values["destinations"] = {"ledger": backoff | destination}
         queued = "select (select count(*) from seapost.delivery_ready), (select count(*) from seapost.delivery_lease)"
         async with Worker(inbox, settings=load_settings(values, environment={})):
             await eventually_async(lambda: self.rows(queued) == [(left, 0)], deadline_seconds=90)
@@ -206,3 +208,35 @@ async def test_an_inbox_starts_no_follower_late_in_a_call(bank, monkeypatch):
     await bank.work(inbox)
     assert bank.steps() == {"a": [1, 2, 3, 4, 5, 6]}
     assert bank.rows("select count(distinct token) from seapost.delivery_attempt_start") == [(6,)]
+
+
+async def test_a_run_whose_transaction_outlives_the_call_is_not_released_as_untried(bank):
+    """Its COMMIT waits, so `destination retire` must not take one of its events for stopped."""
+    inbox, stuck = seapost.Inbox("ledger"), []
+    bank.connection.execute("""
+        create function public.wait() returns trigger language plpgsql
+        as $$begin while not pg_try_advisory_xact_lock(7) loop perform pg_sleep(0.02); end loop; return null; end$$;
+        create constraint trigger wait after update on public.posting initially deferred
+        for each row execute function public.wait();
+        select pg_advisory_lock(7)""")
+
+    @inbox.batch(Moved, several_per_key=True)
+    def post(transaction, events):
+        for event in events:
+            transaction.execute(INSERT, (event.key, event.step))
+        if len(events) > 2 and not stuck:
+            stuck.extend(event.step for event in events)
+            transaction.execute("update public.posting set step = step")
+
+    bank.append("a", 20)
+    work = asyncio.create_task(bank.work(inbox, timeout_seconds=2))
+    query = (
+        "select distinct e.aggregate_revision from seapost.delivery_attempt_finish as f"
+        " join seapost.event as e using (event_id) where f.error_ref = 'no_results' order by 1"
+    )
+    try:
+        assert await eventually_async(lambda: bank.rows(query)) == [(step,) for step in stuck]
+    finally:
+        bank.rows("select pg_advisory_unlock(7)")
+        await work
+    assert bank.steps() == {"a": list(range(1, 21))}

@@ -30,6 +30,8 @@ async def test_exception_is_retryable_and_unanswered() -> None:
         raise LookupError
 
     assert await outcomes_of(receiver) == [(ErrorCode.DEPENDENCY_UNAVAILABLE, False)] * 2
+    [outcome] = await InProcessTransport(receiver).deliver([claim()], timeout_seconds=60)
+    assert outcome.reference.startswith("no_results-")
 
 
 @pytest.mark.req("RTY-02")

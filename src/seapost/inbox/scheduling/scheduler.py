@@ -40,6 +40,7 @@ from seapost.inbox.scheduling.pacing import EVENTS_MAX
 from seapost.inbox.scheduling.running import BLOCK_SECONDS, Running
 from seapost.inbox.scheduling.workers import CLOSE_SECONDS, Ended, error_of
 from seapost.model.errors import SeapostError
+from seapost.transport.deadline import UNFINISHED
 
 WATCH_SECONDS: Final = 0.05
 JOIN_SECONDS: Final = 0.5
@@ -219,6 +220,10 @@ class Scheduler:
 
     def _withdraw(self, call: Call, events: list[Pending]) -> None:
         """Start nothing more for a call that has ended."""
+        for running in self._running:
+            if running.call is call and not running.transaction.is_waiting:
+                for event in running.events:
+                    event.answer(DEFERRED if event.item.run is None else UNFINISHED)
         for event in events:
             event.answer(DEFERRED)
         for running in self._running:
