@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager, closing, suppress
 from fastapi import FastAPI
 
 from seapost.harness.scratch import free_port as free_port  # noqa: PLC0414 - part of this kit
-from seapost.runtime.http import HttpServer, listen
+from seapost.runtime.http import HttpServer, listen, stop_accepting
 
 Script = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 
@@ -40,10 +40,7 @@ async def peer(script: Script, tls: ssl.SSLContext | None = None) -> AsyncGenera
     try:
         yield f"{'https' if tls else 'http'}://127.0.0.1:{server.sockets[0].getsockname()[1]}"
     finally:
-        # asyncio leaks a connection that is accepted but not yet set up when the server closes. That takes two turns.
-        asyncio.get_running_loop().remove_reader(server.sockets[0].fileno())
-        await asyncio.sleep(0)
-        await asyncio.sleep(0)
+        await stop_accepting([server.sockets[0].fileno()])
         server.close()
         for task, writer in answering.items():
             task.cancel()

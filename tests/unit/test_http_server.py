@@ -1,6 +1,9 @@
-"""`HttpServer` waits for its stop instead of polling for it."""
+"""`HttpServer` stops at once, and leaves no connection behind."""
 
 import asyncio
+import gc
+import select
+import socket
 
 import pytest
 from starlette.responses import Response
@@ -18,3 +21,20 @@ async def test_a_stop_from_another_thread_needs_no_tick(monkeypatch, date_header
         await server.listening.wait()
         await asyncio.to_thread(server.stop)
         await asyncio.wait_for(serving, 20)
+
+
+@pytest.mark.parametrize("turns", range(-5, 5))
+async def test_a_client_that_connects_during_the_stop_is_not_left_waiting(turns):
+    """Its connection ends with the server, whether it comes a few turns of the loop before the stop or after it."""
+    server = HttpServer(Response(), ws="none", drain_seconds=1)
+    with socket.socket() as client, listen() as listener:
+        address = listener.getsockname()
+        async with server.running(listener):
+            steps = [server.stop, lambda: client.connect_ex(address)]
+            first, second = steps if turns > 0 else reversed(steps)
+            first()
+            for _ in range(abs(turns)):
+                await asyncio.sleep(0)
+            second()
+        gc.collect()  # a leaked socket warns here
+        assert select.select([client], [], [], 10)[0], "the connection is still open"

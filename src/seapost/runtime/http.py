@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import AsyncGenerator, Generator
+from collections.abc import AsyncGenerator, Generator, Iterable
 from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import Any, Final
 
@@ -17,6 +17,17 @@ __all__ = ["BACKLOG", "HttpServer", "listen", "url_of"]
 
 TICK_SECONDS: Final = 1.0
 """The resolution of the `Date` header."""
+
+
+async def stop_accepting(descriptors: Iterable[int]) -> None:
+    """Call this before closing an asyncio server, which leaks a connection that it has accepted but not yet set up."""
+    loop = asyncio.get_running_loop()
+    if isinstance(loop, asyncio.SelectorEventLoop):
+        for descriptor in descriptors:
+            if descriptor >= 0:
+                loop.remove_reader(descriptor)
+        for _ in range(2):  # one turn builds the transport, and the next connects the protocol
+            await asyncio.sleep(0)
 
 
 class HttpServer(uvicorn.Server):
@@ -53,6 +64,11 @@ class HttpServer(uvicorn.Server):
         """Start accepting connections."""
         await super().startup(sockets)
         self.listening.set()
+
+    async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
+        """Stop, and also close the connections that were accepted a moment ago."""
+        await stop_accepting(one.fileno() for one in sockets or ())
+        await super().shutdown(sockets)
 
     @property
     def should_exit(self) -> bool:

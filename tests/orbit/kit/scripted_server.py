@@ -21,6 +21,7 @@ from websockets.http11 import Request, Response
 
 from orbit.model.limits import SERVER_FRAME_BYTES_MAX
 from orbit.wire.frames import PROTOCOL
+from seapost.runtime.http import stop_accepting
 from tests.orbit.kit.frames import is_valid
 
 SECONDS_MAX: Final = 10.0
@@ -155,6 +156,7 @@ async def scripted_server(*scripts: Script, refusals: Sequence[tuple[int, str]] 
         port = next(iter(server.sockets)).getsockname()[1]
         scripted.url = f"ws://127.0.0.1:{port}/v1/events/connect"
         yield scripted
+        await stop_accepting(one.fileno() for one in server.sockets)
     scripted.raise_failures()
 
 
