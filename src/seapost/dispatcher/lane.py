@@ -118,9 +118,9 @@ class Lane:
         if seconds := policy.hold_seconds(self._settings, retries, self._context.rng):
             self._breaker.hold(seconds)
             _LOG.warning(LogEvent.DESTINATION_HELD, destination=self._settings.name, seconds=round(seconds, 3))
-        elif not batch.suspects:  # their calls say more about them than about the consumer
-            self._intake.size.observe(delivered.answers, delivered.seconds)
-            if delivered.answers:
+        else:
+            self._intake.size.observe(delivered.answers, delivered.seconds, suspects=batch.suspects)
+            if delivered.answers and not batch.suspects:
                 self._intake.run_length.observe(delivered.outcomes, delivered.seconds)
         if gone := [claim for claim, one in outcomes if isinstance(one, Retryable) and one.gone]:
             await self._pause(gone[0])

@@ -40,8 +40,8 @@ class ClaimSize:
         self._settings = settings
         self.limit = settings.batch_size
 
-    def observe(self, outcomes: Sequence[Outcome], seconds: float) -> None:
-        """Adjust the limit to a call that took `seconds`."""
+    def observe(self, outcomes: Sequence[Outcome], seconds: float, *, suspects: bool = False) -> None:
+        """Adjust the limit to a call that took `seconds`. `suspects` can only raise it: a failure may be theirs."""
         timeout_seconds = self._settings.timeout_seconds
         retries = [outcome for outcome in outcomes if isinstance(outcome, Retryable)]
         deferred = sum(one.code is ErrorCode.DEFERRED for one in retries)
@@ -49,7 +49,7 @@ class ClaimSize:
         finished = len(outcomes) - len(retries) + sum(map(_handled, retries))
         overloaded = len(late) > STRAGGLERS_MAX and seconds >= SLOW_SHARE * timeout_seconds
         if deferred or overloaded or not all(one.answered for one in late):
-            fitting = int(TARGET_SHARE * finished)
+            fitting = self.limit if suspects else int(TARGET_SHARE * finished)
             self.limit = max(1, self.limit // SHRINK_FACTOR_MAX, min(self.limit, fitting))
         else:
             fitting = math.ceil(TARGET_SHARE * finished * timeout_seconds / max(seconds, 0.001))

@@ -10,6 +10,7 @@ from seapost.dispatcher.destination import Destination, DestinationLoops
 from seapost.dispatcher.renew import Leases
 from seapost.model.outcome import ErrorCode, Retryable
 from tests.kit import builders
+from tests.kit.clock import Clock
 from tests.kit.dispatching import (
     QUICK,
     QUICK_PROCESS,
@@ -120,6 +121,27 @@ async def test_suspects_do_not_wait_for_the_poll(database, outbox):
         database, (replace(QUICK, batch_size=8), ScriptedTransport()), settings=NO_POLLING, listening=False
     ):
         await all_acknowledged(outbox, 6)
+
+
+@pytest.mark.req("F20")
+async def test_claims_of_suspects_grow_again_after_an_outage(database, outbox):
+    """Timeouts shrink the claim size to 1, and no ordinary delivery is left to restore it."""
+
+    async def three_timeouts(claims):
+        if len(transport.calls) <= 3:
+            return [Retryable(ErrorCode.TIMEOUT, answered=False)] * len(claims)
+        return await acknowledge_all(claims)
+
+    clock = Clock(outbox.connection)
+    outbox.append_new(count=64 + 16 + 4)
+    transport = ScriptedTransport(three_timeouts)
+    async with serving(database, (replace(LONG_BACKOFF, batch_size=64, lanes=1), transport)):
+        await eventually_async(lambda: outbox.count("delivery_ready where suspect") == 84)
+        clock.advance(101)
+        await all_acknowledged(outbox, 84)
+    sizes = [len(call) for call in transport.calls]
+    assert sizes[:3] == [64, 16, 4]
+    assert max(sizes[3:]) == 64 // 8
 
 
 async def test_all_lanes_share_one_byte_budget(database, outbox):

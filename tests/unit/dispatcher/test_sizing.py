@@ -47,6 +47,14 @@ def test_size_after_a_call_that_reached_the_deadline(outcomes, expected):
 
 
 @pytest.mark.req("F20")
+def test_a_poison_event_does_not_shrink_the_claims_of_others():
+    """Its call fails every time."""
+    size = ClaimSize(SETTINGS)
+    size.observe([replace(RUNNING, answered=False)], 30, suspects=True)
+    assert size.limit == 500
+
+
+@pytest.mark.req("F20")
 @pytest.mark.parametrize(
     ("late", "seconds", "lost_count", "suspects"), [(2, 27, 0, 2), (2, 1, 0, 0), (2, 1, 1, 2), (100, 27, 0, 0)]
 )
