@@ -18,6 +18,7 @@ declare
     v_stream constant text := p_subscription.stream;
     v_link seapost.stream_link;
     v_for text;
+    v_is_first boolean;
     v_needs_order boolean;
 begin
     select l.* into v_link from seapost.stream_link as l where l.stream = v_stream and l.state = 'ready'
@@ -26,11 +27,12 @@ begin
         return false;
     end if;
     v_for := v_link.document ->> 'for';
+    v_is_first := v_link.document @> '{"replayed": false}';  -- in the query, each event would decompress the document
     with listed as (
         insert into seapost.stream_event as e (
             event_id, place, listed_at, noticed_at, stream, kind, key_hash, chain_id, is_first)
         select n.event_id, nextval('seapost.place_seq'), v_link.recorded_at, v_link.noticed_at, v_stream, n.kind,
-            n.key_hash, v_link.chain_id, v_link.document @> '{"replayed": false}'
+            n.key_hash, v_link.chain_id, v_is_first
         from (select distinct on (1) (u.entry ->> 0)::uuid, concat(u.entry ->> 1, ' ', u.entry ->> 2), u.entry ->> 3
               from jsonb_array_elements(v_link.document -> 'events') as u (entry)
               where v_for is null or v_for in ('*', p_subscription.subscriber)
