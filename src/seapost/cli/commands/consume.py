@@ -38,7 +38,7 @@ def consume(
     Any number of these processes can share a destination. Set monitor.port for health checks and metrics.
 
     After SIGTERM or SIGINT no handler starts, and running ones have receiver.drain_seconds to finish. A second signal
-    cancels them. The exit code is 0, or 9 if a handler was abandoned.
+    cancels them. The exit code is 0, 9 if a handler was abandoned, or 1 if one hangs.
     """
     inboxes = [inbox for name in application for inbox in load_inboxes(name)]
     settings = load_settings(

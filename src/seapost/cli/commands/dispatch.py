@@ -53,7 +53,7 @@ def dispatch(
 
     SIGTERM or SIGINT starts a graceful shutdown: the dispatcher starts no new work, gives running calls
     dispatcher.drain_seconds to finish and releases its remaining leases. A second signal releases them immediately.
-    The exit code is 0, or 9 if running work was abandoned.
+    The exit code is 0, 9 if running work was abandoned, or 1 if a handler hangs.
 
     Outbox connections per process: up to database.pool_size (8), and one for LISTEN. With --app, up to
     consumer.pool_size (16) handler transactions run at a time, on connections opened on demand.

@@ -37,7 +37,7 @@ def serve(
 
     SIGTERM or SIGINT starts a graceful shutdown: the server accepts no more requests, starts no more handlers, and
     gives running ones receiver.drain_seconds to finish. A second signal cancels them and rolls back their
-    transactions. The exit code is 0, or 9 if a handler was abandoned.
+    transactions. The exit code is 0, 9 if a handler was abandoned, or 1 if one hangs.
 
     Up to consumer.pool_size (16) handler transactions run at a time, on connections opened on demand.
     """
