@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
 
 import pytest
 
-from seapost.database.pool import AsyncPool
 from seapost.model.delivery import Claim
 from seapost.model.errors import InvalidSetting
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
@@ -50,33 +50,28 @@ async def test_every_delivery_is_acknowledged_with_its_receipt(database: TestDat
 @pytest.mark.req("CLM-04", "F81")
 async def test_nothing_of_the_database_is_held_during_a_call(database: TestDatabase, lean_kernel: Kernel) -> None:
     """While a consumer works, the claim is committed, no transaction is open and every connection is in the pool."""
-    seen: list[tuple[int, int, int]] = []
+    calling, answer = asyncio.Event(), asyncio.Event()
 
-    async def look(claims: Sequence[Claim]) -> Sequence[Outcome]:
-        open_transactions = lean_kernel.value(
+    async def wait(claims: Sequence[Claim]) -> Sequence[Outcome]:
+        calling.set()
+        await answer.wait()
+        return await acknowledge_all(claims)
+
+    def holds_nothing() -> bool:
+        stats = service.pool.get_stats()
+        return stats["pool_size"] == stats["pool_available"] and not lean_kernel.value(
             "select count(*) from pg_stat_activity where application_name = 'seapost-dispatcher'"
             " and datname = current_database() and state <> 'idle'"
         )
-        starts = lean_kernel.count("delivery_attempt_start")
-        stats = service.pool.get_stats()
-        seen.append((open_transactions, starts, stats["pool_size"] - stats["pool_available"]))
-        return await acknowledge_all(claims)
 
-    settings = replace(QUICK, lanes=1)
-    process = replace(QUICK_PROCESS, recover_every_seconds=3_600.0)
-    async with serving(database, (settings, ScriptedTransport(look)), settings=process) as service:
-        await eventually_async(
-            lambda: service.dispatcher.listener is not None and service.dispatcher.listener.connected
-        )
-        await eventually_async(lambda: _is_at_rest(service.pool))  # it grows while the loops start together
+    async with serving(database, (QUICK, ScriptedTransport(wait))) as service:
         lean_kernel.append_new(PLACED)
+        await eventually_async(calling.is_set)
+        await eventually_async(holds_nothing)  # the other loops borrow connections for a moment
+        attempts = lean_kernel.count("delivery_attempt_start"), lean_kernel.count("delivery_attempt_finish")
+        answer.set()
         await all_acknowledged(lean_kernel, 1)
-    assert seen == [(0, 1, 0)]
-
-
-def _is_at_rest(pool: AsyncPool) -> bool:
-    stats = pool.get_stats()
-    return stats["pool_size"] == stats["pool_available"]
+    assert attempts == (1, 0)
 
 
 @pytest.mark.req("DLV-04", "DLV-13", "RTY-02")

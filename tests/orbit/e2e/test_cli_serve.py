@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import signal
 import socket
+from datetime import UTC, datetime
 from pathlib import Path
 
 import httpx
@@ -26,7 +27,7 @@ def test_serve_answers_is_seen_as_a_write_node_and_stops_in_order(
     orbit_database: TestDatabase, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Ready on a free port, its sessions named `orbit-server`, so `migrate up` refuses; SIGTERM ends it with 0."""
-    variables = {"ORBIT_DATABASE_URL": orbit_database.dsn}
+    variables, started_at = {"ORBIT_DATABASE_URL": orbit_database.dsn}, datetime.now(UTC)
     with Running(
         "serve", "--port", "0", "--role", "orbit_server", folder=tmp_path, env=variables, program=ORBIT
     ) as run:
@@ -34,13 +35,14 @@ def test_serve_answers_is_seen_as_a_write_node_and_stops_in_order(
         assert address.startswith("http://127.0.0.1:")
         assert httpx.get(f"{address}/healthz").status_code == httpx.codes.OK
         assert eventually(lambda: httpx.get(f"{address}/readyz").status_code == httpx.codes.OK, what="readiness")
-        with psycopg.connect(orbit_database.dsn) as connection:
+        with psycopg.connect(orbit_database.dsn, autocommit=True) as connection:
             names = connection.execute(
-                "select distinct application_name from pg_stat_activity"
-                " where datname = current_database() and pid <> pg_backend_pid()"
+                "select distinct application_name from pg_stat_activity where datname = current_database()"
+                " and backend_type = 'client backend' and backend_start > %s and pid <> pg_backend_pid()",
+                (started_at,),
             ).fetchall()
         assert ("orbit-server",) in names
-        assert all(name.startswith("orbit-server") for (name,) in names)
+        assert [name for (name,) in names if not name.startswith("orbit-server")] == []
         refused = main.run(["migrate", "up", "--dsn", orbit_database.dsn])
         assert refused is ExitCode.ACTIVE_WRITERS
         assert "orbit-server" in capsys.readouterr().err

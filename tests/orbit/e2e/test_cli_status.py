@@ -175,14 +175,18 @@ def test_status_names_who_holds_the_stream_and_who_waits(
 @pytest.mark.req("F77", "orbit:OPS-06")
 async def test_a_session_with_an_old_snapshot_is_named(orbit_database: TestDatabase) -> None:
     """A dump or a forgotten transaction is found by its snapshot; one that only reads what is current is not."""
+
+    async def of_clients():  # an autovacuum worker may hold a snapshot too, and has no application name
+        return [one for one in await status.snapshots(looking, older_than_seconds=0) if one.application]
+
     async with (
         await psycopg.AsyncConnection.connect(orbit_database.dsn, application_name="long-report") as report,
-        await psycopg.AsyncConnection.connect(orbit_database.dsn, autocommit=True) as looking,
+        await psycopg.AsyncConnection.connect(orbit_database.dsn, autocommit=True, application_name="own") as looking,
     ):
-        assert await status.snapshots(looking, older_than_seconds=0) == []
+        assert await of_clients() == []
         _ = await report.execute("set transaction isolation level repeatable read")
         _ = await report.execute("select count(*) from orbit.namespaces")
-        (found,) = await status.snapshots(looking, older_than_seconds=0)
+        (found,) = await of_clients()
         assert (found.application, found.process_id) == ("long-report", report.info.backend_pid)
         assert await status.snapshots(looking) == []
 
