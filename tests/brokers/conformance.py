@@ -250,6 +250,8 @@ async def survives_a_wipe(stream, wipe, start):
     await wipe()
     results = await stream.publisher.publish(numbered([20, 21]), timeout_seconds=0.3)
     assert [result.kind for result in results] == ["unavailable"] * 2
+    results = await stream.broker().publish(numbered([20]), timeout_seconds=0.3)
+    assert [(result.kind, result.is_sent) for result in results] == [("unavailable", False)]
     await start()
     # RabbitMQ confirms nothing until the subscriber has bound its queue again.
     arrived, _ = await asyncio.gather(read(subscription, range(22, 27)), stream.publish(numbered(range(22, 27))))

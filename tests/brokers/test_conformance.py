@@ -13,6 +13,7 @@ from seapost.runtime.transports import open_broker
 from seapost.transport.brokers import jetstream
 from seapost.transport.brokers.interface import BrokerUnavailable, Confirmed, Message
 from seapost.transport.brokers.settings import BrokerSettings
+from seapost.transport.nats import streams
 from tests.brokers import servers
 from tests.brokers.conformance import HEADERS, Stream, conforms, numbered, read, survives_a_wipe
 from tests.kit import broker as nats_kit
@@ -83,7 +84,7 @@ async def test_nats_with_limits(tmp_path):
 
             while type(result := await publishes()) is Confirmed:
                 count += 1
-            assert result.kind == "full"
+            assert (result.kind, result.is_sent) == ("full", False)
             await eventually_async(partial(_fetches, quick, 20))
             await read(quick, range(count))
             assert (await publishes()).kind == "full"
@@ -116,7 +117,7 @@ async def test_rabbitmq(tmp_path, caplog):
     async def others_read_cloudevents(stream):
         """Nothing is confirmed before a queue is bound."""
         (result,) = await stream.publisher.publish([EVENT], timeout_seconds=30)
-        assert (result.kind, "no subscriber" in result.reason) == ("unavailable", True)
+        assert (result.kind, "no subscriber" in result.reason, result.is_sent) == ("unavailable", True, False)
         await stream.subscribe("other")
         await stream.publish([EVENT])
         arguments = {"x-queue-type": "quorum", "x-delivery-limit": 2**31 - 1}
@@ -214,3 +215,19 @@ async def test_kafka(monkeypatch):
     url = f"kafka://127.0.0.1:{cluster.port}"
     await conforms(partial(Stream, on_mock), others_read_cloudevents, a_new_cluster_takes_over)
     cluster.stop()
+
+
+async def test_nats_says_that_an_unacknowledged_message_has_left(tmp_path, monkeypatch):
+    """The stream has stored it."""
+
+    async def lose(*arguments):
+        await publish(*arguments)
+        raise TimeoutError
+
+    publish = streams.Stream.publish
+    with nats_kit.servers(tmp_path) as server:
+        async with Stream(partial(connect, url=server.url)) as stream:
+            await stream.publish(numbered([1]))
+            monkeypatch.setattr(streams.Stream, "publish", lose)
+            (result,) = await stream.publisher.publish(numbered([2]), timeout_seconds=10)
+    assert (result.kind, result.is_sent) == ("unavailable", True)

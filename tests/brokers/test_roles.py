@@ -132,7 +132,7 @@ async def test_rabbitmq(tmp_path):
             rabbitmqctl(tmp_path, "set_vm_memory_high_watermark", "0.00001")
             await eventually_async(partial(says, "!the server has a memory or disk alarm", url), deadline_seconds=60)
             (result,) = await stream.publisher.publish(numbered([2]), timeout_seconds=3)
-            assert (result.kind, "alarm" in result.reason) == ("full", True)
+            assert (result.kind, "alarm" in result.reason, result.is_sent) == ("full", True, True)
 
 
 async def test_kafka_names_a_missing_permission(monkeypatch):

@@ -15,6 +15,7 @@ OPERATIONS = {
     "stream_subscriptions",
     "destination_activity",
     "live_dispatchers",
+    "marked_attempts",
     "outbox_delivery_errors",
     "outbox_event_summaries",
     "renamed_routes",

@@ -2,6 +2,7 @@
 
 from uuid import uuid4
 
+from seapost.cli.main import run
 from seapost.upkeep.redelivery import RedeliveryOptions, Selection, preview_redelivery, run_redelivery
 from seapost.upkeep.retention import Retention
 from tests.kit import archives, old_events
@@ -64,3 +65,9 @@ def archive_all(database, kernel, clock, folder):
 def purge(database):
     """Purge the oldest partition."""
     return Retention(database.connect("keeper", autocommit=True), actor="tester").remove("event")
+
+
+def retire(database, *event_ids, flags=()):
+    """The exit code of retiring these events' deliveries to billing."""
+    events = [f"--event={event_id}" for event_id in event_ids]
+    return run(["destination", "retire", BILLING, *events, *flags, "--case=C", "--yes", "--dsn", database.dsn])

@@ -7,7 +7,9 @@ from cloudevents.core.bindings.http import HTTPMessage, from_http_event
 
 import seapost
 from seapost.model import Acknowledged, ErrorCode
+from seapost.model.causes import is_in_doubt
 from seapost.runtime import Worker, apply_routes_async, load_settings
+from seapost.transport.nats.streams import Stream
 from tests.kit.consumer import claim
 from tests.kit.eventually import eventually_async
 
@@ -60,9 +62,24 @@ async def test_limits_and_repetition(deployment, prefix):
         )
         (full,) = await transport.deliver([publishable(40_000)], timeout_seconds=30)
         assert (full.code, full.reference.split("-")[0]) == (ErrorCode.DEFERRED, "stream_full")
+        assert not is_in_doubt(full)
         await client.jetstream().purge_stream(stream)
         await transport.deliver([first], timeout_seconds=30)
         assert (await client.jetstream().stream_info(stream)).state.messages == 1
     async with deployment.transport() as transport:
         (outcome,) = await transport.deliver([first], timeout_seconds=30)
         assert outcome.reference.startswith("route_mismatch")
+
+
+async def test_a_publication_whose_acknowledgement_is_lost_is_in_doubt(deployment, monkeypatch):
+    """Subscribers have the event, so retiring it stops nothing."""
+    publish = Stream.publish
+
+    async def lose(*arguments):
+        await publish(*arguments)
+        raise TimeoutError
+
+    monkeypatch.setattr(Stream, "publish", lose)
+    async with deployment.transport(nats_mode="cloudevents") as transport:
+        (outcome,) = await transport.deliver([publishable()], timeout_seconds=30)
+    assert is_in_doubt(outcome)

@@ -11,6 +11,7 @@ from psycopg import sql
 
 from seapost import Inbox
 from seapost.model import Acknowledged, ErrorCode
+from seapost.model.causes import cause_of, is_in_doubt
 from seapost.runtime import Consumer, Endpoint, load_settings
 from seapost.runtime.transports import factories_of
 from seapost.transport.nats import channel
@@ -116,7 +117,8 @@ async def test_database_outage_is_not_blamed_on_the_event(deployment, database, 
         async with Consumer(inbox, settings=settings), deployment.transport() as transport:
             (outcome,) = await transport.deliver([held], timeout_seconds=60)
             admin.execute(allow.format(sql.Identifier(name), sql.SQL("true")))
-            assert (outcome.code, outcome.reference) == (ErrorCode.DEFERRED, "inbox_unavailable")
+            assert (outcome.code, cause_of(None, outcome.reference)) == (ErrorCode.DEFERRED, "inbox_unavailable")
+            assert not is_in_doubt(outcome)
 
             async def is_applied():
                 return isinstance((await transport.deliver([held], timeout_seconds=60))[0], Acknowledged)

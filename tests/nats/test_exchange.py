@@ -10,6 +10,7 @@ from nats.js.api import DiscardPolicy
 
 from seapost.dispatcher import DestinationSettings, policy
 from seapost.model import ErrorCode, NonRetryable, Retryable
+from seapost.model.causes import is_in_doubt
 from seapost.testing import transport_checks
 from seapost.transport import encode_response
 from seapost.transport.nats import channel, listener
@@ -204,8 +205,10 @@ async def test_broker_crash_during_a_batch_costs_no_attempt(tmp_path, monkeypatc
         async with Deployment(tmp_path, server.url).connected(slow) as transport:
             call = await slow.call(transport)
             server.kill()
-            assert is_free(*await call)
-            assert is_free(await until_reference(transport, [claim()], "broker_unavailable"))
+            (started,) = await call
+            unsent = await until_reference(transport, [claim()], "broker_unavailable")
+            assert (is_free(started), is_free(unsent)) == (True, True)
+            assert (is_in_doubt(started), is_in_doubt(unsent)) == (True, False)
 
 
 @pytest.mark.req("BRK-04")

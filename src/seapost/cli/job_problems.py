@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
+from seapost.model.redelivery import Problem
 from seapost.runtime.cli.exit_codes import ExitCode
 
 _DIFFERENCES: Final = {
@@ -20,18 +21,28 @@ _LEFT_OUT: Final = {
     "beyond_horizon": "events up to this one have expired from the outbox, and the consumer may have lost some",
     "cancelled": "named with --event, but cancelled or replaced by the application",
     "deleted": "deleted by maintenance.delete_after_days, so it cannot be sent again",
+    "delivered_before": "only a repeat was retired; the consumer had already acknowledged these events",
     "expired": "at or below the consumer's receipt horizon, so it cannot be applied; see `seapost retention plan`",
     "not_matched": "named with --event, but unknown or without a delivery that this command can select",
-    "not_retired": "ended before the job could retire them, and may have been delivered; see `seapost event show`",
+    "not_retired": (
+        "ended before the job could retire them, and may have been delivered; run `seapost event show` on the events "
+        "that you selected"
+    ),
     "quarantined": "run `seapost quarantine redeliver`",
     "renamed": "sent to this consumer under a former destination name; use `seapost destination reconcile`",
     "unanswered": (
-        "retired, but an attempt got no answer. The consumer may have applied these events, and a handler that still "
-        "runs may do so after later events of their keys. Check its data before you append a replacement"
+        "an attempt got no answer, an effect failed, or a process of an earlier release left the result unclear. The "
+        "consumer may have applied these events, and a handler that still runs may do so after their retirement and "
+        "after later events of their keys. Check its data before you append a replacement"
     ),
     "unreadable": "purged, and the archive cannot be read",
     "version_not_routed": "the destination takes only other versions of the event type",
 }
+
+
+def stored_problems(**problems: Problem | None) -> dict[str, object]:
+    """The problems that were found, in the form of a stored preview."""
+    return {reason: {"count": one.count, "eventIds": one.event_ids} for reason, one in problems.items() if one}
 
 
 def problem_lines(preview: Mapping[str, Any]) -> list[str]:
@@ -45,9 +56,16 @@ def problem_lines(preview: Mapping[str, Any]) -> list[str]:
     return lines
 
 
-def exit_code(preview: Mapping[str, Any]) -> ExitCode:
-    """7 if producer and consumer disagree, 8 if anything else is left out, otherwise 0."""
+def counted_doubts(selection: Mapping[str, object], doubts: Mapping[str, object]) -> Mapping[str, object]:
+    """What fails a retirement. A whole destination only has to end up empty, and a repeat only has to stop."""
+    if selection.keys() == {"destination"}:
+        return {}
+    return {reason: one for reason, one in doubts.items() if reason != "delivered_before"}
+
+
+def exit_code(preview: Mapping[str, Any], doubts: Mapping[str, object] | None = None) -> ExitCode:
+    """7 if producer and consumer disagree, 8 if anything else is left out or in doubt, otherwise 0."""
     problems = preview.get("problems", {})
     if preview.get("conflicts") or problems.keys() & _DIFFERENCES.keys():
         return ExitCode.CHECK_FAILED
-    return ExitCode.PARTIAL if problems else ExitCode.DONE
+    return ExitCode.PARTIAL if problems or doubts else ExitCode.DONE

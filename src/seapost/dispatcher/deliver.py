@@ -24,7 +24,7 @@ from seapost.dispatcher.revisions import UnroutedRevisions
 from seapost.dispatcher.runs import RunTransport, is_complete
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.dispatcher.sizing import mark_stragglers
-from seapost.model.causes import NO_RESULTS, STALLED
+from seapost.model.causes import NO_RESULTS, SENT, STALLED
 from seapost.model.delivery import Claim
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
@@ -156,7 +156,7 @@ class Deliverer:
             if batch.cancelled is Cancelled.STOPPED:
                 self._context.stopping.abandoned += len(claims) - len(batch.settled)
             if batch.cancelled is not None:
-                return [policy.RELEASED] * len(claims)
+                return [policy.ABANDONED] * len(claims)
             return self._unanswered(claims, ErrorCode.TIMEOUT, None)
         error = call.exception()
         if error is not None:
@@ -167,7 +167,7 @@ class Deliverer:
     def _unanswered(self, claims: list[Claim], code: ErrorCode, error: BaseException | None) -> list[Outcome]:
         """Retries for a call that returned no outcomes, all with the reference of one log record."""
         is_network = isinstance(error, OSError) and not is_exhaustion(error)
-        reference = new_reference(NO_RESULTS if is_network else "" if code is ErrorCode.ACK_INVALID else STALLED)
+        reference = new_reference(NO_RESULTS if is_network else "" if code is ErrorCode.ACK_INVALID else STALLED + SENT)
         _LOG.warning(
             LogEvent.TRANSPORT_FAILED,
             destination=self._settings.name,

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from seapost.dispatcher.settings import DestinationSettings
-from seapost.model.causes import NO_HANDLER
+from seapost.model.causes import NO_HANDLER, NO_RESULTS, cause_of, is_own_label
 from seapost.model.delivery import Claim
 from seapost.model.outcome import (
     NON_RETRYABLE_CODES,
@@ -30,7 +30,10 @@ DOUBLINGS_MAX: Final = 62
 WISH_JITTER: Final = 0.1
 
 RELEASED: Final = Retryable(ErrorCode.WORKER_STOPPED)
-"""The outcome of a delivery that the dispatcher releases without a result. It counts no failure."""
+"""The outcome of a delivery that the dispatcher releases before its call. It counts no failure."""
+
+ABANDONED: Final = Retryable(ErrorCode.WORKER_STOPPED, NO_RESULTS)
+"""Like `RELEASED`, for a delivery whose call was cancelled, and may still take effect."""
 
 SKIPPED: Final = Retryable(ErrorCode.DEFERRED, "earlier_event")
 """The outcome of a delivery that its run did not reach. `ordering_skipped` finds these attempts by the reference."""
@@ -124,11 +127,19 @@ def decide(
     # As in the database, an attempt without an answer counts only if the delivery was claimed alone.
     counts_now = counted and (not lost or claim.batch_size == 1)
     if settings.max_attempts is not None and counts_now and claim.failure_count + 1 >= settings.max_attempts:
-        return QuarantineDecision(ErrorCode.POLICY_MAX_ATTEMPTS, reference)
+        is_unknown = lost or code in {ErrorCode.TIMEOUT, ErrorCode.ACK_INVALID}  # the new code would hide that
+        return QuarantineDecision(ErrorCode.POLICY_MAX_ATTEMPTS, reference or (NO_RESULTS if is_unknown else None))
     # Uncounted retries back off too, so that a missing revision is not polled every second.
     failures = max(claim.failure_count, claim.lost_count) if counted else claim.attempt_number - 1
     delay = delay_seconds(settings, failures, outcome.retry_after_seconds, rng)
     return RetryDecision(delay, code, reference, counted, lost)
+
+
+def quarantine_message(outcome: Retryable | NonRetryable) -> str | None:
+    """The message to store. It keeps the code that `policy_max_attempts` replaces, unless the reference has a label."""
+    if isinstance(outcome, Retryable) and outcome.reference and not is_own_label(cause_of(None, outcome.reference)):
+        return f"{outcome.code}: {outcome.message}" if outcome.message else str(outcome.code)
+    return outcome.message
 
 
 def delay_seconds(

@@ -16,7 +16,7 @@ from datetime import timedelta
 from typing import Final
 
 from seapost.dispatcher.context import Context
-from seapost.model.causes import STALLED
+from seapost.model.causes import SENT, STALLED, is_in_doubt
 from seapost.model.delivery import Claim
 from seapost.model.latest_receipt import LatestReceipt
 from seapost.model.outcome import Acknowledged, ErrorCode, Outcome, Retryable
@@ -132,7 +132,9 @@ class CheckedDelivery:
             # Without the envelope no lookup can send the event again, which a paused destination must not get.
             found = await self._ask(replace(receipt, envelope=None) if is_idle else receipt, deadline)
             if isinstance(found, Retryable):
-                return replace(UNANSWERED, reference=found.reference)
+                # Only the lookup was sent, so the delivery is not in doubt.
+                obstacle = replace(UNANSWERED, reference=found.reference and found.reference.replace(f"{SENT}-", "-"))
+                return UNANSWERED if is_in_doubt(obstacle) else obstacle
             if found is None and not is_idle and not self._has_warned:
                 self._has_warned = True
                 reason = "the consumer does not answer receipt reads, so a restore of its database is not detected"

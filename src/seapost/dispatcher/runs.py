@@ -17,6 +17,7 @@ from uuid import UUID
 from seapost.contracts.verification import LocalVerifier, verify_acknowledgement
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.policy import SKIPPED, is_consumer_failure
+from seapost.model.causes import is_in_doubt
 from seapost.model.delivery import Claim
 from seapost.model.outcome import OUTCOMES, Acknowledged, Outcome, Retryable
 from seapost.transport.deadline import NOT_SENT, RUN_SECONDS_MAX, UNFINISHED
@@ -77,8 +78,7 @@ class _Call:
                 if not isinstance(answer, Acknowledged):
                     may_have_crashed = isinstance(answer, Retryable) and not answer.answered
                     if claim.run is not None and not may_have_crashed and (has_failed or answer == NOT_SENT):
-                        is_open = answer == UNFINISHED or "HandlerTimedOut" in (answer.reference or "")
-                        answer = UNFINISHED if is_open else SKIPPED
+                        answer = UNFINISHED if is_in_doubt(answer) else SKIPPED
                     has_failed = True
                 self.outcomes[claim.fence.event_id] = answer
 

@@ -202,6 +202,7 @@ class Settler:
                 retry = RetryRequest(claim.fence, delay_seconds, code.value, reference, counted, lost, *text)
                 plan.retries.append(retry)
             case QuarantineDecision(code, reference):
+                text = policy.quarantine_message(outcome), outcome.traceback
                 plan.quarantines.append(QuarantineRequest(claim.fence, code.value, reference, *text))
             case _:
                 assert_never(decision)

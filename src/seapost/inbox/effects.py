@@ -30,11 +30,13 @@ from seapost.inbox.scheduling.backlog import Call, Pending, tenant_of
 from seapost.inbox.scheduling.pacing import EVENTS_MAX
 from seapost.inbox.scheduling.workers import CLOSE_SECONDS, Ended, Workers, error_of
 from seapost.inbox.transaction import new_receipt, span
+from seapost.model.causes import NO_RESULTS
 from seapost.model.outcome import Outcome
 from seapost.model.turns import Turns
 from seapost.store import handler_transaction as store
 from seapost.store.inbox import KnownReceipt
 from seapost.telemetry import metrics
+from seapost.transport.deadline import UNFINISHED
 
 UNRECORDED_MAX: Final = 100_000
 KEEP_PREPARED_SECONDS: Final = 60.0
@@ -51,6 +53,11 @@ class _Effect:
     started_at: float | None = None
     result: object = None
     expiry: asyncio.TimerHandle | None = None
+
+    @property
+    def unfinished(self) -> Outcome:
+        """Its outcome if the request ends now."""
+        return DEFERRED if self.started_at is None or self.item.handler.prepare is not None else UNFINISHED
 
 
 @dataclass(slots=True)
@@ -105,7 +112,7 @@ class Effects:
             effect.outcome.add_done_callback(partial(record, position))  # for progress reports
         await self._run(call, effects)
         for position, effect in effects.items():
-            call.outcomes[position] = (effect.outcome.done() and effect.outcome.result()) or DEFERRED
+            call.outcomes[position] = (effect.outcome.done() and effect.outcome.result()) or effect.unfinished
 
     async def prepare(self, call: Call, events: Sequence[Pending], ready: Callable[[Pending], None]) -> None:
         """Pass each event to `ready` as soon as its `prepare` has returned, and answer the others."""
@@ -152,7 +159,7 @@ class Effects:
             self._recorder.cancel()
             await asyncio.wait([self._recorder], timeout=CLOSE_SECONDS)
         for effect in list(self._open.values()):
-            self._answer(effect, DEFERRED)
+            self._answer(effect, effect.unfinished)
             self.forget(effect.item.event_id)
         await self._workers.aclose()
 
@@ -245,7 +252,7 @@ class Effects:
             self._record(effect)
         else:
             self._workers.abandon(ended, effect.item.event_id)
-            self._answer(effect, self._answers.failed(effect.item.delivery, error))
+            self._answer(effect, self._answers.failed(effect.item.delivery, error, is_effect=not is_prepare))
         self._pump(queue)
 
     def _record(self, effect: _Effect) -> None:
@@ -271,7 +278,7 @@ class Effects:
                 if len(self._unrecorded) < UNRECORDED_MAX:
                     self._unrecorded |= digests
                 self.abandoned += sum(effect.call.is_stopping() for effect in effects)
-                self._fail(effects, error)
+                self._fail(effects, error, NO_RESULTS)
 
     async def _transact(self, effects: Sequence[_Effect], *, write: bool) -> tuple[dict[UUID, KnownReceipt], datetime]:
         """Read the receipts of these events and, with `write`, add the missing ones."""
@@ -287,8 +294,8 @@ class Effects:
             require_committed(block)
         return known, committed_at
 
-    def _fail(self, effects: Sequence[_Effect], error: Exception) -> None:
-        outcome = self._answers.unavailable(error)
+    def _fail(self, effects: Sequence[_Effect], error: Exception, label: str = "database") -> None:
+        outcome = self._answers.unavailable(error, label=label)
         for effect in effects:
             self._answer(effect, outcome)
 

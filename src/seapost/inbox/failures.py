@@ -29,6 +29,7 @@ READ_ONLY_RETRY_SECONDS: Final = 1.0
 _TIMEOUTS: Final = frozenset({"57014", "55P03", "25P03", "25P04"})
 _LOCK_CONFLICTS: Final = frozenset({"55P03", "40P01", "40001"})
 _OVERLOADED: Final = "53"
+_DISCONNECTS: Final = ("08", "57P")
 
 _CODES: Final = {code.value: code for code in ErrorCode}
 _NO_REASON: Final = frozenset({str(Retry()), str(Reject())})
@@ -67,6 +68,12 @@ def is_lock_conflict(error: BaseException) -> bool:
 def is_serialization_failure(error: BaseException) -> bool:
     """Whether the server cancelled a repeatable read or serializable transaction in favour of another."""
     return sqlstate_of(driver_error(error) or error) == "40001"
+
+
+def is_refusal(error: BaseException) -> bool:
+    """Whether the server refused a statement. A commit that fails in any other way may have taken effect."""
+    sqlstate = sqlstate_of(driver_error(error) or error)
+    return bool(sqlstate) and not str(sqlstate).startswith(_DISCONNECTS)
 
 
 def outcome_of(error: BaseException, reference: str, *, with_traceback: bool = True) -> Outcome:

@@ -54,6 +54,7 @@ class HandlerTransaction:
         position: of the event whose handler is running.
         since: when the present step began.
         is_waiting: it has no connection yet.
+        is_committing: only the commit is left.
         is_aborted: `abort` was called; no further step starts.
         known: receipts of the events that were applied before.
         results: by position: None or the answer for an applied event, else why it has no receipt.
@@ -73,7 +74,7 @@ class HandlerTransaction:
         self.position: int | None = None
         self.since = monotonic()
         self.is_waiting = True
-        self.is_aborted = False
+        self.is_committing = self.is_aborted = False
         self.known: Mapping[UUID, KnownReceipt] = {}
         self.committed_at: datetime | None = None
         self.results: dict[int, Acknowledged | BaseException | None] = {}
@@ -122,6 +123,7 @@ class HandlerTransaction:
                     await self._apply(guard)
                     if guard.found_change and self.unshared_position is None:
                         self.unshared_position = 0
+                self.is_committing = True
                 self._step(None)
                 is_finished = True
         except BaseException as error:

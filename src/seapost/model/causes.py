@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from seapost.model.outcome import Outcome, Retryable
+
 NO_HANDLER: Final = "no_handler"
 """The reference of a `schema_unknown` that another process of the consumer, or its next release, may not give."""
 
@@ -12,10 +14,38 @@ NO_HANDLER: Final = "no_handler"
 _LABEL: Final = re.compile(r"([a-z_]+(?:-\w+)?)-[0-9a-f]{16,32}|([a-z]+(?:_[a-z]+)+)")
 
 NO_RESULTS: Final = "no_results"
-"""The label of an attempt that the consumer has started, and may still commit."""
+"""The label of an attempt that the consumer has started, and may have committed or may still commit."""
+
+NOT_STARTED: Final = "not_started"
+"""The reference on the wire of a `deferred` that left nothing running. Releases up to 0.3.0 send none either way."""
+
+SENT: Final = "-sent"
+"""Ends the label of a broker's or the dispatcher's own failure if the message may already have left."""
 
 STALLED: Final = "stalled"
 """The label of a failure whose cause is in the dispatcher's own process."""
+
+ROLLED_BACK: Final = "0ff"
+"""Precedes the 16 digits in the reference of a consumer's failure that has left nothing behind.
+
+Effects and earlier releases do not write it. It is hexadecimal, so the label stays the same.
+"""
+
+IN_DOUBT: Final = (
+    r"^dependency_unavailable [0-9a-f]{32}$|"  # a consumer of 0.1.0
+    rf" ({NO_RESULTS}|results_lost|inbox_unavailable$|\w+{SENT}-)|-HandlerTimedOut|(?<!deferred) "
+    rf"(disconnected|http-50[24]|(handler|database)-(?!Reject-|\w+-{ROLLED_BACK}[0-9a-f]{{16}}$))"
+)
+"""Matches "CODE REFERENCE" of a failed attempt that may have taken effect, in Python and in PostgreSQL.
+
+With `deferred`, the last labels describe the receipt check that kept the delivery from being sent.
+"""
+
+IN_DOUBT_IF_OLD: Final = (
+    r"^(deferred|worker_stopped|dependency_unavailable|policy_max_attempts) "
+    r"(?!handler-|database-|http-|unreachable|no_|not_started|route_|stalled-|stream_full|earlier_event)"
+)
+"""Matches the further attempts that may have taken effect if their dispatcher was of 0.3.0 or earlier."""
 
 _CODES: Final = {
     "ack_invalid": "The consumer's answer had no valid receipt; check its latest deployment.",
@@ -66,7 +96,7 @@ _LABELS: Final = {
     "no_endpoint": "The application's lookup returned no endpoint. The event is sent once it does.",
     "no_handler": "Deploy a handler for this event type and version. Its deliveries are retried for the destination's "
     "`rollout_seconds`, and then quarantined.",
-    NO_RESULTS: "The consumer started the batch, but returned no results.",
+    NO_RESULTS: "The consumer started the delivery, but its result is unknown. It may have been applied.",
     "on_gone": "The endpoint answered 410, and `on_gone` failed with `{}`. The next 410 calls it again.",
     "results_lost": "The consumer shut down, or the broker lost a message.",
     "route_mismatch": "The destination's `url` or `nats_mode` does not match the kind of its route.",
@@ -83,6 +113,11 @@ def cause_of(error_code: str | None, error_ref: str | None) -> str | None:
     """The label of an error's reference, such as `handler-KeyError` or `http-401`, or else its code."""
     match = _LABEL.fullmatch(error_ref or "")
     return match[1] or match[2] if match else error_code
+
+
+def is_in_doubt(outcome: Outcome) -> bool:
+    """Whether the reference of a failure says that the attempt may have taken effect."""
+    return isinstance(outcome, Retryable) and re.search(IN_DOUBT, f"{outcome.code} {outcome.reference}") is not None
 
 
 def is_own_label(cause: str | None) -> bool:

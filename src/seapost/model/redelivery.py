@@ -92,6 +92,7 @@ class RedeliveryPreview:
         last_unknown_event_id: the highest of the `unknown_receipt` events. Running the job raises the next revisions.
         latest_receipt: the consumer's newest receipt, which dispatchers check after the job.
         warnings: why a replay may repeat effects or break an order.
+        unanswered: the events to retire that the consumer may have applied all the same.
     """
 
     kind: JobKind
@@ -106,6 +107,7 @@ class RedeliveryPreview:
     last_unknown_event_id: UUID | None = None
     latest_receipt: Mapping[str, object] = field(default_factory=dict[str, object])
     warnings: Sequence[str] = ()
+    unanswered: Problem | None = None
 
     @property
     def total(self) -> int:

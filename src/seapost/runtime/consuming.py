@@ -15,6 +15,7 @@ from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving
 from seapost.inbox.versions import by_place
+from seapost.model.causes import NO_RESULTS, ROLLED_BACK, is_in_doubt
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
 from seapost.runtime.assembly import opened_inboxes, wait_for_database
@@ -223,5 +224,7 @@ class _Destination:
             error = await self._probe.failure()
             if error is not None and (isinstance(error, TimeoutError) or is_unavailable(error)):
                 # Otherwise each process of a large group would use up an attempt before it stops pulling.
-                return [Retryable(ErrorCode.DEFERRED, "inbox_unavailable", 1.0)] * len(outcomes)
+                reference = logging.new_reference("inbox_unavailable", mark=ROLLED_BACK)
+                labels = [NO_RESULTS if is_in_doubt(outcome) else reference for outcome in outcomes]
+                return [Retryable(ErrorCode.DEFERRED, label, 1.0) for label in labels]
         return outcomes

@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, LiteralString, NamedTuple
 from uuid import UUID
 
 from psycopg import AsyncConnection
 from psycopg.types.json import Jsonb
 
+from seapost.model.causes import IN_DOUBT, IN_DOUBT_IF_OLD
 from seapost.model.errors import InvalidArgument, UnknownDelivery
+from seapost.model.outcome import RETRYABLE_CODES
 from seapost.model.redelivery import JobKind, Problem, RedeliveryJob
 from seapost.store.calls import call_async, records_async
 
@@ -118,26 +120,57 @@ async def redelivery_outcomes(connection: Connection, key: str) -> dict[str, int
 
 
 async def retired_unanswered(connection: Connection, job_id: UUID) -> Problem | None:
-    """The job's retired deliveries with an attempt that got no answer, and no later word from a handler."""
-    query = """
-        select count(*), (array_agg(r.event_id order by r.event_id))[:100] from seapost.outbox_redeliveries as r
-        where r.job_id = %s and r.status = 'retired' and (
+    """The job's retired deliveries that the consumer may have applied all the same."""
+    retired = "select event_id, destination from seapost.outbox_redeliveries where job_id = %s and status = 'retired'"
+    return await _unanswered(connection, retired, job_id)
+
+
+async def unanswered(connection: Connection, destination: str, event_ids: Sequence[UUID]) -> Problem | None:
+    """Those of these events that the destination may have applied, although it has not acknowledged them."""
+    return await _unanswered(connection, "select unnest(%s::uuid[]), %s::text", list(event_ids), destination)
+
+
+async def _unanswered(connection: Connection, deliveries: LiteralString, *arguments: object) -> Problem | None:
+    """Only an acknowledgement ends a doubt: a frozen replica can apply a request after another has failed its retry."""
+    query = f"""
+        select count(*), (array_agg(r.event_id order by r.event_id))[:100]
+        from ({deliveries}) as r (event_id, destination)
+        where (
             select a.is_unanswered from seapost.outbox_delivery_attempt_starts as s
             join seapost.outbox_delivery_attempt_finishes as f using (event_id, attempt_id)
-            cross join lateral (select f.normalized_error_code, coalesce(f.sanitized_error_ref, '')) as e (code, ref)
+            cross join lateral (select coalesce((  -- see `quarantine_message`
+                select code from seapost.outbox_delivery_errors as t, split_part(t.error_message, ':', 1) as code
+                where f.normalized_error_code = 'policy_max_attempts' and code = any (%s)
+                  and t.event_id = f.event_id and t.attempt_id = f.attempt_id),
+                f.normalized_error_code), coalesce(f.sanitized_error_ref, '') offset 0) as e (code, ref)
             cross join lateral (select case
-                when e.ref ~ '-HandlerTimedOut|^(disconnected|no_results|results_lost|stalled|http-50[24])' then true
-                when e.ref ~ '^(handler-|route_)' then false
+                when e.code || ' ' || e.ref ~ %s then true
+                when e.code || ' ' || e.ref ~ %s and not exists (
+                    select from seapost.marked_attempts as m
+                    where m.event_id = f.event_id and m.attempt_id = f.attempt_id offset 0) then true
+                when e.code = 'deferred' or e.ref ~ '^(handler-|route_|stalled-)' then false
                 when e.ref ~ '^http-5(?!03)' then not exists (  -- only a webhook answers with its status
                     select from seapost.delivery_set_members as m
                     where m.destination = r.destination and m.expected_receipt_type = any (%s))
-                -- At a call's deadline, the events of a shared transaction are deferred although it may still commit.
-                when e.code in ('deferred', 'policy_max_attempts') then e.ref ~ '^[0-9a-f]*$'
-                else e.code in ('timeout', 'lease_expired', 'ack_invalid', 'worker_stopped') end) as a (is_unanswered)
+                when e.code = 'policy_max_attempts' then e.ref ~ '^[0-9a-f]+$'  -- the replaced code is unknown
+                else e.code in ('timeout', 'lease_expired', 'ack_invalid') end) as a (is_unanswered)
             where s.event_id = r.event_id and s.destination = r.destination
-              and (a.is_unanswered or e.ref ~ '^handler-' or f.outcome = 'acknowledged')
-            order by s.attempt_id desc limit 1)"""
-    [(count, event_ids)] = await call_async(connection, query, (job_id, ["WebhookReceipt", "EndpointReceipt"]))
+              and (a.is_unanswered or f.outcome = 'acknowledged')
+            order by s.attempt_number desc limit 1)"""  # noqa: S608 - `deliveries` is a literal
+    codes, webhooks = list(map(str, RETRYABLE_CODES)), ["WebhookReceipt", "EndpointReceipt"]
+    [(count, event_ids)] = await call_async(connection, query, (*arguments, codes, IN_DOUBT, IN_DOUBT_IF_OLD, webhooks))
+    return Problem(count, event_ids) if count else None
+
+
+async def retired_repeats(connection: Connection, job_id: UUID) -> Problem | None:
+    """The job's retired deliveries whose event the destination had acknowledged before, as with a replay."""
+    query = """
+        select count(*), (array_agg(r.event_id order by r.event_id))[:100] from seapost.outbox_redeliveries as r
+        where r.job_id = %s and r.status = 'retired' and exists (
+            select from seapost.outbox_delivery_attempt_starts as s
+            join seapost.outbox_delivery_attempt_finishes as f using (event_id, attempt_id)
+            where s.event_id = r.event_id and s.destination = r.destination and f.outcome = 'acknowledged' offset 0)"""
+    [(count, event_ids)] = await call_async(connection, query, (job_id,))
     return Problem(count, event_ids) if count else None
 
 

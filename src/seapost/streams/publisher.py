@@ -16,6 +16,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from seapost.contracts.receipt_registry import PUBLISH_RECEIPT
 from seapost.dispatcher.session import Pool
+from seapost.model.causes import SENT
 from seapost.model.delivery import Claim
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
 from seapost.store import streams as store
@@ -117,7 +118,8 @@ class Publisher:
         try:
             await self._record(entries, seconds_max * 0.25)
         except Exception as error:  # noqa: BLE001 - becomes the outcome; a repeated publication is harmless
-            return [Unconfirmed("unavailable", f"the manifest was not recorded: {type(error).__name__}")] * len(claims)
+            failure = Unconfirmed("unavailable", f"the manifest was not recorded: {type(error).__name__}", is_sent=True)
+            return [failure] * len(claims)
         return [results.get(at) if at in written else Confirmed("origin") for at in range(len(claims))]
 
     async def _send(self, runs: list[list[tuple[int, Message]]], seconds: float) -> dict[int, Confirmed | Unconfirmed]:
@@ -149,7 +151,7 @@ class Publisher:
         self._recorded.set()
 
     def _failure(self, result: Unconfirmed) -> Retryable:
-        reference = self._reference(f"broker_{result.kind}", result.reason)
+        reference = self._reference(f"broker_{result.kind}{SENT * result.is_sent}", result.reason)
         if result.kind == "too_large":
             return Retryable(ErrorCode.EVENT_TOO_LARGE, reference)
         return Retryable(ErrorCode.DEFERRED, reference, reached=False)

@@ -141,13 +141,14 @@ def get_logger(name: str, *, database_messages: bool = True) -> FilteringBoundLo
     return logger.bind(logger=name)
 
 
-def new_reference(label: str = "") -> str:
+def new_reference(label: str = "", *, mark: str = "") -> str:
     """A fresh opaque id that ties a stored `sanitized_error_ref` to one log record (REF-07).
 
     `label` names the kind of failure and must hold no application data. It is cut to fit a reference's 64 characters.
+    `mark` is a few hexadecimal digits that start the id after a label.
     """
     if label:
-        return f"{re.sub(r'[^A-Za-z0-9_-]', '_', label[:47])}-{secrets.token_hex(8)}"
+        return f"{re.sub(r'[^A-Za-z0-9_-]', '_', label[: 47 - len(mark)])}-{mark}{secrets.token_hex(8)}"
     return secrets.token_hex(16)
 
 

@@ -18,7 +18,7 @@ RUN_SECONDS_MAX: Final = 0.5
 """A run of an ordered key starts no further event this late in a call, so that a pause takes effect."""
 
 UNFINISHED: Final = Retryable(ErrorCode.DEFERRED, NO_RESULTS)
-"""The outcome of an event of a run whose transaction outlives the call."""
+"""The outcome of an event whose transaction or effect outlives the call, or whose commit was not confirmed."""
 
 NOT_SENT: Final = Retryable(ErrorCode.DEFERRED)
 """The outcome of a delivery for which the earlier requests of its call left too little time."""

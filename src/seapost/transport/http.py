@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Final, Self
 from urllib.parse import urlsplit
 
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
-from seapost.model.causes import STALLED
+from seapost.model.causes import SENT, STALLED
 from seapost.model.delivery import Claim
 from seapost.model.errors import AddressRefused, ContractError, InvalidSetting
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
@@ -315,7 +315,9 @@ def _failed(
     label = unreachable_label(error) if meaning.answered else "disconnected"
     label = label if meaning.code is ErrorCode.DEPENDENCY_UNAVAILABLE else ""
     is_own |= is_exhaustion(error)
-    reference = new_reference(STALLED if is_own else label)
+    if is_own:
+        label = STALLED if meaning.answered else STALLED + SENT
+    reference = new_reference(label)
     reason = str(error) if isinstance(error, _InvalidResponse | AddressRefused) else network_cause(error)
     _log.warning(
         event,

@@ -16,7 +16,7 @@ from seapost.contracts.ack import ack_bytes
 from seapost.contracts.canonical import encode
 from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.receipt_registry import ENDPOINT_RECEIPT, WEBHOOK_RECEIPT, ReceiptType
-from seapost.model.causes import STALLED
+from seapost.model.causes import SENT, STALLED
 from seapost.model.delivery import Claim
 from seapost.model.errors import AddressRefused
 from seapost.model.outcome import Acknowledged, ErrorCode, Outcome, Retryable
@@ -115,10 +115,12 @@ class Peer:
             reached = not isinstance(error, AddressRefused | Unreachable)
             self.interruptions += not reached
             reason = str(error) if isinstance(error, AddressRefused) else network_cause(error) or type(error).__name__
-            label = STALLED if is_exhaustion(error) else "disconnected" if reached else unreachable_label(error)
+            label = "disconnected" if reached else unreachable_label(error)
+            if is_own := is_exhaustion(error):
+                label = STALLED + SENT if reached else STALLED
             reference, message = self._report(claim, reason, label)
             outcomes[position] = Retryable(
-                ErrorCode.DEPENDENCY_UNAVAILABLE, reference, reached=reached, counted=label != STALLED, message=message
+                ErrorCode.DEPENDENCY_UNAVAILABLE, reference, reached=reached, counted=not is_own, message=message
             )
             return
         async with exchange:

@@ -24,6 +24,7 @@ from seapost.contracts.canonical import Limits, parse, write_plain
 from seapost.contracts.contract import Contract, refusal
 from seapost.contracts.fields import Digest, EventId, EventType, Label, Name, Version
 from seapost.contracts.identifiers import uuid_of
+from seapost.model.causes import NO_RESULTS, NOT_STARTED
 from seapost.model.delivery_set import DefinitionQuad
 from seapost.model.error_text import bounded_traceback
 from seapost.model.errors import ContractError
@@ -293,6 +294,8 @@ def _result_document(event_id: UUID, outcome: Outcome, text_bytes_max: int) -> d
             document: dict[str, object] = {"eventId": str(event_id), "outcome": "retryable", "code": code.value}
             if retry_after_seconds is not None:
                 document["retryAfterSeconds"] = min(retry_after_seconds, RETRY_AFTER_SECONDS_MAX)
+            if code is ErrorCode.DEFERRED:
+                reference = reference or NOT_STARTED
         case NonRetryable(code, reference):
             document = {"eventId": str(event_id), "outcome": "non_retryable", "code": code.value}
     if reference is not None:
@@ -359,6 +362,8 @@ def _outcome(result: WireAcknowledged | WireRetryable | WireNonRetryable) -> Out
     match result:
         case WireRetryable() if result.code in RETRYABLE_CODES:
             wait = _wait(result.retry_after_seconds)
+            if result.code == ErrorCode.DEFERRED:
+                reference = None if reference == NOT_STARTED else reference or NO_RESULTS
             return Retryable(ErrorCode(result.code), reference, wait, message=message, traceback=traceback)
         case WireNonRetryable() if result.code in NON_RETRYABLE_CODES:
             return NonRetryable(ErrorCode(result.code), reference, message=message, traceback=traceback)

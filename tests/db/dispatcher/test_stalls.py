@@ -11,8 +11,9 @@ from seapost import runtime
 from seapost.dispatcher import Destination, stall
 from seapost.model.outcome import ErrorCode, Retryable
 from seapost.transport import AddressPolicy, HttpTransport
-from tests.kit.dispatching import DEFAULT_RECEIPTS, QUICK, QUICK_PROCESS, ScriptedTransport, all_acknowledged
+from tests.kit.dispatching import DEFAULT_RECEIPTS, QUICK, QUICK_PROCESS, ScriptedTransport, all_acknowledged, serving
 from tests.kit.eventually import eventually_async
+from tests.kit.redelivery import retire
 
 pytestmark = pytest.mark.req("DLV-22")
 
@@ -117,3 +118,34 @@ async def test_a_process_without_sockets_is_stalled(database, lean_kernel, monke
     async with running(database, lambda: HttpTransport("http://127.0.0.1:1", policy=policy)) as dispatcher:
         await eventually_async(lambda: overdue(dispatcher) == ["billing/transport"])
     assert lean_kernel.count("delivery_ready where failure_count = 0") == 1
+    assert await retire_all(database, lean_kernel) == 0
+
+
+async def retire_all(database, kernel):
+    """The exit code of retiring every delivery."""
+    event_ids = kernel.value("select array_agg(event_id) from seapost.outbox_events")
+    return await asyncio.to_thread(retire, database, *event_ids)
+
+
+async def test_a_transport_that_broke_during_a_call_leaves_doubt(database, lean_kernel):
+    """It may have sent the request first."""
+    transport = ScriptedTransport(crash)
+    lean_kernel.append_new()
+    async with running(database, lambda: transport):
+        await eventually_async(lambda: lean_kernel.count("delivery_attempt_finish") > 0)
+    assert await retire_all(database, lean_kernel) == 8
+
+
+@pytest.mark.parametrize("reference", ["0123456789abcdef", "req-17"])
+@pytest.mark.parametrize("message", [None, "busy"])
+@pytest.mark.parametrize(("error", "code"), [(ErrorCode.TIMEOUT, 8), (ErrorCode.DEPENDENCY_UNAVAILABLE, 0)])
+async def test_the_last_attempt_is_judged_by_the_code_it_had(database, lean_kernel, error, code, message, reference):
+    """`policy_max_attempts` replaces that code, and a consumer's own reference says nothing about it."""
+
+    async def fail(claims):
+        return [Retryable(error, reference, message=message)] * len(claims)
+
+    lean_kernel.append_new()
+    async with serving(database, (replace(QUICK, max_attempts=1), ScriptedTransport(fail))):
+        await eventually_async(lambda: lean_kernel.count(f"delivery_attempt_finish where error_ref = '{reference}'"))
+    assert await retire_all(database, lean_kernel) == code

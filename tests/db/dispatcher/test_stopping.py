@@ -85,6 +85,9 @@ async def test_what_still_runs_is_given_back(database: TestDatabase, lean_kernel
     assert lean_kernel.rows("select distinct outcome, error_code from seapost.delivery_attempt_finish") == [
         (2, "worker_stopped")
     ]
+    in_doubt = lean_kernel.rows("select event_id from seapost.delivery_attempt_finish where error_ref = 'no_results'")
+    assert len(in_doubt) == 5 * len(transport.calls)
+    assert lean_kernel.rows("select from seapost.destination_failure_v1(%s)", QUICK.name) == []
 
 
 async def test_a_signal_handler_may_call_stop(database: TestDatabase, lean_kernel: Kernel) -> None:

@@ -1,6 +1,7 @@
 """External-effect handlers: concurrent, outside any transaction, once without a fault and at least once with one."""
 
 import asyncio
+import re
 import threading
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -10,6 +11,7 @@ from uuid import uuid5
 import pytest
 
 from seapost import Inbox, Reject
+from seapost.model.causes import IN_DOUBT, cause_of, is_in_doubt
 from seapost.model.errors import InvalidSetting
 from tests.kit.consumer import NAME, Ordered, claim, consumer, request_of
 from tests.kit.eventually import eventually_async
@@ -25,6 +27,7 @@ def mailer(request, database):
     @asynccontextmanager
     async def start(**limits):
         keys, for_threads, for_tasks, inbox = [], threading.Event(), asyncio.Event(), Inbox(NAME)
+        doubts = []
 
         def must_wait(event, received):
             keys.append(received.idempotency_key)
@@ -45,11 +48,13 @@ def mailer(request, database):
             for_tasks.set()
 
         async def deliver(claims, seconds=None):
-            return codes(await running.receiving.receive(replace(request_of(claims), timeout_seconds=seconds)))
+            outcomes = await running.receiving.receive(replace(request_of(claims), timeout_seconds=seconds))
+            doubts[:] = map(is_in_doubt, outcomes)
+            return codes(outcomes)
 
         inbox.effect(Ordered, **limits)(send if request.param == "thread" else send_async)
         async with consumer(database, inbox=inbox) as running:
-            yield SimpleNamespace(keys=keys, release=release, deliver=deliver, running=running)
+            yield SimpleNamespace(keys=keys, release=release, deliver=deliver, doubts=doubts, running=running)
             release()
 
     return start
@@ -81,12 +86,21 @@ async def test_each_event_has_its_own_outcome_and_a_retry_has_the_same_key(maile
         assert mail.keys.count(mail.keys[-1]) == 2
 
 
+async def test_a_failure_leaves_doubt_unless_it_is_a_rejection(mailer):
+    """The effect may have acted before it failed, and retirement must say so."""
+    async with mailer() as mail:
+        failed, rejected = await mail.running.receiving.receive(request_of([claim(do="exit"), claim(do="reject")]))
+    assert (is_in_doubt(failed), cause_of(None, failed.reference)) == (True, "handler-SystemExit")
+    assert not re.search(IN_DOUBT, f"{rejected.code} {rejected.reference}")
+
+
 async def test_an_effect_that_outlives_its_call_is_not_repeated(mailer):
     """It gets its receipt anyway; the event behind the concurrency limit is not started."""
     async with mailer(concurrency=1) as mail:
         await mail.deliver([claim()])
         claims = [claim(do="wait"), claim()]
         assert await mail.deliver(claims, 0.5) == ["deferred"] * 2
+        assert mail.doubts == [True, False]
         mail.release()
         await eventually_async(lambda: claims[0].fence.event_id in mail.running.receipts())
         assert len(mail.keys) == 2
@@ -100,6 +114,7 @@ async def test_a_failed_receipt_is_written_later_without_a_second_call(mailer, d
         admin, one = database.connect(autocommit=True), claim()
         admin.execute("alter table seapost.inbox_receipt add constraint broken check (false)")
         assert await mail.deliver([one]) == ["dependency_unavailable"]
+        assert mail.doubts == [True]
         admin.execute("alter table seapost.inbox_receipt drop constraint broken")
         other = claim(do="other", eventId=str(one.fence.event_id))
         assert await mail.deliver([one, other]) == ["applied", "digest_conflict"]

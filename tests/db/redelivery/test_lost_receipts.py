@@ -9,6 +9,7 @@ import pytest
 
 from seapost.cli.job_problems import exit_code, problem_lines
 from seapost.dispatcher.receipt_check import HELD, CheckedDelivery
+from seapost.model.causes import is_in_doubt
 from seapost.model.errors import RedeliveryRefused
 from seapost.model.outcome import Acknowledged, ErrorCode, Retryable
 from seapost.model.redelivery import Problem
@@ -96,6 +97,13 @@ async def test_an_ordered_destination_waits_for_the_check_after_a_failure(consum
     assert (await consumer.call(0), consumer.receipts) == (HELD, set())
     consumer.kernel.append_new()
     assert consumer.kernel.claim() == []
+
+
+@pytest.mark.parametrize("reference", ["no_results-0a", "results_lost-0a", "disconnected-0a", "stalled-sent-0a"])
+async def test_a_lookup_without_an_answer_leaves_the_delivery_out_of_doubt(consumer, reference):
+    """The delivery was not sent."""
+    consumer.failure = Retryable(ErrorCode.TIMEOUT, reference, answered=False)
+    assert [is_in_doubt(await consumer.call(0)) for _ in range(2)] == [True, False]
 
 
 async def test_only_a_receipt_result_over_http_counts_as_an_answer(database, lean_kernel):

@@ -8,16 +8,20 @@ from uuid import UUID
 import pytest
 
 from seapost.cli.main import run
+from seapost.model.outcome import ErrorCode, Retryable
 from seapost.runtime import Operator, RedeliveryOptions, Selection
+from seapost.transport import decode_response, encode_response
 from seapost.upkeep.redelivery import resume_redelivery
 from tests.kit import builders, old_events
 from tests.kit.builders import BILLING, PLACED, SEARCH, SHIPPED
 from tests.kit.clock import Clock
+from tests.kit.consumer import request_of
 from tests.kit.kernel import Kernel
 from tests.kit.ordering import blocked, revisions, set_ordered, take
-from tests.kit.redelivery import SMALL, Jobs, archive_all, claimed, purge, quarantined
+from tests.kit.redelivery import SMALL, Jobs, archive_all, claimed, purge, quarantined, retire
 
 pytestmark = pytest.mark.req("RTY-06", "RTY-07")
+ROLLED_BACK = "0ff0123456789abcdef"
 STEP = "select seapost.redelivery_step_v1(%s, 'ada', %s, %s, %s, '{}')"
 
 
@@ -26,6 +30,19 @@ def append(kernel, names):
     envelopes = revisions(names)
     kernel.append(*envelopes)
     return [UUID(json.loads(one)["eventId"]) for one in envelopes]
+
+
+def failed(kernel, attempts):
+    """Append an event, and end each attempt with "CODE REFERENCE" or let it "expire", a minute apart."""
+    clock = Clock(kernel.connection)
+    [event_id] = kernel.append_new()
+    for attempt in attempts:
+        claim, (error, _, reference) = kernel.claim_one(), attempt.partition(" ")
+        if error != "expire":
+            kernel.retry(claim, code=error, reference=reference or None)
+        clock.advance(60)
+        kernel.recover()
+    return event_id
 
 
 @pytest.mark.req("KEY-02")
@@ -54,7 +71,7 @@ def test_the_command_selects_like_redelivery(database, lean_kernel, capsys):
     quarantined(kernel, 2)
     [shipped], [named, kept] = kernel.append_new(SHIPPED), kernel.append_new(PLACED, 2)
 
-    def retire(flags):
+    def total(flags):
         assert run(["destination", "retire", BILLING, *flags.split(), "--json", "--dsn", database.dsn]) == 0
         return json.loads(capsys.readouterr().out)["preview"]["total"]
 
@@ -66,7 +83,7 @@ def test_the_command_selects_like_redelivery(database, lean_kernel, capsys):
         f"--type {PLACED}": 5,
         f"--event {named}": 1,
     }
-    assert {flags: retire(f"{flags} --dry-run") for flags in totals} == totals
+    assert {flags: total(f"{flags} --dry-run") for flags in totals} == totals
     for flags in (f"--event {named}", f"--type {SHIPPED}", "--reason schema_invalid"):
         assert run(["destination", "retire", BILLING, *flags.split(), "--case=C", "--yes", "--dsn", database.dsn]) == 0
     assert (claimed(kernel), claimed(kernel, SEARCH), kernel.count("outbox_quarantine")) == ([kept], [shipped], 1)
@@ -97,12 +114,12 @@ async def test_a_selection_waits_for_its_leases(database, lean_kernel):
     """An attempt that succeeds stays delivered. The others are retired when they fail or expire."""
     kernel, jobs, clock = lean_kernel, await Jobs.open(database), Clock(lean_kernel.connection)
     kernel.append_new(PLACED, 3)
-    answered, failed, abandoned = claims = kernel.claim()
+    answered, refused, abandoned = claims = kernel.claim()
     event_ids = [one.fence.event_id for one in claims]
     job = await jobs.start(await jobs.preview("retire", destination=BILLING, event_ids=event_ids), key="k")
     assert (job.state, job.processed) == ("running", 0)
     kernel.acknowledge(answered)
-    kernel.retry(failed)
+    kernel.retry(refused)
     clock.advance(60)
     for _ in range(2):  # the first call may stop after recovering the lease
         job = await resume_redelivery(jobs.connection, "k", actor="ada", options=SMALL)
@@ -114,10 +131,10 @@ async def test_the_command_fails_if_a_selected_delivery_was_delivered(database, 
     """The operator wanted to stop it, so exit code 0 would be wrong."""
     kernel, jobs = lean_kernel, await Jobs.open(database)
     event_ids = kernel.append_new(PLACED, 2)
-    answered, failed = kernel.claim()
+    answered, refused = kernel.claim()
     await jobs.start(await jobs.preview("retire", destination=BILLING, event_ids=event_ids), key="k")
     kernel.acknowledge(answered)
-    kernel.retry(failed, code="revision_gap")
+    kernel.retry(refused, code="revision_gap")
     assert await asyncio.to_thread(run, ["redelivery", "resume", "k", "--actor", "ada", "--dsn", database.dsn]) == 8
     printed = capsys.readouterr().out
     assert "1 deliveries retired; the job is finished." in printed
@@ -130,13 +147,34 @@ async def test_the_command_fails_if_a_selected_delivery_was_delivered(database, 
         (["timeout"], 8),
         (["expire"], 8),
         (["timeout handler-HandlerTimedOut"], 8),
-        (["deferred"], 8),
+        (["deferred"], 0),
+        (["worker_stopped"], 0),
+        (["deferred stalled-0123456789abcdef"], 0),
+        (["deferred http-500"], 0),
+        (["deferred inbox_unavailable"], 8),
+        ([f"deferred inbox_unavailable-{ROLLED_BACK}"], 0),
+        ([f"dependency_unavailable {'a' * 32}"], 8),
+        (["dependency_unavailable stalled-0123456789abcdef"], 0),
+        (["timeout stalled-0123456789abcdef"], 0),
+        (["timeout stalled-sent-0123456789abcdef"], 8),
+        (["dependency_unavailable stalled-sent-0123456789abcdef"], 8),
+        ([f"dependency_unavailable handler-Retry-{ROLLED_BACK}"], 0),
+        (["dependency_unavailable handler-Retry-0123456789abcdef"], 8),
+        (["dependency_unavailable handler-Retry-0ff0123456789abc"], 8),
+        (["dependency_unavailable database-OperationalError-0123456789abcdef"], 8),
+        (["deferred database-OperationalError-0123456789abcdef"], 0),
+        (["worker_stopped no_results"], 8),
+        (["deferred no_results", "deferred"], 8),
+        (["deferred broker_unavailable-0123456789abcdef"], 0),
+        (["deferred broker_unavailable-sent-0123456789abcdef"], 8),
+        ([f"dependency_unavailable database-OperationalError-{ROLLED_BACK}"], 0),
+        (["dependency_unavailable no_results-OperationalError"], 8),
         (["dependency_unavailable disconnected"], 8),
         (["dependency_unavailable http-504"], 8),
         (["deferred results_lost"], 8),
         (["timeout", "dependency_unavailable unreachable"], 8),
-        (["timeout", "dependency_unavailable handler-KeyError"], 0),
-        (["timeout handler-QueryCanceled"], 0),
+        (["timeout", f"dependency_unavailable handler-KeyError-{ROLLED_BACK}"], 8),
+        ([f"timeout handler-QueryCanceled-{ROLLED_BACK}"], 0),
         (["dependency_unavailable http-500"], 8),
         (["capacity_protected http-503"], 0),
         (["deferred no_results"], 8),
@@ -144,20 +182,114 @@ async def test_the_command_fails_if_a_selected_delivery_was_delivered(database, 
     ],
 )
 def test_the_command_fails_if_a_retired_event_may_have_been_applied(database, lean_kernel, capsys, attempts, code):
-    """Only a handler's later failure shows that an attempt without an answer left no receipt."""
-    kernel, clock = lean_kernel, Clock(lean_kernel.connection)
-    [event_id] = kernel.append_new()
-    for attempt in attempts:
-        claim, (error, _, reference) = kernel.claim_one(), attempt.partition(" ")
-        if error != "expire":
-            kernel.retry(claim, code=error, reference=reference or None)
-        clock.advance(60)
-        kernel.recover()
-    assert (
-        run(["destination", "retire", BILLING, f"--event={event_id}", "--case=C", "--yes", "--dsn", database.dsn])
-        == code
+    """A dry run says so too. A later failure ends no doubt, because another replica may still have the request."""
+    event_id = failed(lean_kernel, attempts)
+    for flags in (["--dry-run"], []):
+        assert retire(database, event_id, flags=flags) == code
+        assert (f"replacement.\n  {event_id}" in capsys.readouterr().out) == (code == 8)
+    assert lean_kernel.status(event_id) == "retired"
+
+
+async def test_a_preview_counts_the_doubts_of_every_page(database, lean_kernel):
+    """It names the first 100."""
+    event_ids = lean_kernel.append_new(PLACED, 1_100)
+    for _ in range(11):
+        lean_kernel.retry(*lean_kernel.claim(limit=100), code="timeout", delay=timedelta(days=1))
+    preview = await (await Jobs.open(database)).preview("retire", destination=BILLING, event_types=[PLACED])
+    assert (preview.unanswered.count, preview.unanswered.event_ids) == (1_100, sorted(event_ids)[:100])
+
+
+@pytest.mark.parametrize(
+    ("attempts", "code"),
+    [
+        (["worker_stopped"], 8),
+        (["deferred"], 8),
+        (["deferred broker_unavailable-0123456789abcdef"], 8),
+        (["deferred broker_full-0123456789abcdef"], 8),
+        (["deferred not_started"], 0),
+        ([f"dependency_unavailable database-OperationalError-{ROLLED_BACK}"], 0),
+        (["dependency_unavailable 0123456789abcdef"], 8),
+        ([f"dependency_unavailable handler-KeyError-{ROLLED_BACK}"], 0),
+        (["dependency_unavailable unreachable"], 0),
+        (["deferred no_consumer-0123456789abcdef"], 0),
+        (["capacity_protected"], 0),
+    ],
+)
+def test_an_attempt_of_an_earlier_dispatcher_is_distrusted(database, lean_kernel, attempts, code):
+    """0.3.0 stores the same for a call that it cancelled as for one that it never made, even after `migrate --post`."""
+    [event_id], (error, _, reference) = lean_kernel.append_new(), attempts[0].partition(" ")
+    fence = lean_kernel.claim_one().fence
+    assert not lean_kernel.rows(
+        "select from seapost.delivery_retry_v1(%s, %s, %s, %s, '{0}', %s, %s::text[], '{t}', '{f}')",
+        *(BILLING, [event_id], [fence.attempt_id], [fence.token], [error], [reference or None]),
     )
-    assert (f"replacement.\n  {event_id}" in capsys.readouterr().out, kernel.status(event_id)) == (code == 8, "retired")
+    assert retire(database, event_id) == code
+
+
+def test_the_last_attempt_of_an_earlier_dispatcher_is_distrusted(database, lean_kernel):
+    """0.3.0 stores no reference for a timeout at `max_attempts`."""
+    [event_id] = lean_kernel.append_new()
+    fence = lean_kernel.claim_one().fence
+    assert not lean_kernel.rows(
+        "select from seapost.delivery_quarantine_v1(%s, %s, %s, %s, '{policy_max_attempts}', '{null}')",
+        *(BILLING, [event_id], [fence.attempt_id], [fence.token]),
+    )
+    assert retire(database, event_id) == 8
+
+
+@pytest.mark.parametrize(("is_current", "code"), [(True, 0), (False, 8)])
+def test_a_deferral_is_trusted_only_if_the_consumer_says_that_nothing_runs(database, lean_kernel, is_current, code):
+    """A consumer of 0.3.0 also defers the events of a transaction that outlives the call."""
+    [event_id] = lean_kernel.append_new()
+    request = request_of([claim := lean_kernel.claim_one()])
+    result = {"eventId": str(event_id), "outcome": "retryable", "code": "deferred"}
+    earlier = json.dumps({"protocol": "seapost.delivery.v1", "results": [result]}).encode()
+    body = encode_response(request, [Retryable(ErrorCode.DEFERRED)]) if is_current else earlier
+    [outcome] = decode_response(body, request, body_bytes_max=1_000)
+    lean_kernel.retry(claim, code=outcome.code.value, reference=outcome.reference)
+    assert retire(database, event_id) == code
+
+
+def test_a_whole_destination_lists_its_doubts_without_failing(database, lean_kernel, capsys):
+    """It only has to end up empty."""
+    event_id = failed(lean_kernel, ["timeout"])
+    lean_kernel.route("2", {PLACED: [SEARCH]})
+    assert retire(database, flags=["--dry-run", "--json"]) == 0
+    assert json.loads(capsys.readouterr().out)["notStopped"]["unanswered"] == {"count": 1, "eventIds": [str(event_id)]}
+
+
+@pytest.mark.parametrize(("reference", "code"), [(None, 0), ("no_results", 8), ("0123456789abcdef", 8)])
+def test_the_last_attempt_keeps_its_doubt_in_quarantine(database, lean_kernel, reference, code):
+    """Without a reference, the delivery had no attempt left, or the consumer answered."""
+    [event_id] = lean_kernel.append_new()
+    lean_kernel.quarantine(lean_kernel.claim_one(), code="policy_max_attempts", reference=reference)
+    assert retire(database, event_id) == code
+
+
+async def test_retiring_a_replay_says_that_the_event_was_delivered_before(database, lean_kernel, capsys):
+    """The replay is stopped, as asked, so the exit code is 0."""
+    kernel, jobs = lean_kernel, await Jobs.open(database)
+    [replayed] = kernel.append_new()
+    kernel.acknowledge(kernel.claim_one())
+    assert await jobs.run("replay", destination=BILLING, event_ids=[replayed]) == 1
+    [new] = kernel.append_new()
+    flags = [f"--event={replayed}", f"--event={new}", "--case=C", "--yes", "--json", "--dsn", database.dsn]
+    assert await asyncio.to_thread(run, ["destination", "retire", BILLING, *flags]) == 0
+    found = json.loads(capsys.readouterr().out)["notStopped"]
+    assert found == {"delivered_before": {"count": 1, "eventIds": [str(replayed)]}}
+
+
+def test_attempts_are_judged_in_their_order_and_not_by_id(database, lean_kernel):
+    """Each session draws IDs from a range of its own, so a later attempt can have a lower one."""
+    first, second = lean_kernel, Kernel(database.connect(autocommit=True))
+    second.value("select nextval('seapost.attempt_id')")
+    [event_id] = first.append_new()
+    first.acknowledge(answered := first.claim_one())
+    flags = [f"--event={event_id}", "--case=C", "--yes", "--dsn", database.dsn]
+    assert run(["destination", "replay", BILLING, *flags]) == 0
+    second.retry(unanswered := second.claim_one(), code="timeout")
+    assert unanswered.fence.attempt_id < answered.fence.attempt_id
+    assert retire(database, event_id) == 8
 
 
 def test_a_webhook_s_status_500_is_its_answer(database):
@@ -169,9 +301,7 @@ def test_a_webhook_s_status_500_is_its_answer(database):
     kernel.activate("1", definition)
     [event_id] = kernel.append_new()
     kernel.retry(kernel.claim_one(), code="dependency_unavailable", reference="http-500")
-    assert not run(
-        ["destination", "retire", BILLING, f"--event={event_id}", "--case=C", "--yes", "--dsn", database.dsn]
-    )
+    assert retire(database, event_id) == 0
     assert kernel.status(event_id) == "retired"
 
 

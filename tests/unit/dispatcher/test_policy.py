@@ -106,7 +106,8 @@ def test_only_counted_codes_exhaust_a_maximum(code: ErrorCode) -> None:
         assert isinstance(decision, RetryDecision)
         assert not decision.counted
     else:
-        assert decision == QuarantineDecision(ErrorCode.POLICY_MAX_ATTEMPTS, None)
+        reference = "no_results" if code in {ErrorCode.TIMEOUT, ErrorCode.ACK_INVALID} else None
+        assert decision == QuarantineDecision(ErrorCode.POLICY_MAX_ATTEMPTS, reference)
 
 
 @pytest.mark.req("AMB-18")

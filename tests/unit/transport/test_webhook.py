@@ -1,6 +1,7 @@
 """Webhook requests against loopback endpoints, verified by the reference libraries."""
 
 import asyncio
+import errno
 import json
 from collections import Counter
 from dataclasses import replace
@@ -17,6 +18,7 @@ from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
 from seapost.contracts.verification import verify_acknowledgement
 from seapost.dispatcher import policy
 from seapost.dispatcher.settings import DestinationSettings
+from seapost.model.causes import is_in_doubt
 from seapost.model.errors import ContractError, InvalidSetting
 from seapost.model.outcome import Acknowledged
 from seapost.transport.address import AddressPolicy
@@ -301,3 +303,16 @@ async def test_no_request_starts_after_a_graceful_stop():
         IS_STOPPING.set(lambda: bool(requests))
         assert _codes(await _deliver(url, [HOOK] * 3, concurrency=1)) == ["ok", "deferred", "deferred"]
     assert len(requests) == 1
+
+
+@pytest.mark.parametrize(("step", "sent"), [("CheckedResolver.new_socket", 0), ("CheckedConnector.answered", 1)])
+async def test_running_out_of_resources_leaves_doubt_only_after_sending(monkeypatch, step, sent):
+    """Neither uses an attempt, because the endpoint is not at fault."""
+
+    def exhausted(*_):
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    monkeypatch.setattr(f"seapost.transport.connector.{step}", exhausted)
+    async with endpoint(status(204)) as (url, requests):
+        [outcome] = await _deliver(url)
+    assert (len(requests), is_in_doubt(outcome), outcome.counted) == (sent, bool(sent), False)

@@ -12,8 +12,8 @@ from uuid import UUID
 import typer
 from pydantic.alias_generators import to_camel
 
-from seapost.cli.job_problems import exit_code, problem_lines
-from seapost.model.redelivery import RedeliveryJob, RedeliveryOptions
+from seapost.cli.job_problems import counted_doubts, exit_code, problem_lines, stored_problems
+from seapost.model.redelivery import Problem, RedeliveryJob, RedeliveryOptions
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption, LimitOption
 from seapost.runtime.cli.output import Fields, Output, Table
@@ -58,18 +58,18 @@ def report(output: Output, jobs: Redelivery, job: RedeliveryJob) -> ExitCode:
     )
     if job.state != "finished":
         return ExitCode.PARTIAL
-    is_whole = job.selection.keys() == {"destination"}  # a whole destination only has to end up empty
-    return exit_code(job.preview if is_whole else stored) or (ExitCode.PARTIAL if is_held else ExitCode.DONE)
+    code = exit_code(job.preview, counted_doubts(job.selection, doubts))
+    return code or (ExitCode.PARTIAL if is_held else ExitCode.DONE)
 
 
 def _not_stopped(jobs: Redelivery, job: RedeliveryJob) -> dict[str, object]:
     """The deliveries of a retirement that the consumer may have applied all the same, as a preview's problems."""
-    found: dict[str, object] = {}
-    if (job.kind, job.state) == ("retire", "finished") and (missed := job.preview.get("total", 0) - job.processed) > 0:
-        found["not_retired"] = {"count": missed, "eventIds": []}
-    if unanswered := asyncio.run(jobs.unanswered(job)):
-        found["unanswered"] = {"count": unanswered.count, "eventIds": unanswered.event_ids}
-    return found
+    missed = job.preview.get("total", 0) - job.processed if (job.kind, job.state) == ("retire", "finished") else 0
+    return stored_problems(
+        not_retired=Problem(missed, []) if missed > 0 else None,
+        unanswered=asyncio.run(jobs.unanswered(job)),
+        delivered_before=asyncio.run(jobs.delivered_before(job)),
+    )
 
 
 @app.command("list")

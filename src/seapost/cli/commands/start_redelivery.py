@@ -13,7 +13,7 @@ from uuid import UUID, uuid4
 import typer
 
 from seapost.cli.commands.redelivery import AuthorizationOption, BatchOption, OnlyOption, client, report
-from seapost.cli.job_problems import exit_code, problem_lines
+from seapost.cli.job_problems import counted_doubts, exit_code, problem_lines, stored_problems
 from seapost.model.errors import SeapostError
 from seapost.model.redelivery import JobKind, RedeliveryOptions, RedeliveryPreview, Selection
 from seapost.model.route_difference import SKIP_CASE
@@ -214,8 +214,11 @@ def _execute(jobs: Redelivery, kind: JobKind, selection: Selection, request: _Re
     has_work = bool(preview.total or preview.receipts_lost or preview.last_unknown_event_id)
     is_empty = not has_work and request.key is None and kind != "retire" and request.case != SKIP_CASE
     if request.case is None or request.is_dry_run or is_empty:
-        output.emit({"preview": preview.to_json(), "job": None}, *_describe(preview))
-        return ExitCode.CHECK_FAILED if kind == "reconcile" and has_work else exit_code(preview.to_json())
+        doubts = stored_problems(unanswered=preview.unanswered)
+        output.emit({"preview": preview.to_json(), "job": None, "notStopped": doubts}, *_describe(preview))
+        if kind == "reconcile" and has_work:
+            return ExitCode.CHECK_FAILED
+        return exit_code(preview.to_json(), counted_doubts(selection.to_json(), doubts))
     for line in "".join(map(rendered, _describe(preview))).splitlines():
         output.note(line)
     if not request.is_confirmed:
@@ -246,6 +249,7 @@ def _describe(preview: RedeliveryPreview) -> list[str | Table]:
         *([Table(("destination", "event type", "state", "deliveries"), rows)] if rows else []),
         *(f"{count} left alone: {state}" for state, count in preview.skipped.items() if state not in preview.problems),
         *problem_lines(preview.to_json()),
+        *problem_lines({"problems": stored_problems(unanswered=preview.unanswered)}),
         *(f"warning: {one}" for one in preview.warnings),
         *(["The consumer has lost receipts."] if preview.receipts_lost else []),
         f"{preview.total} deliveries to {action}{archived}.",

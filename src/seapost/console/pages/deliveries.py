@@ -105,9 +105,7 @@ async def act(visit: Visit, operator: Operator) -> Response:
     )
     notice = _notice(job, f" of {len(event_ids):,}")
     if unanswered := await operator.redelivery.unanswered(job):
-        notice += (
-            f" Without an answer to an attempt: {unanswered.count:,}. The consumer may have applied them, or still may."
-        )
+        notice += f" With an attempt in doubt: {unanswered.count:,}. The consumer may have applied them, or still may."
     return visit.redirect(back, notice)
 
 

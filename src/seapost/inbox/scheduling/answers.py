@@ -12,6 +12,7 @@ from seapost.inbox.failures import HandlerFailed, HandlerTimedOut, TransactionLo
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receipts import ConsumerReceiptWriter
 from seapost.inbox.scheduling.backlog import Pending
+from seapost.model.causes import NO_RESULTS, ROLLED_BACK
 from seapost.model.errors import Reject, Retry
 from seapost.model.outcome import RECEIPT_EXPIRED, Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.store.inbox import KnownReceipt
@@ -64,11 +65,15 @@ class Answers:
         )
         return NonRetryable(ErrorCode.DIGEST_CONFLICT, reference)
 
-    def failed(self, delivery: IncomingDelivery, error: BaseException, *, by_handler: bool = True) -> Outcome:
-        """The event failed for a reason of its own."""
+    def failed(
+        self, delivery: IncomingDelivery, error: BaseException, *, label: str = "handler", is_effect: bool = False
+    ) -> Outcome:
+        """The event failed for a reason of its own. `label` applies unless the error is clearly its handler's."""
         cause = _cause(error)
-        by_handler = by_handler or isinstance(error, HandlerFailed | TransactionLost)
-        reference = new_reference(f"{'handler' if by_handler else 'database'}-{type(cause).__name__}")
+        by_handler = label == "handler" or isinstance(error, HandlerFailed | TransactionLost)
+        may_remain = is_effect or label == NO_RESULTS or isinstance(cause, TransactionLost | HandlerTimedOut)
+        mark = "" if may_remain else ROLLED_BACK
+        reference = new_reference(f"{'handler' if by_handler else label}-{type(cause).__name__}", mark=mark)
         if isinstance(cause, RevisionAwaited):
             reference = awaiting(cause.revision)
         fields = {**self._fields(delivery), "reference": reference, "exc_info": cause}
@@ -131,9 +136,9 @@ class Answers:
         place = refused.error and f"{refused.rule} at {refused.pointer or '/'}"
         return NonRetryable(outcome.code, reference, message=place if error is None else message_of(error))
 
-    def unavailable(self, error: BaseException) -> Outcome:
+    def unavailable(self, error: BaseException, *, label: str = "database") -> Outcome:
         """The database cannot be asked; that says nothing about any of the events."""
-        reference = new_reference(f"database-{type(error).__name__}")
+        reference = new_reference(f"{label}-{type(error).__name__}", mark="" if label == NO_RESULTS else ROLLED_BACK)
         _log.error(LogEvent.INBOX_UNAVAILABLE, consumer=self.inbox.name, reference=reference, exc_info=error)
         return outcome_of(error, reference, with_traceback=False)  # one copy for each event would help nobody
 

@@ -14,8 +14,8 @@ from typing import Any, Final
 from seapost.inbox.examine import Accepted
 from seapost.inbox.handler import Handler
 from seapost.inbox.scheduling.pacing import EVENTS_MAX, Pace
-from seapost.model.outcome import Acknowledged, Outcome
-from seapost.transport.deadline import RUN_SECONDS_MAX
+from seapost.model.outcome import Acknowledged, Outcome, Retryable
+from seapost.transport.deadline import RUN_SECONDS_MAX, UNFINISHED
 
 DEADLINE_MARGIN: Final = 1.25
 TURNS_FROM_SECONDS: Final = 0.002
@@ -92,6 +92,7 @@ class Pending:
         order: its place within a transaction.
         partition: events with the same one never overtake each other; None: no such rule.
         size_max: the largest transaction it may join; lowered to find the cause of a rollback.
+        is_unconfirmed: its commit got no response. Only a receipt or a handler's failure says what became of it.
     """
 
     item: Accepted
@@ -102,12 +103,15 @@ class Pending:
     partition: Hashable = None
     size_max: int = EVENTS_MAX
     is_answered: bool = False
+    is_unconfirmed: bool = False
 
     def answer(self, outcome: Outcome) -> None:
         """Give the event its outcome, unless it has one."""
         if not self.is_answered:
             self.is_answered = True
             call = self.call
+            if self.is_unconfirmed and isinstance(outcome, Retryable):
+                outcome = outcome if (outcome.reference or "").startswith("handler-") else UNFINISHED
             call.outcomes[self.position] = outcome
             call.unanswered -= 1
             if not call.unanswered:

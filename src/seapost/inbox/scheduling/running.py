@@ -13,12 +13,13 @@ from time import monotonic
 from typing import Final
 
 from seapost.inbox.deciding_transaction import DecidingTransaction
-from seapost.inbox.failures import HandlerFailed, HandlerTimedOut, StateChanged, is_lock_conflict
+from seapost.inbox.failures import HandlerFailed, HandlerTimedOut, StateChanged, is_lock_conflict, is_refusal
 from seapost.inbox.scheduling.answers import Answers
 from seapost.inbox.scheduling.backlog import Call, Pending
 from seapost.inbox.scheduling.pacing import CHANGED_PARAMETER, STALLED, UNSHARED_EVENTS_AFTER_ROLLBACK, BatchPace, Pace
 from seapost.inbox.scheduling.workers import Ended
 from seapost.inbox.transaction import HandlerTransaction
+from seapost.model.causes import NO_RESULTS
 from seapost.telemetry import metrics
 
 STALL_SECONDS: Final = 2.0
@@ -143,9 +144,14 @@ class Running:
     def failed(self, error: BaseException) -> None:
         """Answer what is certain, and limit the next transactions of the other events."""
         events, answers = self.events, self.answers
+        is_unconfirmed = self.transaction.is_committing and not is_refusal(error)
         if len(events) == 1:
-            events[0].answer(answers.failed(events[0].item.delivery, error, by_handler=False))
-        elif self.transaction.is_batch:
+            label = NO_RESULTS if is_unconfirmed else "database"
+            events[0].answer(answers.failed(events[0].item.delivery, error, label=label))
+            return
+        for event in events:
+            event.is_unconfirmed |= is_unconfirmed
+        if self.transaction.is_batch:
             self._split_batch(error)
         else:
             self._split(error)

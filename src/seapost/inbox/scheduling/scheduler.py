@@ -39,6 +39,7 @@ from seapost.inbox.scheduling.launcher import Launcher
 from seapost.inbox.scheduling.pacing import EVENTS_MAX
 from seapost.inbox.scheduling.running import BLOCK_SECONDS, Running
 from seapost.inbox.scheduling.workers import CLOSE_SECONDS, Ended, error_of
+from seapost.model.causes import NO_RESULTS
 from seapost.model.errors import SeapostError
 from seapost.transport.deadline import UNFINISHED
 
@@ -135,7 +136,7 @@ class Scheduler:
             if preparing is not None:
                 preparing.cancel()
             for event in unprepared:
-                if call.outcomes[event.position] is not DEFERRED:
+                if call.outcomes[event.position] not in (DEFERRED, UNFINISHED):
                     self._effects.forget(event.item.event_id)
 
     async def aclose(self) -> None:
@@ -147,7 +148,7 @@ class Scheduler:
         self._fail_backlog(PoolClosed("the inbox was closed"))
         for running in self._running:
             for event in running.events:
-                event.answer(DEFERRED)
+                event.answer(DEFERRED if running.transaction.is_waiting else UNFINISHED)
             self._abort(running, is_shutdown=True)
         await asyncio.gather(*self._aborting)
         if self._timer is not None:
@@ -175,7 +176,7 @@ class Scheduler:
         for position, item in items.items():
             event_id, handler = item.delivery.event_id, item.handler
             if event_id.int in still_running and still_running[event_id.int].is_shared_batch:
-                call.record(position, DEFERRED)
+                call.record(position, UNFINISHED)
                 continue
             pace = self._paces[handler.event]
             group = id(pace) if handler.batch_max else handler.is_async  # keeps the events of a batch together
@@ -221,14 +222,13 @@ class Scheduler:
     def _withdraw(self, call: Call, events: list[Pending]) -> None:
         """Start nothing more for a call that has ended."""
         for running in self._running:
-            if running.call is call and not running.transaction.is_waiting:
-                for event in running.events:
-                    event.answer(DEFERRED if event.item.run is None else UNFINISHED)
-        for event in events:
-            event.answer(DEFERRED)
-        for running in self._running:
             if running.call is call and running.transaction.is_waiting:
                 self._abort(running)
+            elif running.call is call:
+                for event in running.events:
+                    event.answer(UNFINISHED)
+        for event in events:
+            event.answer(DEFERRED)
 
     def _pump(self) -> None:
         """Start transactions while there are events, and more concurrency would help."""
@@ -280,7 +280,7 @@ class Scheduler:
         except Exception as defect:  # noqa: BLE001 - a custom receipt writer may raise; the call must still end
             for event in running.events:
                 if not event.is_answered:
-                    event.answer(self._answers.failed(event.item.delivery, defect, by_handler=False))
+                    event.answer(self._answers.failed(event.item.delivery, defect, label=NO_RESULTS))
         self._pump()
 
     def _settle(self, running: Running, error: BaseException | None) -> None:

@@ -14,7 +14,7 @@ from seapost.runtime.operator.arguments import check_texts
 from seapost.runtime.operator.connections import Readers
 from seapost.runtime.settings import Settings
 from seapost.store import reconcile
-from seapost.store.redelivery import retired_unanswered
+from seapost.store.redelivery import retired_repeats, retired_unanswered
 from seapost.upkeep import redelivery as jobs
 
 __all__ = ["Redelivery", "RedeliveryJob", "RedeliveryOptions", "RedeliveryPreview", "Selection"]
@@ -133,11 +133,18 @@ class Redelivery:
             return await jobs.redelivery_outcomes(connection, key)
 
     async def unanswered(self, job: RedeliveryJob) -> Problem | None:
-        """The deliveries that a job retired after an attempt without an answer. Their events may have been applied."""
+        """The deliveries that a job retired although the consumer may have applied them, as after a timeout."""
         if job.kind != "retire":
             return None
         async with acting(self._settings.database) as connection:
             return await retired_unanswered(connection, job.job_id)
+
+    async def delivered_before(self, job: RedeliveryJob) -> Problem | None:
+        """The events of which a retirement stopped only a repeat, because their destination had acknowledged them."""
+        if job.kind != "retire":
+            return None
+        async with acting(self._settings.database) as connection:
+            return await retired_repeats(connection, job.job_id)
 
     async def is_held(self, destination: str) -> bool:
         """Whether an ordered destination gets no deliveries because its consumer has lost receipts."""

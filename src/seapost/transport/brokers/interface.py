@@ -61,11 +61,12 @@ class Confirmed:
 class Unconfirmed:
     """The broker may or may not have stored the message. `reason` holds no secret.
 
-    Only `too_large` is the message's own fault.
+    Only `too_large` is the message's own fault. `is_sent` means that it has left, and the broker has not refused it.
     """
 
     kind: Literal["unavailable", "full", "too_large"]
     reason: str
+    is_sent: bool = False
 
 
 @dataclass(frozen=True, slots=True, eq=False)

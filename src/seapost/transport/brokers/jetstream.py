@@ -12,6 +12,7 @@ from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from typing import Final
 from urllib.parse import quote, unquote
@@ -37,7 +38,7 @@ from seapost.transport.brokers.jetstream_check import try_role
 from seapost.transport.brokers.publishing import publish_by_key
 from seapost.transport.brokers.settings import BrokerSettings
 from seapost.transport.nats.address import Address
-from seapost.transport.nats.connection import API_SECONDS, STORE_FAILED, Connection
+from seapost.transport.nats.connection import API_SECONDS, STORE_FAILED, Connection, is_refusal
 from seapost.transport.nats.streams import Stream
 from seapost.transport.tasks import cancel
 
@@ -72,6 +73,7 @@ class JetStreamBroker:
         """Wait for the stream's acknowledgement of each message."""
         preparing = asyncio.create_task(self._stream.prepare())
         trimming: list[asyncio.Task[bool]] = []
+        sent: list[Message] = []
 
         async def send(message: Message) -> Confirmed | Unconfirmed:
             headers = {name: _escaped(name, value) for name, value in message.all_headers().items()}
@@ -81,6 +83,7 @@ class JetStreamBroker:
             if size > (bytes_max := await preparing):
                 return Unconfirmed("too_large", f"the message {self._stream.refuse(size, bytes_max)}")
             subject = self._connection.address.subject("stream")
+            sent.append(message)
             while True:
                 try:
                     return Confirmed(str(await self._stream.publish(subject, message.body, headers, PUBLISH_SECONDS)))
@@ -93,7 +96,7 @@ class JetStreamBroker:
                         raise
 
         try:
-            return await publish_by_key(messages, send, self._unconfirmed, timeout_seconds)
+            return await publish_by_key(messages, send, partial(self._unconfirmed, sent), timeout_seconds)
         finally:
             await cancel([preparing, *trimming])
 
@@ -134,10 +137,11 @@ class JetStreamBroker:
         """Disconnect."""
         await self._connection.aclose()
 
-    def _unconfirmed(self, error: Exception | None) -> Unconfirmed:
+    def _unconfirmed(self, sent: Sequence[Message], error: Exception | None) -> Unconfirmed:
         self._stream.forget()
         is_full = isinstance(error, APIError) and error.err_code == STORE_FAILED
-        return Unconfirmed("full" if is_full else "unavailable", self._connection.explain(error))
+        is_sent = bool(sent) and not is_refusal(error)
+        return Unconfirmed("full" if is_full else "unavailable", self._connection.explain(error), is_sent)
 
 
 class _Subscription:

@@ -177,7 +177,7 @@ class KafkaBroker:
                 producer.poll(0)
         except (KafkaException, SystemError):  # the client raises a fatal error from within its callback
             self._problems.is_down = True
-        return [result or Unconfirmed("unavailable", self._problems.explain()) for result in results]
+        return [result or Unconfirmed("unavailable", self._problems.explain(), is_sent=True) for result in results]
 
 
 def _check_permissions(admin: AdminClient, topic: str, subscriber: str | None) -> None:
@@ -229,4 +229,5 @@ def _report(results: Results, index: int, error: KafkaError | None, record: conf
 
 
 def _failure(error: KafkaError) -> Unconfirmed:
-    return Unconfirmed("too_large" if error.code() in _TOO_LARGE else "unavailable", describe(error))
+    is_refused = error.code() in _TOO_LARGE
+    return Unconfirmed("too_large" if is_refused else "unavailable", describe(error), is_sent=not is_refused)

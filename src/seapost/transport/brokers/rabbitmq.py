@@ -258,16 +258,16 @@ class RabbitBroker:
             if isinstance(error, exceptions.PublishError):
                 return Unconfirmed("unavailable", f"no subscriber has bound a queue to {exchange.name} yet")
             if isinstance(error, exceptions.DeliveryError):
-                return Unconfirmed("full", "a subscriber's queue refused the message")
+                return Unconfirmed("full", "a subscriber's queue refused the message", is_sent=True)  # others have it
             failures.append(error)
-            return Unconfirmed("unavailable", _describe(error or TimeoutError()))
+            return Unconfirmed("unavailable", _describe(error or TimeoutError()), is_sent=True)
 
         results = await publish_by_key(messages, send, explain, seconds - (time.monotonic() - began))
         return await self._after_failure(results) if failures else results
 
     async def _after_failure(self, results: list[Confirmed | Unconfirmed]) -> list[Confirmed | Unconfirmed]:
         if await self._link.is_blocked():
-            alarm = Unconfirmed("full", _ALARM)
+            alarm = Unconfirmed("full", _ALARM, is_sent=True)
             results = [one if isinstance(one, Confirmed) or one.kind != "unavailable" else alarm for one in results]
         await self._link.aclose()
         return results

@@ -64,11 +64,13 @@ class CloudEventsTransport:
         try:
             await asyncio.wait([task], timeout=timeout_seconds)
         finally:
+            has_begun = len(waiting) < len(claims)
             waiting.clear()
             await cancel([task])
         if missing := set(range(len(claims))) - outcomes.keys():
             self._stream.forget()
-            outcomes |= dict.fromkeys(missing, self._connection.unpublished(errors[0] if errors else None))
+            failure = self._connection.unpublished(errors[0] if errors else None, is_sent=has_begun)
+            outcomes |= dict.fromkeys(missing, failure)
         return [outcomes[position] for position in range(len(claims))]
 
     async def _publish(self, claim: Claim, bytes_max: int) -> Outcome:

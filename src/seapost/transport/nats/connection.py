@@ -14,6 +14,7 @@ from nats.js import JetStreamContext
 from nats.js.errors import APIError, NoStreamResponseError
 
 from seapost.database.cancellation import keeping_cancellation
+from seapost.model.causes import SENT
 from seapost.model.outcome import ErrorCode, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
@@ -142,10 +143,11 @@ class Connection:
         """The outcome of an outage, which backs off but does not count towards `max_attempts` (BRK-04)."""
         return Retryable(ErrorCode.DEFERRED, self.reference(label, reason), reached=False)
 
-    def unpublished(self, error: Exception | None) -> Retryable:
+    def unpublished(self, error: Exception | None, *, is_sent: bool = False) -> Retryable:
         """The outcome of a message that the stream did not acknowledge."""
         is_full = isinstance(error, APIError) and error.err_code == STORE_FAILED
-        return self.deferred("stream_full" if is_full else "broker_unavailable", self.explain(error))
+        label = "stream_full" if is_full else "broker_unavailable"
+        return self.deferred(label + SENT if is_sent and not is_refusal(error) else label, self.explain(error))
 
     async def _keep_open(self) -> None:
         """The client reconnects by itself, except after an error from the server."""
@@ -224,3 +226,8 @@ def describe(error: BaseException) -> str:
         case _:
             phrase = next((phrase for phrase in _PHRASES if phrase in str(error).lower()), None)
             return phrase or network_cause(error) or type(error).__name__
+
+
+def is_refusal(error: Exception | None) -> bool:
+    """Whether the server has answered that it did not store a message."""
+    return isinstance(error, APIError | NoStreamResponseError)

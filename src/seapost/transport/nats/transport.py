@@ -13,6 +13,7 @@ from typing import Final
 import orjson
 
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
+from seapost.model.causes import NO_RESULTS, SENT
 from seapost.model.delivery import Claim
 from seapost.model.errors import ContractError
 from seapost.model.latest_receipt import LatestReceipt
@@ -146,15 +147,15 @@ class _Exchange:
         finally:
             await cancel([task])
         if not task.cancelled() and (error := task.exception()) is not None:
-            return connection.deferred("broker_unavailable", describe(error))
+            return connection.deferred(f"broker_unavailable{SENT}", describe(error))
         answer = self._channel.answer.result() if self._channel.answer.done() else task.result() if done else None
         if answer is not None and answer.kind is Kind.RESULTS:
             return answer.body
         if answer is not None and answer.kind is Kind.WITHDRAWN:
             return connection.deferred("results_lost", "the consumer shut down, or the broker lost a message")
         if answer is None and (connection.interruptions != interruptions or not connection.is_open):
-            return connection.deferred("broker_unavailable", "the connection was interrupted")
-        reference = connection.reference("no_results", "the consumer started the batch but returned no results")
+            return connection.deferred(f"broker_unavailable{SENT}", "the connection was interrupted")
+        reference = connection.reference(NO_RESULTS, "the consumer started the batch but returned no results")
         return Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE if done else ErrorCode.TIMEOUT, reference, answered=False)
 
     async def _publish(self) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC
 from typing import Any, Final
@@ -15,11 +15,11 @@ from psycopg import AsyncConnection
 from psycopg.pq import TransactionStatus
 
 from seapost.model.errors import InvalidArgument, RedeliveryRefused
-from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
+from seapost.model.redelivery import JobKind, Problem, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
 from seapost.model.route_difference import MISSED_CASE, SKIP_CASE
 from seapost.store import reconcile
 from seapost.store import redelivery as store
-from seapost.upkeep.redelivery.findings import Comparison, Findings, replay_warnings
+from seapost.upkeep.redelivery.findings import EVENTS_LISTED_MAX, Comparison, Findings, replay_warnings
 from seapost.upkeep.redelivery.scan import Scan
 
 BATCH_BYTES_MAX: Final = 16 * 1024 * 1024
@@ -54,7 +54,7 @@ async def preview_redelivery(
     state = await reconcile.state(connection, destination)
     comparison = Comparison(connection, consumer, state, findings) if consumer and kind == "reconcile" else None
     from_archives, oldest = 0, dict[str, UUID]()
-    after = UUID(int=0)
+    after, unanswered = UUID(int=0), None
     while after is not None:
         after, found = await scan.page(after, _DEFAULTS.batch_size)
         for one in found:
@@ -66,6 +66,7 @@ async def preview_redelivery(
             else:
                 skipped[one.state] += 1
         findings.examine(found)
+        unanswered = await _add_unanswered(connection, scan.scope, found, unanswered)
         if comparison is not None:
             await comparison.examine(found)
     preview = RedeliveryPreview(
@@ -92,9 +93,20 @@ async def preview_redelivery(
         settled = await store.candidates(connection, scope, list(findings.unmatched))
         findings.examine([one for one in settled if one.state in {"retired", "cancelled"}])
     problems = findings.problems()
-    return replace(
-        preview, problems=problems, conflicts=problems["conflict"].event_ids if "conflict" in problems else []
-    )
+    conflicts: Sequence[UUID] = problems["conflict"].event_ids if "conflict" in problems else []
+    return replace(preview, problems=problems, conflicts=conflicts, unanswered=unanswered)
+
+
+async def _add_unanswered(
+    connection: AsyncConnection[Any], scope: store.Scope, page: Sequence[store.Candidate], earlier: Problem | None
+) -> Problem | None:
+    if scope.kind != "retire":
+        return None
+    event_ids = [one.event_id for one in page if one.is_selected]
+    found = await store.unanswered(connection, scope.selection["destination"], event_ids)
+    if earlier is None or found is None:
+        return earlier or found
+    return Problem(earlier.count + found.count, [*earlier.event_ids, *found.event_ids][:EVENTS_LISTED_MAX])
 
 
 async def run_redelivery(

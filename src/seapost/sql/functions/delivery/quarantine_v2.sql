@@ -1,6 +1,7 @@
 -- Purpose: finishes attempts as non_retryable and quarantines the current generation. Returns only the deliveries that
 -- it could not settle (DLV-05, DLV-13, STO-16).
--- `p_messages` and `p_tracebacks` may be null; their items are cut to 500 and 8,000 characters.
+-- `p_messages` and `p_tracebacks` may be null; their items are cut to 500 and 8,000 characters. With
+-- `p_messages`, the attempts appear in marked_attempts.
 -- Locks: the delivery_lease rows in event order.
 -- Errors: SP011 a lease was settled twice, SP013 invalid argument, 23505 duplicate delivery in the call, 23514 a
 -- reference does not match [A-Za-z0-9_-]{1,64}; each rolls back the whole call.
@@ -51,9 +52,9 @@ begin
         returning l.attempt_id),
     finished as (
         insert into seapost.delivery_attempt_finish (event_id, attempt_id, finished_at, outcome, error_code, error_ref,
-            error_message, error_traceback)
+            error_message, error_traceback, is_marked)
         select h.event_id, h.attempt_id, v_now, 3, h.code, h.ref, nullif(left(h.message, 500), ''),
-            nullif(left(h.traceback, 8000), '')
+            nullif(left(h.traceback, 8000), ''), p_messages is not null
         from held as h),
     closed as (
         update seapost.delivery_generation as g

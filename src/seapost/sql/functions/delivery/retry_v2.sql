@@ -1,7 +1,8 @@
 -- Purpose: finishes attempts as retryable and requeues their deliveries with a delay. `p_counted` counts the failure
 -- towards `max_attempts`. `p_lost` means that the delivery got no response, which counts only if it was claimed alone.
 -- Returns only the deliveries that it could not settle (DLV-04, DLV-13, STO-21, AMB-18).
--- `p_messages` and `p_tracebacks` may be null; their items are cut to 500 and 8,000 characters.
+-- `p_messages` and `p_tracebacks` may be null; their items are cut to 500 and 8,000 characters. With
+-- `p_messages`, the attempts appear in marked_attempts.
 -- Locks: the delivery_lease rows in event order; those of ordering_retried.
 -- Errors: SP011 a lease was settled twice, SP013 invalid argument, 23505 duplicate delivery in the call, 23514 a
 -- reference does not match [A-Za-z0-9_-]{1,64}; each rolls back the whole call.
@@ -57,9 +58,9 @@ begin
         returning l.attempt_id),
     finished as (
         insert into seapost.delivery_attempt_finish (event_id, attempt_id, finished_at, outcome, error_code, error_ref,
-            error_message, error_traceback)
+            error_message, error_traceback, is_marked)
         select h.event_id, h.attempt_id, v_now, 2, h.code, h.ref, nullif(left(h.message, 500), ''),
-            nullif(left(h.traceback, 8000), '')
+            nullif(left(h.traceback, 8000), ''), p_messages is not null
         from held as h),
     waiting as (
         insert into seapost.delivery_ready (event_id, available_at, created_at, member_id, attempt_count,

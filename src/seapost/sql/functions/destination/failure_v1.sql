@@ -49,7 +49,8 @@ as $$
             select f.* from seapost.delivery_attempt_finish as f
             where f.event_id = c.event_id and f.attempt_id = s.attempt_id limit 1) as f
         order by s.attempt_number desc limit 1) as f
-    where f.outcome in (2, 4) and (f.error_ref is not null or f.error_code not in ('deferred', 'worker_stopped'))
-      and f.error_ref is distinct from 'earlier_event'
+    where f.outcome in (2, 4)
+      and (f.error_ref not in ('earlier_event', 'no_results', 'not_started')
+           or f.error_code not in ('deferred', 'worker_stopped'))
     order by f.error_code = 'revision_gap', f.finished_at desc limit 1  -- a gap often follows from another failure
 $$;
