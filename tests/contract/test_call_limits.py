@@ -10,6 +10,7 @@ import psycopg
 import pytest
 from psycopg_pool import PoolTimeout
 
+from seapost.model.causes import cause_of, is_in_doubt
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Retryable
 from seapost.server.receiver import ReceiverSettings, create_app
 from seapost.transport import wire
@@ -171,6 +172,16 @@ async def test_retry_after_ends_the_call(status):
         first, second = await transport.deliver([claim(), claim()], timeout_seconds=20)
     assert first.holds_destination
     assert second == DEFERRED
+
+
+@pytest.mark.req("RTY-07")
+@pytest.mark.parametrize(("header", "is_doubted"), [("", True), ("seapost-not-started: 1\r\n", False)])
+async def test_a_503_is_in_doubt_unless_the_receiver_itself_refused(header, is_doubted):
+    """A proxy may answer 503 when its connection to the receiver breaks."""
+    busy = always(response(b"", status="503 Busy", headers=header))
+    async with peer(busy) as url, HttpTransport(url, policy=LOOPBACK) as transport:
+        [outcome] = await transport.deliver([claim()], timeout_seconds=20)
+    assert (is_in_doubt(outcome), cause_of(None, outcome.reference)) == (is_doubted, "http-503")
 
 
 @pytest.mark.parametrize(

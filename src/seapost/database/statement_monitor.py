@@ -40,6 +40,7 @@ _SESSION: Final = re.compile(
     re.DOTALL,
 )
 _CATCHES: Final = re.compile(r"\b(?:rollback|exception)\b", re.IGNORECASE)  # a savepoint, or a DO block
+_ENDS: Final = re.compile(r"\s*(?:begin|start|abort|rollback(?!.*\bto\b))\b", re.DOTALL)
 _SET: Final = re.compile(r'\s*(?:re)?set\s+(?:local\s+|session\s+)?([\w."]+)\s*(?:=|to\b|$)')
 _LASTING: Final = re.compile(
     r"^\s*set\s+(?!(?:local|transaction|constraints)\b)|\bset_config\s*\((?![^)]*(?:\)s[^)]*)*,\s*true\s*\))"
@@ -114,6 +115,7 @@ class StatementMonitor:
         has_lasting_parameter: one of them may have been set for the session.
         discard: the connection must be closed instead of reused.
         may_hide_errors: a savepoint may have been rolled back since the last `reset`.
+        has_left_transaction: the transaction was rolled back or another was begun since the last `reset`.
         announced: the number of pending exchanges whose text the monitor has seen.
     """
 
@@ -123,12 +125,13 @@ class StatementMonitor:
         self.parameters: set[str] = set()
         self.has_lasting_parameter = False
         self.discard = False
-        self.may_hide_errors = False
+        self.may_hide_errors = self.has_left_transaction = False
         self.announced = 0
 
     def reset(self) -> None:
         """Start observing the next handler."""
         self.scope, self.announced, self.may_hide_errors = self.floor, 0, False
+        self.has_left_transaction = False
 
     @property
     def cause(self) -> str:
@@ -151,6 +154,8 @@ class StatementMonitor:
             self.parameters |= names
             self.has_lasting_parameter |= len(text) > CACHED_LENGTH_MAX or _outlives_transaction(text)
             self.may_hide_errors |= _CATCHES.search(text) is not None
+        if scope is Scope.SESSION:
+            self.has_left_transaction |= any(map(_ENDS.match, _statements(text.lower())))
         self.announced += 1
 
     @contextmanager

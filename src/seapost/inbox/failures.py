@@ -38,8 +38,9 @@ _NO_REASON: Final = frozenset({str(Retry()), str(Reject())})
 class HandlerFailed(Exception):
     """Signal: the handler of the event at `position` of the batch raised; the cause is the error."""
 
-    def __init__(self, position: int) -> None:
+    def __init__(self, position: int, *, has_left_transaction: bool = False) -> None:
         self.position = position
+        self.has_left_transaction = has_left_transaction
         super().__init__()
 
 

@@ -241,7 +241,7 @@ class HandlerTransaction:
             if isinstance(error, TransactionLost | asyncio.CancelledError):
                 monitor.widen(Scope.SESSION)
                 reason = "it ended its transaction, left it aborted or was cancelled"
-            raise HandlerFailed(position) from error
+            raise HandlerFailed(position, has_left_transaction=monitor.has_left_transaction) from error
         finally:
             ended = monotonic()
             self.durations[position] = seconds = ended - started

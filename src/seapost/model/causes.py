@@ -31,10 +31,12 @@ ROLLED_BACK: Final = "0ff"
 Effects and earlier releases do not write it. It is hexadecimal, so the label stays the same.
 """
 
+_MARKED: Final = rf"-{ROLLED_BACK}[0-9a-f]{{16}}$"
 IN_DOUBT: Final = (
     r"^dependency_unavailable [0-9a-f]{32}$|"  # a consumer of 0.1.0
-    rf" ({NO_RESULTS}|results_lost|inbox_unavailable$|\w+{SENT}-)|-HandlerTimedOut|(?<!deferred) "
-    rf"(disconnected|http-50[24]|(handler|database)-(?!Reject-|\w+-{ROLLED_BACK}[0-9a-f]{{16}}$))"
+    rf" ({NO_RESULTS}|results_lost|inbox_unavailable$|\w+{SENT}-)|-HandlerTimedOut|"
+    rf" handler-(?!Reject-|\w+{_MARKED})|"
+    rf"(?<!deferred) (disconnected|http-50[234](?!{_MARKED})|database-(?!Reject-|\w+{_MARKED}))"
 )
 """Matches "CODE REFERENCE" of a failed attempt that may have taken effect, in Python and in PostgreSQL.
 
@@ -43,7 +45,7 @@ With `deferred`, the last labels describe the receipt check that kept the delive
 
 IN_DOUBT_IF_OLD: Final = (
     r"^(deferred|worker_stopped|dependency_unavailable|policy_max_attempts) "
-    r"(?!handler-|database-|http-|unreachable|no_|not_started|route_|stalled-|stream_full|earlier_event)"
+    r"(?!handler-|database-|http-|unreachable|no_|not_started|route_|stalled-|stream_full|earlier_event|inbox_)"
 )
 """Matches the further attempts that may have taken effect if their dispatcher was of 0.3.0 or earlier."""
 

@@ -29,6 +29,7 @@ from seapost.server.problems import problem
 from seapost.telemetry import logging, metrics
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.error_details import showing_details
+from seapost.transport.headers import NOT_STARTED
 from seapost.transport.token import TokenVerifier
 
 
@@ -116,7 +117,8 @@ class Receiver:
             await Router(lifespan=self.lifespan).lifespan(scope, receive, send)
         elif self._app is None:
             detail = "The receiver is not started; use its lifespan in the application that mounts it."
-            await problem(HTTPStatus.SERVICE_UNAVAILABLE, "not-ready", detail)(scope, receive, send)
+            refusal = problem(HTTPStatus.SERVICE_UNAVAILABLE, "not-ready", detail, headers={NOT_STARTED: "1"})
+            await refusal(scope, receive, send)
         else:
             await self._app(scope, receive, send)
 

@@ -50,6 +50,7 @@ from seapost.transport.headers import (
     ACCEPT_CODES,
     DELIVERIES_MAX,
     ERROR_TEXT_BYTES,
+    NOT_STARTED,
     PROGRESS,
     TENANT_LIMIT,
     TIMEOUT,
@@ -154,7 +155,7 @@ class _Receiver:
         settings = self._settings
         headers = {"retry-after": str(settings.retry_after_seconds)}
         if self._capacity.is_full:
-            return problem(HTTPStatus.SERVICE_UNAVAILABLE, "overloaded", headers=headers)
+            return problem(HTTPStatus.SERVICE_UNAVAILABLE, "overloaded", headers=headers | {NOT_STARTED: "1"})
         slot = self._capacity.take()
         try:
             body = await read_body(request, bytes_max=bytes_max, seconds_max=settings.body_seconds)

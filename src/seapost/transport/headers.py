@@ -30,6 +30,9 @@ TENANT_LIMIT: Final = "seapost-tenant-limit"
 DELIVERIES_MAX: Final = "seapost-deliveries-max"
 """Response: the request was refused because it had more deliveries than this."""
 
+NOT_STARTED: Final = "seapost-not-started"
+"""Response: with the value 1, the receiver itself refused the request. A proxy may answer 503 after forwarding it."""
+
 _FALLBACKS: Final = {
     ErrorCode.DEFERRED: ErrorCode.WORKER_STOPPED,  # also uncounted and due at once
     ErrorCode.EVENT_TOO_LARGE: ErrorCode.DEPENDENCY_UNAVAILABLE,

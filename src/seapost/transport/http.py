@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Final, Self
 from urllib.parse import urlsplit
 
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
-from seapost.model.causes import SENT, STALLED
+from seapost.model.causes import ROLLED_BACK, SENT, STALLED
 from seapost.model.delivery import Claim
 from seapost.model.errors import AddressRefused, ContractError, InvalidSetting
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
@@ -35,6 +35,7 @@ from seapost.transport.headers import (
     ACCEPT_CODES,
     DELIVERIES_MAX,
     ERROR_TEXT_BYTES,
+    NOT_STARTED,
     OPTIONAL_CODES,
     PROGRESS,
     TENANT_LIMIT,
@@ -282,7 +283,8 @@ class HttpTransport:
         deliveries_max = positive_integer(response.headers.get(DELIVERIES_MAX))
         if deliveries_max is not None and deliveries_max < len(request.deliveries):
             raise _TooLarge(deliveries_max)
-        reference = new_reference(f"http-{response.status}")
+        mark = ROLLED_BACK if response.headers.get(NOT_STARTED) == "1" else ""
+        reference = new_reference(f"http-{response.status}", mark=mark)
         wait = parse_retry_after(response.headers.get("retry-after"), datetime.now(UTC))
         if meaning.code is ErrorCode.EVENT_TOO_LARGE:
             first, *others = request.deliveries

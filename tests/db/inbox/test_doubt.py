@@ -65,7 +65,16 @@ async def test_an_unconfirmed_commit_stays_in_doubt_when_its_repeat_fails(rig):
         assert any(await doubts(rig, [rig.claim(), rig.claim()]))
 
 
-@pytest.mark.parametrize(("statement", "is_doubted"), [("select 1 / 0", False), ("commit", False), ("rollback", True)])
+@pytest.mark.parametrize(
+    ("statement", "is_doubted"),
+    [
+        ("select 1 / 0", False),
+        ("commit", False),
+        ("savepoint a; rollback to a; select 1 / 0", False),
+        ("rollback", True),
+        ("rollback; begin read write; commit; select 1 / 0", True),
+    ],
+)
 async def test_a_handler_s_failure_is_in_doubt_only_if_it_left_its_transaction(database, statement, is_doubted):
     """The database refuses its commit. After its rollback, it could have written outside the transaction."""
     async with consumer(database) as running:

@@ -235,7 +235,7 @@ async def test_full_receiver_refuses_at_once() -> None:
         first = await client.post(wire.PATH, content=body(), headers={"content-type": "application/json"})
     (second,) = answers
     assert_problem(second, 503, "overloaded")
-    assert second.headers["retry-after"] == "1"
+    assert (second.headers["retry-after"], second.headers["seapost-not-started"]) == ("1", "1")
     assert_problem(first, 400, "invalid-request")
 
 

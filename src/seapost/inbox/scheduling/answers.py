@@ -72,6 +72,7 @@ class Answers:
         cause = _cause(error)
         by_handler = label == "handler" or isinstance(error, HandlerFailed | TransactionLost)
         may_remain = is_effect or label == NO_RESULTS or isinstance(cause, TransactionLost | HandlerTimedOut)
+        may_remain |= isinstance(error, HandlerFailed) and error.has_left_transaction
         mark = "" if may_remain else ROLLED_BACK
         reference = new_reference(f"{'handler' if by_handler else label}-{type(cause).__name__}", mark=mark)
         if isinstance(cause, RevisionAwaited):
