@@ -115,10 +115,8 @@ def test_the_first_order_lets_a_running_request_end_and_takes_no_new_one(
         with http_scene.connection.transaction():
             _ = http_scene.connection.execute("select 1 from orbit.event_subscriptions for update")
             running = thread.submit(caller.post, f"{path}/pause", {"expected_revision": 1})
-            query: LiteralString = (
-                "select 1 from pg_stat_activity where application_name = 'orbit-server' and wait_event_type = 'Lock'"
-                " and datname = current_database()"
-            )
+            # Within a transaction, pg_stat_activity would not show a session that has opened since the first read.
+            query = "select 1 from pg_locks where not granted and pg_backend_pid() = any (pg_blocking_pids(pid))"
             eventually(lambda: http_scene.connection.execute(query).fetchone(), what="the request's wait")
             orbit_server.stop()
             eventually(lambda: not _listens(orbit_server.base_url), what="the end of listening")

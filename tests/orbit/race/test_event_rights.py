@@ -257,9 +257,9 @@ async def test_a_claim_fills_the_places_of_the_acks_before_it(orbit_database: Te
 
 
 def _waits_for_the_row(scene: Scene) -> bool:
-    """Whether some session of the server waits for a lock."""
+    """Whether a session waits for the scene's transaction, in which pg_stat_activity would not show new sessions."""
     return scene.value(
-        "select exists (select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock')"
+        "select exists (select from pg_locks where not granted and pg_backend_pid() = any (pg_blocking_pids(pid)))"
     )
 
 
