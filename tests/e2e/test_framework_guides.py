@@ -1,0 +1,270 @@
+"""Follows the Django and FastAPI pages in an existing project, with a mail server that fails as they describe.
+
+A Python block whose first line is `# PATH` is a file of that project. `# PATH, NOTE` changes the file later.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+import signal
+import socketserver
+import sys
+import threading
+from dataclasses import dataclass
+from pathlib import Path
+
+import httpx
+import pytest
+
+from tests.kit.commands import Running, finished
+from tests.kit.documents import ROOT
+from tests.kit.eventually import eventually
+from tests.kit.serving import free_port
+
+pytestmark = pytest.mark.timeout(300)
+
+PYTHON = Path(sys.executable)
+FILE = re.compile(r"^```python\n# ([\w/]+\.py)(?:, ([^\n]+))?\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+ASYNC = "with an AsyncSession"
+
+DJANGO_PROJECT = {
+    "manage.py": "from django.core.management import execute_from_command_line\nexecute_from_command_line()\n",
+    "settings.py": """
+import os
+from psycopg.conninfo import conninfo_to_dict
+server = conninfo_to_dict(os.environ["DSN"])
+database = {"NAME": server["dbname"], **{name.upper(): server.get(name, "") for name in ("user", "host", "port")}}
+DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "PASSWORD": server.get("password", ""), **database}}
+INSTALLED_APPS = ["django.contrib.auth", "django.contrib.contenttypes", "accounts"]
+SECRET_KEY, ROOT_URLCONF, ALLOWED_HOSTS, USE_TZ = "test", "urls", ["*"], True
+EMAIL_HOST, EMAIL_PORT = os.environ["SMTP_HOST"].split(":")
+""",
+    "urls.py": """
+from django.urls import path
+from accounts.views import sign_up
+urlpatterns = [path("sign-up", sign_up)]
+""",
+    "sign_up.py": """
+import django
+django.setup()
+from django.test import Client
+for name in ("ada", "unknown"):
+    assert Client().post("/sign-up", {"username": name, "email": f"{name}@example.com"}).status_code == 201
+""",
+    "accounts/__init__.py": "",
+}
+FASTAPI_PROJECT = {
+    "app/__init__.py": "",
+    "app/models.py": """
+from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column
+class Base(DeclarativeBase): ...
+class User(Base):
+    __tablename__ = "users"
+    id: Mapped[int] = mapped_column(primary_key=True)
+    email: Mapped[str]
+class Credit(Base):
+    __tablename__ = "credits"
+    user_id: Mapped[int] = mapped_column(primary_key=True)
+    cents: Mapped[int]
+""",
+}
+ASYNC_DB = """
+import os
+from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
+DATABASE_URL = os.environ["DATABASE_URL"]
+engine = create_async_engine(DATABASE_URL)
+sessions = async_sessionmaker(engine)
+async def get_session():
+    async with sessions() as session:
+        yield session
+"""
+ALEMBIC_ENV = """
+from alembic import context
+from app.db import engine
+with engine.connect() as connection:
+    context.configure(connection=connection)
+"""
+MORE_TESTS = """
+from app import db, receiving
+from app.events import credits
+from app.models import Credit
+
+
+def test_the_handler(session):
+    client.post("/users", json={"email": "ada@example.com"})
+    run_until_idle(session, credits)
+    assert session.query(Credit).one().cents == 500
+
+
+def test_that_commits(engine):
+    db.sessions.configure(bind=engine)
+    client.post("/users", json={"email": "ada@example.com"})
+    with db.sessions() as session, patch("app.events.send_mail") as send_mail:
+        for _ in range(2):
+            run_until_idle(session, mail)
+            session.commit()
+    send_mail.assert_called_once()
+"""
+
+
+class Smtp(socketserver.StreamRequestHandler):
+    """Answers each recipient with the next of its `refusals`, and accepts it when none is left."""
+
+    def handle(self):
+        """Serve one connection."""
+        self.wfile.write(b"220 test\r\n")
+        for line in self.rfile:
+            code = 221 if line.upper().startswith(b"QUIT") else 250
+            if match := re.match(r"rcpt to:<(\w+)@", line.decode(), re.IGNORECASE):
+                name = match[1]
+                code = next(self.server.refusals[name], 250)
+            elif line.upper().startswith(b"DATA"):
+                self.wfile.write(b"354 go on\r\n")
+                list(iter(self.rfile.readline, b".\r\n"))
+                self.server.accepted.append(name)
+            self.wfile.write(b"%d test\r\n" % code)
+
+
+@pytest.fixture
+def smtp():
+    """Give a mail server that defers `ada` once, and refuses `unknown` once as if permanently."""
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Smtp) as server:
+        server.refusals, server.accepted = {"ada": iter([451]), "unknown": iter([550])}, []
+        thread = threading.Thread(target=server.serve_forever)
+        thread.start()
+        yield server
+        server.shutdown()
+        thread.join()
+
+
+@dataclass
+class Project:
+    """A reader's project, and the page that the reader follows."""
+
+    page: str
+    folder: Path
+    env: dict[str, str]
+
+    def add(self, files):
+        """Append to these files."""
+        for name, text in files.items():
+            path = self.folder / name
+            path.parent.mkdir(exist_ok=True)
+            with path.open("a", encoding="utf-8") as file:
+                file.write(text)
+
+    def blocks(self, note=""):
+        """The page's files with this note."""
+        return {name: text for name, found, text in FILE.findall(self.page) if found == note}
+
+    def python(self, *arguments):
+        """The output of a Python program that must succeed."""
+        done = finished(PYTHON, arguments, folder=self.folder, env=self.env)
+        assert done.code == 0, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    def run(self, line, *more, event_id=""):
+        """The output of a command line that the page prints."""
+        assert line in self.page
+        program, *arguments = shlex.split(line.replace("EVENT_ID", event_id))
+        done = finished(PYTHON.with_name(program), [*arguments, *more], folder=self.folder, env=self.env)
+        assert done.code == 0, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    def start(self, *arguments):
+        """A Python program that runs until the block ends."""
+        return Running(*arguments, folder=self.folder, env=self.env, program=PYTHON)
+
+
+def _project(name, folder, smtp, **env):
+    page = (ROOT / "docs" / "guides" / f"{name}.md").read_text(encoding="utf-8")
+    return Project(page, folder, {"SMTP_HOST": f"127.0.0.1:{smtp.server_address[1]}", **env})
+
+
+def _repair(project, seapost, smtp, database):
+    """The deferred mail arrives by itself. The page's commands find the refused one and send it."""
+    connection = database.connect(autocommit=True)
+    eventually(lambda: smtp.accepted == ["ada"], what="the deferred mail")
+    [(event_id,)] = eventually(
+        lambda: connection.execute("select event_id::text from seapost.outbox_quarantine").fetchall(),
+        what="the quarantine",
+    )
+    assert event_id in project.run(f"{seapost} delivery list")
+    assert "refused the address" in project.run(f"{seapost} delivery show EVENT_ID mail", event_id=event_id)
+    project.run(
+        f"{seapost} destination retire mail --event EVENT_ID --case no-such-address", "--dry-run", event_id=event_id
+    )
+    project.run(f"{seapost} quarantine redeliver --event EVENT_ID --case address-corrected", "--yes", event_id=event_id)
+    eventually(lambda: smtp.accepted == ["ada", "unknown"], what="the redelivered mail")
+
+
+def test_the_django_page_sends_and_tests_a_mail(tmp_path, empty_database, smtp):
+    """Its tests pass, its worker retries a deferred mail, and its commands redeliver a refused one."""
+    project = _project("django", tmp_path, smtp, DSN=empty_database.dsn, DJANGO_SETTINGS_MODULE="settings")
+    project.add(DJANGO_PROJECT)
+    project.add(project.blocks())
+    assert "Ran 3 tests" in project.run("python manage.py test accounts")
+
+    project.add(project.blocks("continued") | {"accounts/outbox.py": 'application.route(SignedUp, "groups")\n'})
+    project.run("python manage.py migrate")
+    project.python("sign_up.py")
+    assert "No dispatcher is running" in project.run("python manage.py seapost status")
+    with project.start("manage.py", "seapost_worker") as worker:
+        _repair(project, "python manage.py seapost", smtp, empty_database)
+        project.run("python manage.py seapost status")
+        worker.signal(signal.SIGTERM)
+        assert worker.finish().code == 0
+    assert empty_database.connect().execute("select count(*) from auth_user_groups").fetchone() == (2,)
+
+
+@pytest.fixture
+def fastapi(tmp_path, empty_database, database_server, smtp):
+    """Give a project with the files of the page's main path. Its own tests use this test's server."""
+    env = {"DATABASE_URL": empty_database.url(), "SEAPOST_TEST_DSN": database_server.dsn()}
+    project = _project("fastapi", tmp_path, smtp, **env)
+    project.add(FASTAPI_PROJECT | project.blocks())
+    empty_database.connect(autocommit=True).execute("create table users (id serial primary key, email text)")
+    return project
+
+
+def _serve(project, smtp, database):
+    project.run("seapost migrate --app app.events")
+    port = free_port()
+    with project.start("-m", "uvicorn", "app.main:app", "--port", str(port)) as server:
+        eventually(lambda: "Uvicorn running" in "".join(server.stderr), what="the server")
+        for name in ("ada", "unknown"):
+            httpx.post(f"http://127.0.0.1:{port}/users", json={"email": f"{name}@example.com"}).raise_for_status()
+        _repair(project, "seapost", smtp, database)
+        project.run("seapost status")
+
+
+def test_the_fastapi_page_sends_and_tests_a_mail(fastapi, empty_database, smtp):
+    """Its tests pass, its worker retries a deferred mail, and its commands redeliver a refused one."""
+    assert "2 passed" in fastapi.run("python -m pytest")
+    _serve(fastapi, smtp, empty_database)
+
+
+def test_the_fastapi_page_works_with_an_async_session(fastapi, empty_database, smtp):
+    """The same over asyncpg, after each of the four pieces has replaced the last definition of its file."""
+    fastapi.env["DATABASE_URL"] = empty_database.url("postgresql+asyncpg")
+    kept = {name: fastapi.blocks()[name].rpartition("\n@")[0] for name in fastapi.blocks(ASYNC)}
+    for name, text in (kept | {"app/db.py": ASYNC_DB}).items():
+        (fastapi.folder / name).write_text(text, encoding="utf-8")
+    fastapi.add(fastapi.blocks(ASYNC))
+    assert "1 passed" in fastapi.run("python -m pytest")
+    _serve(fastapi, smtp, empty_database)
+
+
+def test_the_rest_of_the_fastapi_page_runs(fastapi, smtp):
+    """Alembic, the separate worker, the handler, the receiver and a test that commits work as printed."""
+    upgrade = "".join(f"    {line}\n" for line in fastapi.blocks()["env.py"].splitlines())
+    fastapi.add(
+        {"migrations/env.py": ALEMBIC_ENV + upgrade, "alembic.ini": "[alembic]\nscript_location = migrations\n"}
+    )
+    fastapi.python("-m", "alembic", "upgrade", "head")
+    fastapi.python("-c", "from test_sign_up import client; client.post('/users', json={'email': 'ada@example.com'})")
+    with fastapi.start("-m", "app.worker"):
+        eventually(lambda: smtp.accepted == ["ada"], what="the mail")
+    fastapi.add(fastapi.blocks("continued") | {"test_sign_up.py": MORE_TESTS})
+    assert "4 passed" in fastapi.run("python -m pytest")
