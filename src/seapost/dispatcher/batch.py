@@ -47,6 +47,7 @@ class Batch:
     epoch: int = 0
     traceparent: str | None = None  # of the claim span
     probing: bool = False  # the circuit breaker is not closed
+    is_partial: bool = False  # nothing else was due
     expires_at: float = field(init=False)
     renew_at: float = field(init=False)
     lost: set[UUID] = field(init=False, default_factory=set[UUID])

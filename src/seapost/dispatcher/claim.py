@@ -108,6 +108,10 @@ class Claimer:
         self._hint.timer.force()
         self._suspects.force()
 
+    def postpone_suspects(self) -> None:
+        """Record that another query has found no suspect that is due."""
+        self._suspects.swept(0.0)
+
     async def run_once(self, limit: int, *, probing: bool = False, unfailed: bool = False) -> Batch | None:
         """Claim up to `limit` deliveries, alternating between ordinary ones and suspects; None if nothing is due.
 

@@ -30,7 +30,7 @@ from seapost.dispatcher.slots import Slots
 from seapost.dispatcher.wake import Sleeper, Wake
 from seapost.model.delivery import Claim
 from seapost.model.failure import Want
-from seapost.model.outcome import Acknowledged, ErrorCode, Retryable
+from seapost.model.outcome import Acknowledged, Retryable
 from seapost.store.destination import pause_gone
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -55,7 +55,14 @@ class DestinationLoop:
         self.settings = settings = destination.settings
         self._context, self._renewer = context, renewer
         stages = context.settings.poll_seconds[:-1]
-        self._wake = Wake(settings.name, listener, poll_seconds=stages, stopping=context.stopping, rng=context.rng)
+        self._wake = Wake(
+            settings.name,
+            listener,
+            poll_seconds=stages,
+            stopping=context.stopping,
+            rng=context.rng,
+            clock=context.clock,
+        )
         self.breaker = Breaker(
             failures_max=settings.breaker_failures,
             open_seconds=settings.breaker_open_seconds,
@@ -71,7 +78,7 @@ class DestinationLoop:
         self._bucket = None if rate is None else TokenBucket(rate_per_second=rate, clock=context.clock)
         self._heartbeat = LoopHeartbeat(f"{settings.name}/claim", context.clock)
         self._claim_failures = self._settle_failures = 0
-        self._linger_until, self._was_partial = -math.inf, False
+        self._linger_until = -math.inf
         context.metrics.declare_destination(settings.name)
 
     @property
@@ -93,6 +100,10 @@ class DestinationLoop:
         self._claimer.sweep()
         self._wake.nudge()
 
+    def polled(self) -> None:
+        """The poller has found nothing due, so the next claim need not look for suspects."""
+        self._claimer.postpone_suspects()
+
     async def run(self) -> None:
         """Work until the dispatcher stops and every batch is settled."""
         async with asyncio.TaskGroup() as group:
@@ -100,9 +111,10 @@ class DestinationLoop:
                 self._heartbeat.expect(self._context.settings.database_seconds_max + PAUSE_SECONDS_MAX)
                 if (batch := await self.claim()) is not None:
                     group.create_task(self.process(batch, self.slots.take()))
+                    is_partial = batch.is_partial
                     del batch  # an idle loop keeps no envelopes
-                    await self._wake.claimed(lanes_left=self.slots.has_free)
                     self._heartbeat.rest()
+                    await self._wake.claimed(lanes_left=self.slots.has_free, is_partial=is_partial)
                     await self.slots.wait()
             self._heartbeat.rest()
             await self._wake.withdraw()
@@ -110,10 +122,6 @@ class DestinationLoop:
     async def claim(self) -> Batch | None:
         """Claim once, or wait until a claim may succeed."""
         context, settings, breaker = self._context, self.settings, self.breaker
-        if self._was_partial:
-            self._was_partial = False
-            await self._wake.caught_up()
-            return None
         limit, wait_seconds = self._allowed()
         if limit == 0:
             await self._wake.pause(min(wait_seconds, PAUSE_SECONDS_MAX))
@@ -141,9 +149,10 @@ class DestinationLoop:
         batch.epoch = epoch
         if len(batch.claims) < limit:  # partial if it could hold another delivery like its largest
             sizes = [len(claim.envelope) for claim in batch.claims]
-            self._was_partial = sum(sizes) + max(sizes) <= context.claim_bytes_max
-        if settings.linger_seconds and self._was_partial:
-            self._linger_until = context.clock() + settings.linger_seconds
+            is_partial = sum(sizes) + max(sizes) <= context.claim_bytes_max
+            batch.is_partial = is_partial and not (batch.suspects or is_probe or is_early(epoch))
+            if settings.linger_seconds and is_partial:
+                self._linger_until = context.clock() + settings.linger_seconds
         if self._bucket is not None:
             self._bucket.take(len(batch.claims))
         return batch
@@ -241,10 +250,10 @@ class DestinationLoop:
         except Exception as error:  # noqa: BLE001 - a running call goes on
             await self._failed(error)
         heartbeat.expect(self.settings.call_seconds_max + CANCEL_SECONDS_MAX)
-        if batch.has_tenant_limit:  # its tenants may be below the limit now
+        if batch.has_tenant_limit or retries:  # its tenants may be below the limit now; a retry notifies no dispatcher
             self._wake.restart()
-        elif batch.has_runs or any(one.code is ErrorCode.DEFERRED for _, one in retries):
-            self._wake.nudge()  # a deferral, or the release of a key's last lease, notifies no dispatcher
+        elif batch.has_runs:
+            self._wake.nudge()  # nor does the release of a key's last lease
 
     async def _pause(self, claim: Claim, heartbeat: LoopHeartbeat) -> None:
         """Pause the destination. After a failure the outcomes are still settled, and the next 410 tries again."""

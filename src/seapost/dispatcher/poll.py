@@ -47,8 +47,12 @@ class Poller:
             await asyncio.sleep(pause * context.rng.uniform(1.0 - POLL_JITTER, 1.0))
             idle = [name for name, loop in self._destinations.items() if loop.is_idle]
             due, seconds = await self._due(idle) if idle else ([], 0.0)
-            for name in due:
-                self._destinations[name].sweep()
+            for name in idle:
+                loop = self._destinations[name]
+                if name in due:
+                    loop.sweep()
+                elif loop.is_idle:
+                    loop.polled()
             if idle and number % POLLS_PER_CLAIM == 0:
                 self._destinations[idle[number // POLLS_PER_CLAIM % len(idle)]].nudge()
 

@@ -2,8 +2,9 @@
 
 After an empty claim the dispatcher declares that it sleeps, by taking a session lock on its LISTEN connection; appends
 notify only while that lock is held. It claims once more, then waits for a notification or claims again after 5 and
-50 ms. From then on it is idle, and `poll` wakes it too, because notifications are only hints. A busy dispatcher
-withdraws the declaration.
+50 ms. Those claims find the appends that tested the lock earlier and committed later. From then on it is idle, and
+`poll` wakes it too, because notifications are only hints. A claim that takes all there is returns to the same wait, so
+a lone event costs one claim. A busy dispatcher withdraws the declaration.
 
 The lock is refused while an append tests it, in which case the dispatcher claims and tries again, or while another
 dispatcher holds it, in which case both get the notifications.
@@ -13,6 +14,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Final, Protocol
@@ -23,7 +25,8 @@ from seapost.telemetry.logging import get_logger
 
 POLL_JITTER: Final = 0.1
 DECLARATIONS_MAX: Final = 3
-HEAD_START_SECONDS: Final = 0.003
+REST_SECONDS_MIN: Final = 0.003
+"""Deliveries that follow each other more closely make a dispatcher busy, and appends then save their NOTIFY."""
 
 _LOG: Final = get_logger("seapost.dispatcher")
 
@@ -65,12 +68,13 @@ class Wake:
         poll_seconds: Sequence[float],
         stopping: Stopping,
         rng: random.Random,
+        clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._destination = destination
         self._listener = listener
         self._poll_seconds = tuple(poll_seconds)
         self._stopping = stopping
-        self._rng = rng
+        self._rng, self._clock = rng, clock
         self._nudged = asyncio.Event()
         self._declared_on: int | None = None
         self._stage = 0
@@ -108,19 +112,20 @@ class Wake:
             await self._wait(None)
             self.is_idle = False
 
-    async def claimed(self, *, lanes_left: bool) -> None:
-        """Record a successful claim. Withdraw the declaration if no slot is free, or after two such claims in a row."""
-        busy = not self._rested or not lanes_left
-        self._stage = 0
-        self._refusals = 0
-        self._rested = False
-        if busy:
-            await self.withdraw()
+    async def claimed(self, *, lanes_left: bool, is_partial: bool = False) -> None:
+        """Record a successful claim. If it has emptied the queue and appends still notify, rest as after an empty one.
 
-    async def caught_up(self) -> None:
-        """A claim emptied the queue. If appends still notify, let its batch reach the handler before claiming again."""
-        if self.declared:
-            await self._wait(HEAD_START_SECONDS)
+        Withdraw the declaration if no slot is free, or after two such claims in a row.
+        """
+        is_busy, self._rested = not self._rested or not lanes_left, False
+        if is_partial and not is_busy and self._listener is not None and self._listener.connected:
+            began_at = self._clock()
+            await self.rest()
+            self._rested = self._clock() - began_at >= REST_SECONDS_MIN
+            return
+        self._stage = self._refusals = 0
+        if is_busy:
+            await self.withdraw()
 
     async def pause(self, seconds: float) -> None:
         """Wait for a reason other than an empty queue; appends need not notify meanwhile."""
@@ -147,7 +152,7 @@ class Wake:
         session = listener.connections
         if await self._ask(listener.declare):
             self._declared_on = session
-            self._refusals = 0
+            self._stage = self._refusals = 0
             return self.declared
         self._refusals += 1
         return False
@@ -170,7 +175,10 @@ class Wake:
     async def _wait(self, seconds: float | None) -> None:
         if self._stopping.requested.is_set():
             return
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await self._nudged.wait()
+        timer = None if seconds is None else asyncio.get_running_loop().call_later(seconds, self._nudged.set)
+        try:
+            await self._nudged.wait()
+        finally:
+            if timer is not None:
+                timer.cancel()
         self._nudged.clear()  # only here, just before a claim, so that no notification is ever forgotten

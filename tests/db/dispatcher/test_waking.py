@@ -12,6 +12,7 @@ from seapost.dispatcher.context import Context
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.loop import DestinationLoop
 from seapost.dispatcher.renew import Renewer
+from seapost.dispatcher.settings import DispatcherSettings
 from seapost.dispatcher.wake import Wake
 from seapost.model.delivery import Claim
 from seapost.model.outcome import Outcome
@@ -244,3 +245,28 @@ async def test_a_batch_of_one_destination_only(database: TestDatabase, lean_kern
     async with serving(database, (QUICK, ScriptedTransport(look))):
         await all_acknowledged(lean_kernel, 3)
     assert seen == {BILLING}
+
+
+@pytest.mark.req("F72")
+async def test_a_lone_event_takes_one_claim(database, lean_kernel, monkeypatch):
+    """With the shipped short waits; the poller, which makes a claim now and then, is out of the way."""
+    claims, claim = [], Claimer._claim
+
+    async def counted(self, *arguments, **options):
+        claims.append(await claim(self, *arguments, **options))
+        return claims[-1]
+
+    monkeypatch.setattr(Claimer, "_claim", counted)
+    monkeypatch.setattr("seapost.dispatcher.wake.REST_SECONDS_MIN", 0.0)
+    settings = replace(DEAF_POLLING, poll_seconds=(*DispatcherSettings().poll_seconds[:-1], 60.0))
+    async with serving(
+        database, (replace(QUICK, sweep_seconds=60.0), ScriptedTransport()), settings=settings
+    ) as served:
+        [loop] = served.dispatcher._loops.values()
+        await eventually_async(lambda: loop.is_idle and loop._wake.declared)
+        claims.clear()
+        for number in range(1, 6):
+            lean_kernel.append_new()
+            await all_acknowledged(lean_kernel, number)
+            await eventually_async(lambda: loop.is_idle)
+        assert [len(found) for _, found in claims] == [1] * 5

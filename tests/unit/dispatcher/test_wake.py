@@ -192,14 +192,31 @@ async def test_only_the_order_to_stop_ends_a_linger() -> None:
     await asyncio.wait_for(lingering, 5)
 
 
-async def test_a_partial_claim_delays_the_next_only_while_appends_notify(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A notification ends the delay."""
-    monkeypatch.setattr("seapost.dispatcher.wake.HEAD_START_SECONDS", 3_600.0)
-    wake = _wake(FakeListener())
-    await wake.caught_up()
-    await wake.rest()
-    waiting = asyncio.create_task(wake.caught_up())
+async def _resting_after_a_partial_claim(wake, now, seconds):
+    waiting = asyncio.create_task(wake.claimed(lanes_left=True, is_partial=True))
     await asyncio.sleep(0)
+    assert wake.is_idle
     assert not waiting.done()
+    now[0] += seconds
     wake.nudge()
     await waiting
+
+
+async def test_a_partial_claim_rests_until_the_next_notification_unless_they_come_without_a_pause():
+    """Lone events keep the declaration. Two claims in a row withdraw it, and the next one follows at once."""
+    now = [0.0]
+    stopping = Stopping(give_back_seconds=1.0, clock=time.monotonic)
+    wake = Wake("a", FakeListener(), poll_seconds=(), stopping=stopping, rng=random.Random(1), clock=lambda: now[0])
+    await wake.rest()
+    for seconds in (1.0, 0.01, 0.0):
+        await _resting_after_a_partial_claim(wake, now, seconds)
+        assert wake.declared
+    await wake.claimed(lanes_left=True, is_partial=True)
+    assert not wake.declared
+
+
+async def test_without_a_listener_a_partial_claim_is_followed_by_the_next():
+    """Nothing would end a wait."""
+    wake = _wake(None)
+    await asyncio.wait_for(wake.claimed(lanes_left=True, is_partial=True), 5)
+    assert not wake.is_idle
