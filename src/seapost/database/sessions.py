@@ -14,6 +14,7 @@ from psycopg.pq import TransactionStatus
 from seapost.database import parameters
 from seapost.database.cancellation import abort_on_cancel
 from seapost.database.durability import AsyncDurableConnection, DurableConnection
+from seapost.database.exchange import Exchange
 from seapost.database.parameters import NO_TIMEOUTS, RoleTimeouts
 from seapost.database.pooled import AsyncPooledCursor, PooledCursor, TransactionSetup
 from seapost.model.errors import InvalidSetting
@@ -79,6 +80,7 @@ class SessionState:
         transaction_setup: behind a pooler, what each transaction starts with.
         default_isolation: the login's own default, which application code may rely on; None for read committed.
         slots: those of the connection's pool.
+        exchange: None behind a pooler, and with a libpq before version 17.
     """
 
     opened_at: float = 0.0
@@ -86,6 +88,7 @@ class SessionState:
     transaction_setup: TransactionSetup | None = None
     default_isolation: IsolationLevel | None = None
     slots: Slots | None = None
+    exchange: Exchange | None = None
 
 
 class Session(DurableConnection, SessionState):
@@ -241,6 +244,8 @@ def _probed(
 def _direct_setup(session: Session | AsyncSession, options: SessionOptions) -> sql.Composed:
     """Initialize the client side of a direct session, and return the script for the server side."""
     session.prepare_threshold = PREPARE_THRESHOLD
+    if psycopg.capabilities.has_send_close_prepared():
+        session.exchange = Exchange(session)
     first, second = parameters.session_setup(
         session.info, options.timeouts, options.role, pin_search_path=options.pin_search_path
     )

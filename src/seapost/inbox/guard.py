@@ -37,12 +37,13 @@ class DatabaseTraits:
     Attributes:
         parameters: compared before and after the handlers.
         has_subtransactions: a function has an EXCEPTION block, so any statement may open a subtransaction.
+        hides_changes: a function or trigger has changed a parameter, so values must be compared before each COMMIT.
         hide_lock_waits: event classes whose batch handler could catch the short lock timeout, and so runs without it.
     """
 
     def __init__(self) -> None:
         self.parameters: tuple[str, ...] = _BUILT_IN
-        self.has_subtransactions = False
+        self.has_subtransactions = self.hides_changes = False
         self.hide_lock_waits: set[type] = set()
         self._inspected_at = -math.inf
 
@@ -130,6 +131,12 @@ class Guard:
             if self._values["synchronous_commit"] == "off":
                 del self._values["synchronous_commit"]  # `finish` turned it on for this commit
             await self.restore(at_commit=True)
+
+    async def commit(self, consumer: str, receipts: Sequence[NewReceipt]) -> None:
+        """Write the receipt of one event whose handler only read and wrote rows, and commit in the same round trip."""
+        values = await store.commit(self._connection, consumer=consumer, receipts=receipts, parameters=self._values)
+        if values != list(self._values.values()):  # too late to restore them
+            self._traits.hides_changes = self._monitor.discard = self.found_change = True
 
 
 def run_blocking(coroutine: Coroutine[Any, Any, ResultT]) -> ResultT:

@@ -8,13 +8,14 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, field
 from threading import Lock
-from typing import Any, Final, LiteralString, cast
+from typing import Any, Final, LiteralString, NoReturn, cast
 
 import psycopg
 from psycopg import AsyncConnection, Connection, IsolationLevel
 from psycopg.pq import TransactionStatus
 
 from seapost.database.durability import confirmed_commit
+from seapost.database.exchange import Exchange
 from seapost.database.pool import AsyncPool, SyncPool
 from seapost.database.sessions import SessionState
 from seapost.database.statement_monitor import Scope, StatementMonitor
@@ -38,6 +39,7 @@ class Link:
     Attributes:
         connection: psycopg's or asyncpg's.
         evict: gives the pool back the slot of a connection whose handler never returns.
+        may_commit: the guard sends BEGIN with its first statement, and may send COMMIT with its last.
         is_committed: the server has committed; the library may still be running commit callbacks.
         closing: the close of an interrupted asyncpg connection.
     """
@@ -45,6 +47,7 @@ class Link:
     connection: AnyConnection
     monitor: StatementMonitor = field(default_factory=StatementMonitor)
     evict: Callable[[], Awaitable[None]] | None = None
+    may_commit: bool = False
     is_committed: bool = False
     closing: asyncio.Task[None] | None = None
     _is_released: bool = False
@@ -130,11 +133,14 @@ class PsycopgTransaction:
 
 
 @contextmanager
-def open_transaction(pool: SyncPool, *, inherit_isolation: bool) -> Generator[PsycopgTransaction]:
+def open_transaction(
+    pool: SyncPool, *, inherit_isolation: bool, is_guarded: bool = False
+) -> Generator[PsycopgTransaction]:
     """A transaction on a pooled connection; raises unless the commit is certain.
 
     Args:
         inherit_isolation: use the default isolation level of the database or role instead of the pool's.
+        is_guarded: a `Guard` sends the first statement, which BEGIN can then accompany.
     """
     connection, once = pool.getconn(), Lock()
 
@@ -148,9 +154,21 @@ def open_transaction(pool: SyncPool, *, inherit_isolation: bool) -> Generator[Ps
             pool.putconn(connection)
 
     link = Link(connection, evict=lambda: asyncio.to_thread(put_back))
+    statement = _set_isolation(connection) if inherit_isolation else None
     try:
+        if is_guarded and statement is None and (exchange := getattr(connection, "exchange", None)):
+            try:
+                with _left_to_guard(link, exchange):
+                    yield PsycopgTransaction(connection, link)
+            except BaseException:
+                with suppress(psycopg.Error):
+                    connection.rollback()
+                raise
+            if not exchange.is_committed:
+                connection.commit()
+            return
         with connection.transaction() as block, link.monitor.attached(connection):
-            if inherit_isolation and (statement := _set_isolation(connection)) is not None:
+            if statement is not None:
                 connection.execute(statement, prepare=False)
             yield PsycopgTransaction(connection, link)
         require_committed(block)
@@ -159,7 +177,7 @@ def open_transaction(pool: SyncPool, *, inherit_isolation: bool) -> Generator[Ps
 
 
 @asynccontextmanager
-async def open_transaction_async(pool: AsyncPool) -> AsyncGenerator[PsycopgTransaction]:
+async def open_transaction_async(pool: AsyncPool, *, is_guarded: bool = False) -> AsyncGenerator[PsycopgTransaction]:
     """The same as `open_transaction`, on an asynchronous pool."""
     connection, once = await pool.getconn(), Lock()
 
@@ -175,15 +193,51 @@ async def open_transaction_async(pool: AsyncPool) -> AsyncGenerator[PsycopgTrans
         await put_back()
 
     link = Link(connection, evict=evict)
+    statement = _set_isolation(connection)
     try:
+        if is_guarded and statement is None and (exchange := getattr(connection, "exchange", None)):
+            try:
+                with _left_to_guard(link, exchange):
+                    yield PsycopgTransaction(connection, link)
+            except BaseException:
+                with suppress(psycopg.Error):
+                    await connection.rollback()
+                raise
+            if not exchange.is_committed:
+                await connection.commit()
+            return
         async with connection.transaction() as block:
-            if (statement := _set_isolation(connection)) is not None:
+            if statement is not None:
                 await connection.execute(statement, prepare=False)
             with link.monitor.attached(connection):
                 yield PsycopgTransaction(connection, link)
         require_committed(block)
     finally:
         await put_back()
+
+
+@contextmanager
+def _left_to_guard(link: Link, exchange: Exchange) -> Generator[None]:
+    """Stands in for psycopg's transaction block, which would spend a round trip on BEGIN and another on COMMIT."""
+    connection: Any = link.connection
+    exchange.begin, exchange.is_committed, link.may_commit = b"BEGIN", False, True
+    connection.commit = connection.rollback = _refuse_end
+    is_plain = False
+    try:
+        with link.monitor.attached(connection):
+            yield
+        if not (exchange.is_committed or connection.pgconn.transaction_status == _OPEN):
+            raise TransactionLost
+        is_plain = link.monitor.scope <= Scope.DATA
+    finally:
+        del connection.commit, connection.rollback
+        exchange.begin = None
+        if not is_plain:  # there may be a rollback, if only to a savepoint
+            exchange.prepared.clear()
+
+
+def _refuse_end() -> NoReturn:
+    raise psycopg.ProgrammingError("commit() and rollback() are forbidden in a handler: return, or raise an exception.")
 
 
 def _set_isolation(connection: object) -> LiteralString | None:

@@ -197,6 +197,10 @@ class HandlerTransaction:
         self._step(None)
         if self.unshared_position is not None:
             await guard.restore(at_commit=True)
+        elif len(self.items) == 1 and self.link and self.link.may_commit and not self._traits.hides_changes:
+            self.is_committing = True
+            await guard.commit(self._inbox.key, receipts)
+            return
         await guard.finish(self._inbox.key, receipts)
 
     def _may_have_caught_lock_timeout(self, position: int) -> bool:

@@ -7,12 +7,13 @@ parameters.
 
 from __future__ import annotations
 
-from functools import cache
-from typing import TYPE_CHECKING, Any, LiteralString, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, LiteralString, TypeVar, cast
 
 from psycopg import AsyncCursor, Connection, Cursor
+from psycopg.pq import TransactionStatus
 from psycopg.rows import class_row, tuple_row
 
+from seapost.database.exchange import Exchange, numbered
 from seapost.database.pooled import AsyncPooledCursor, PooledCursor, setup_of
 from seapost.database.sqlstates import translated, translated_cause
 from seapost.database.statement_monitor import announce
@@ -25,14 +26,11 @@ if TYPE_CHECKING:
 Row = tuple[Any, ...]
 RecordT = TypeVar("RecordT")
 
+_IDLE: Final = int(TransactionStatus.IDLE)
+
 
 def _cursor(connection: psycopg.Connection[Any]) -> Cursor[Row]:
     return (PooledCursor if setup_of(connection) else Cursor)(connection, row_factory=tuple_row)
-
-
-@cache
-def _numbered(query: str) -> str:
-    return query.replace("%b", "%s") % tuple(f"${number + 1}" for number in range(query.count("%")))
 
 
 def call(connection: psycopg.Connection[Any], query: LiteralString, arguments: Sequence[object] = ()) -> list[Row]:
@@ -60,12 +58,30 @@ async def call_async(
         return call(cast("Connection[Any]", lent), query, arguments)
     if not hasattr(lent, "pgconn"):
         with translated_cause():
-            return await lent.fetch(_numbered(query), *arguments)
+            return await lent.fetch(numbered(query), *arguments)
     announce(connection, query)
     with translated():
         cursor = (AsyncPooledCursor if setup_of(connection) else AsyncCursor)(connection, row_factory=tuple_row)
         _ = await cursor.execute(query, arguments, binary=True)
         return await cursor.fetchall()
+
+
+async def call_often(
+    connection: psycopg.AsyncConnection[Any], query: LiteralString, arguments: Sequence[object], *, commit: bool = False
+) -> list[Row]:
+    """Like `call_async`, for a statement that runs for every event. `commit` needs a connection with an `Exchange`."""
+    lent: Any = connection
+    exchange: Exchange | None = getattr(lent, "exchange", None)
+    is_alone = exchange and lent.autocommit and lent.pgconn.transaction_status == _IDLE
+    if exchange is None or not (commit or exchange.begin or is_alone):
+        return await call_async(connection, query, arguments)
+    announce(connection, query)
+    with translated():
+        if isinstance(lent, Connection):
+            with lent.lock:
+                return lent.wait(exchange.run(query, arguments, commit=commit))
+        async with connection.lock:
+            return await connection.wait(exchange.run(query, arguments, commit=commit))
 
 
 async def records_async(

@@ -23,7 +23,7 @@ from seapost.store.arrays import (
     UuidArray,
     columns,
 )
-from seapost.store.calls import call_async
+from seapost.store.calls import call_async, call_often
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -100,7 +100,7 @@ async def claim(
     deliveries per ordered key. `unfailed` claims only the newest delivery that has not failed. `attempts_max` only
     decides `Claim.is_last_attempt`.
     """
-    rows = await call_async(
+    rows = await call_often(
         connection,
         "select * from seapost.delivery_claim_v4(%b, %b::int, %b, %b, %b, %b, %b::int, %b::bigint, %b::int, %b)",
         (
@@ -266,4 +266,4 @@ def _fences(fences: Sequence[Fence]) -> tuple[UuidArray, Int8Array, UuidArray]:
 
 
 async def _refusals(connection: Connection, query: LiteralString, arguments: tuple[object, ...]) -> list[Refusal]:
-    return [Refusal(*row) for row in await call_async(connection, query, arguments)]
+    return [Refusal(*row) for row in await call_often(connection, query, arguments)]

@@ -17,7 +17,7 @@ from seapost.database.pooled import setup_of
 from seapost.database.sqlstates import DatabaseReadOnly
 from seapost.database.statement_monitor import OWN_STATEMENT
 from seapost.store.arrays import ByteaArray, TextArray, UuidArray, columns
-from seapost.store.calls import call_async
+from seapost.store.calls import call_often
 from seapost.store.inbox import KnownReceipt, NewReceipt, receipt_arguments
 from seapost.store.other_drivers import AsyncpgConnection
 
@@ -30,6 +30,10 @@ _BEGIN: Final = (  # offset 0: the values are read before the function changes l
     " left join seapost.inbox_begin_v1(%b, %b, %b, %b) as r on true"
 )
 _FINISH: Final = f"select {_VALUES}, seapost.inbox_finish_v1(%b, %b, %b, %b, %b)"
+_COMMIT: Final = (  # the target list is evaluated in order
+    f"{OWN_STATEMENT} select {_VALUES}, pg_catalog.set_config('synchronous_commit', %b, true),"
+    " seapost.inbox_finish_v1(%b, %b, %b, %b, %b)"
+)
 _READ: Final = f"select {_VALUES}"
 _RESTORE: Final = f"""{OWN_STATEMENT}
 select p.name, pg_catalog.set_config(p.name, case when not p.is_local then p.wanted end, false),
@@ -78,6 +82,14 @@ async def finish(
     return (await _fetch(connection, _FINISH, TextArray(parameters), *receipt_arguments(consumer, receipts)))[0][0]
 
 
+async def commit(
+    connection: AnyConnection, *, consumer: str, receipts: Sequence[NewReceipt], parameters: Mapping[str, str]
+) -> list[str]:
+    """As `finish`, and commit in the same round trip, with the `synchronous_commit` that `parameters` give."""
+    values = TextArray(parameters), parameters["synchronous_commit"], *receipt_arguments(consumer, receipts)
+    return (await _fetch(connection, _COMMIT, *values, commit=True))[0][0]
+
+
 async def read(connection: AnyConnection, parameters: Sequence[str]) -> list[str]:
     """The values of `parameters`."""
     return (await _fetch(connection, _READ, TextArray(parameters)))[0][0]
@@ -105,5 +117,5 @@ async def inspect(connection: AnyConnection) -> tuple[list[str], bool]:
     return parameters, has_subtransactions
 
 
-async def _fetch(connection: AnyConnection, query: LiteralString, *arguments: object) -> list[Any]:
-    return await call_async(cast("Any", connection), query, arguments)
+async def _fetch(connection: AnyConnection, query: LiteralString, *values: object, commit: bool = False) -> list[Any]:
+    return await call_often(cast("Any", connection), query, values, commit=commit)

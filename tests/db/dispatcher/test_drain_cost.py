@@ -11,6 +11,7 @@ from psycopg import _cursor_base, generators
 
 from seapost.contracts import envelope, receipt_text, verification
 from seapost.contracts.events import Event
+from seapost.database.exchange import Exchange
 from seapost.database.pool import open_pool
 from seapost.dispatcher import call
 from seapost.dispatcher.claim import Claimer
@@ -76,7 +77,7 @@ async def drain(context: Context, claimer: Claimer, receiving: Receiving) -> Set
 async def test_a_delivery_costs_what_is_written_down(
     database: TestDatabase, lean_kernel: Kernel, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A batch of 100 takes six round trips and no exact reader; a delivery two digests and one model."""
+    """A batch of 100 takes five round trips and no exact reader; a delivery two digests and one model."""
     lean_kernel.append_new(PLACED, 2 * EVENTS)
     async with (
         open_context(database) as context,
@@ -89,11 +90,12 @@ async def test_a_delivery_costs_what_is_written_down(
         counting = Counting(monkeypatch)
         for module in (generators, _cursor_base):  # where psycopg sends and waits: for its own commands, and for ours
             counting.count(module, "execute", "round trips")
+        counting.count(Exchange, "_run", "round trips")
         for module in (call, examine, receipt_text, verification):
             counting.count(module, "sha256", "digests")
         counting.count(envelope, "read_exactly", "envelopes read exactly")
         counting.count(verification, "verify_by_contract", "receipts read by contract")
         counting.count(Placed, "_decode_value", "payloads read")
         assert await drain(context, claimer, receiving) == Settled(acknowledged=EVENTS)
-    # claim, acknowledge; in the inbox: begin, receipts, the check that it is the same transaction, commit
-    assert counting.numbers == Counter({"round trips": 6, "digests": 2 * EVENTS, "payloads read": EVENTS})
+    # claim, acknowledge; in the inbox: BEGIN with the locks, receipts, COMMIT
+    assert counting.numbers == Counter({"round trips": 5, "digests": 2 * EVENTS, "payloads read": EVENTS})

@@ -46,8 +46,10 @@ class Launcher:
             self._opens = {}
             if sync_pool is not None:  # a round reads after it locks, which needs read committed
                 is_plain = not isinstance(inbox, DecidingInbox)
-                self._opens[False] = partial(open_transaction, sync_pool, inherit_isolation=is_plain)
-            self._opens[True] = partial(open_transaction_async, pool)
+                self._opens[False] = partial(
+                    open_transaction, sync_pool, inherit_isolation=is_plain, is_guarded=is_plain
+                )
+            self._opens[True] = partial(open_transaction_async, pool, is_guarded=True)
             self.concurrency = concurrency or (sync_pool or pool).max_size
         elif isinstance(adapter, Transactions):
             self._opens = {False: adapter.open}
