@@ -13,6 +13,7 @@ INVOKER_FUNCTIONS = {
     "retention_late",
     "archive_restore_cancellations",
     *(f"outbox_{name}" for name in ("cancel_state", "check_name", "compare_options", "is_projected", "take_name")),
+    "outbox_lock_name",
     "outbox_take_options",
     "outbox_withdraw",
     "stream_note_cancelled",

@@ -17,6 +17,7 @@ pytestmark = pytest.mark.req("DLY-02")
 LEVELS = pytest.mark.parametrize("level", ["read committed", "repeatable read", "serializable"])
 LATER = datetime.now(UTC) + timedelta(days=1)
 CANCEL = "select seapost.outbox_cancel_v1(%s)"
+CANCEL_NAME = "select seapost.outbox_cancel_v1(p_name => 'n')"
 REPLACE = "select seapost.outbox_append_named_v1(%s, 'n', %s, true)"
 CLAIM = "select event_id from seapost.delivery_claim_v1(%s, 10, 'worker', interval '1 minute')"
 
@@ -54,6 +55,25 @@ def test_concurrent_replacements_leave_one_event(database, lean_kernel, sessions
     assert answer(second, level, step, REPLACE, (last, LATER)) == [("cancelled",)]
     second.commit()
     assert lean_kernel.rows("select event_id from seapost.delivery_ready") == [(builders.event_id_of(last),)]
+
+
+@LEVELS
+@pytest.mark.parametrize("uses", ["rr", "crr", "rcr", "c"])
+def test_a_name_stays_locked_through_all_its_uses(database, lean_kernel, sessions, level, uses):
+    """Whoever waited for it gets the last event of the transaction, or none."""
+    first, second = sessions(database)
+    begin(second, level)
+    for use in uses:
+        first.execute(*((REPLACE, (builders.envelope(), LATER)) if use == "r" else (CANCEL_NAME,)))
+    step = second.start(CANCEL_NAME)
+    second.wait_until_blocked(by=first)
+    first.commit()
+    if uses == "c":
+        assert step.result() == [("not_found",)]
+    else:
+        assert answer(second, level, step, CANCEL_NAME) == [("cancelled",)]
+    second.commit()
+    assert lean_kernel.count("delivery_ready") == 0
 
 
 @LEVELS

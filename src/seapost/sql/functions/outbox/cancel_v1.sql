@@ -11,9 +11,6 @@ language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
 as $$
-declare
-    v_event_id uuid := p_event_id;
-    v_probe constant uuid := gen_random_uuid();
 begin
     if num_nonnulls(p_event_id, p_name) <> 1 then
         raise exception using errcode = 'SP013', message = 'pass either p_event_id or p_name';
@@ -21,14 +18,7 @@ begin
     perform pg_advisory_xact_lock_shared(seapost.delivery_set_lock_key());
     if p_name is not null then
         perform seapost.outbox_check_name(p_name);
-        -- Unlike a query, an insert waits for an append of this name, and notices one outside its snapshot.
-        insert into seapost.named_event as n (event_id, is_latest, name, previous) values (v_probe, true, p_name, '')
-        on conflict (name) where is_latest do update set is_latest = true
-        returning n.event_id into v_event_id;
-        if v_event_id = v_probe then
-            delete from seapost.named_event as n where n.event_id = v_probe;
-            return 'not_found';
-        end if;
+        p_event_id := seapost.outbox_lock_name(p_name, null);
     end if;
-    return seapost.outbox_withdraw(v_event_id, null);
+    return seapost.outbox_withdraw(p_event_id, null);
 end $$;

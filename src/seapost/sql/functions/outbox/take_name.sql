@@ -7,22 +7,21 @@ create or replace function seapost.outbox_take_name(p_event_id uuid, p_name text
 returns text
 language plpgsql
 set search_path = pg_catalog, pg_temp
+set enable_seqscan = off
 as $$
 declare
     v_holder uuid;
     v_answer text;
 begin
     perform seapost.outbox_check_name(p_name);
-    if not seapost.outbox_is_known(p_event_id)
-       and not exists (select from seapost.named_event as n where n.event_id = p_event_id) then
-        insert into seapost.named_event as n (event_id, is_latest, name, previous)
-        values (p_event_id, true, p_name, 'not_found')
-        on conflict (name) where is_latest do update set is_latest = true
-        returning n.event_id into v_holder;
-    end if;
     select n.previous into v_answer from seapost.named_event as n where n.event_id = p_event_id;
-    if found or v_holder is null then
+    if found or seapost.outbox_is_known(p_event_id) then
         return coalesce(v_answer, 'not_found');
+    end if;
+    v_holder := seapost.outbox_lock_name(p_name, p_event_id);
+    select n.previous into v_answer from seapost.named_event as n where n.event_id = p_event_id;
+    if found then  -- the name was unused, or a concurrent repeat has committed
+        return v_answer;
     elsif p_replace then
         v_answer := seapost.outbox_withdraw(v_holder, p_event_id);
     else
@@ -33,8 +32,11 @@ begin
                 detail = 'replace or cancel that event';
         end if;
     end if;
-    update seapost.named_event as n set is_latest = false where n.event_id = v_holder;
     insert into seapost.named_event (event_id, is_latest, name, previous)
-    values (p_event_id, true, p_name, replace(v_answer, 'waiting', 'too_late'));
+    values (p_event_id, false, p_name, replace(v_answer, 'waiting', 'too_late'));
+    insert into seapost.name_turn (turn, event_id, name)
+    values (1 + coalesce((select t.turn from seapost.name_turn as t
+        where t.transaction_id = pg_current_xact_id() and t.name = p_name order by t.turn desc limit 1), 0),
+        p_event_id, p_name);
     return replace(v_answer, 'waiting', 'too_late');
 end $$;
