@@ -139,16 +139,17 @@ FASTSTREAM: Final = Entrant(
     target="rival_faststream_outbox:FaststreamOutbox",
     package="faststream-outbox",
 )
+PROCRASTINATE: Final = Entrant(
+    name="procrastinate",
+    kind=Kind.PYTHON,
+    target="rival_procrastinate:Procrastinate",
+    package="procrastinate",
+    drain_jobs_min=200,
+)
 RIVALS: Final = (
     PGQUEUER,
     FASTSTREAM,
-    Entrant(
-        name="procrastinate",
-        kind=Kind.PYTHON,
-        target="rival_procrastinate:Procrastinate",
-        package="procrastinate",
-        drain_jobs_min=200,
-    ),
+    PROCRASTINATE,
     Entrant(
         name="oban", kind=Kind.PYTHON, target="rival_oban:Oban", package="oban", python=(3, 12), drain_jobs_min=1_000
     ),

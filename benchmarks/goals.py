@@ -8,7 +8,7 @@ from typing import Final
 from benchmarks.decay import HELD
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, ASYNCPG, DRAIN, LATENCY, SEAPOST
 from benchmarks.formatting import paired, quantity, table
-from benchmarks.handlers.workloads import STORAGE
+from benchmarks.handlers.workloads import LONE, STORAGE
 from benchmarks.results import ORBIT_SNAPSHOT, SEAPOST_SNAPSHOT, Results
 
 STORED_BYTES_MAX: Final = 1_700
@@ -16,7 +16,7 @@ STORED_BYTES_MAX: Final = 1_700
 
 @dataclass(frozen=True, slots=True)
 class Goal:
-    """A limit on one contestant's ratio in one workload: a ceiling for latency, otherwise a floor."""
+    """A limit on one contestant's ratio in one workload: a ceiling for latency and CPU time, otherwise a floor."""
 
     text: str
     limit: float
@@ -25,7 +25,7 @@ class Goal:
 
     def row(self, results: Results) -> tuple[str, ...]:
         """Goal, target, measurement and verdict."""
-        rounds, is_ceiling = results.rounds(self.workload), self.workload == LATENCY
+        rounds, is_ceiling = results.rounds(self.workload), self.workload in {LATENCY, LONE.name}
         if (ratio := rounds.ratio(self.contestant)) is None:
             verdict = next(iter(filter(None, map(rounds.failures.get, (self.contestant, rounds.reference)))), None)
         else:
@@ -44,6 +44,7 @@ GOALS: Final = (
         )
         for driver, entrant in (("psycopg", SEAPOST), ("asyncpg", ASYNCPG))
     ),
+    Goal("Lone event, CPU, against PgQueuer", 1.2, LONE.name, LONE.name),
     Goal("Drain, handler inserts a row, against PgQueuer", 2.2, "insert", "insert"),
     Goal("Drain, batch handler, against PgQueuer", 6, "insert", "batch"),
     Goal("Drain, empty handler, against PgQueuer", 1.5, DRAIN, SEAPOST.name),

@@ -142,6 +142,14 @@ class CpuMeter:
         return [sum(map(tree_cpu_seconds, group)) for group in self._groups]
 
 
+def backend_seconds(connection: Connection, own_ids: Sequence[int]) -> dict[int, float]:
+    """The CPU time of each session of this database, except the given ones. The server must run on this machine."""
+    sessions = connection.execute(
+        "select pid from pg_stat_activity where datname = current_database() and backend_type = 'client backend'"
+    )
+    return {one: _running_seconds(one) for (one,) in sessions if one not in own_ids}
+
+
 def server_cpu_seconds(connection: Connection) -> float:
     """CPU time of a local server, including its background processes. Needs /proc."""
     if (backend := _accounting(connection.info.backend_pid)) is None:

@@ -7,10 +7,10 @@ from statistics import median
 from typing import Final
 
 from benchmarks.counters import COUNTERS
-from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, DRAIN_TWO, LATENCY, PGQUEUER
+from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, DRAIN_TWO, LATENCY, PGQUEUER, PROCRASTINATE
 from benchmarks.formatting import UNCONVERGED, paired, quantity, rough, table
 from benchmarks.handlers.measure import REUSED
-from benchmarks.handlers.workloads import COMPARED, MEMORY, STORAGE
+from benchmarks.handlers.workloads import COMPARED, LONE, MEMORY, PROCRASTINATE_CONCURRENCY, STORAGE
 from benchmarks.results import Results
 from benchmarks.rounds import Rounds
 from seapost.harness.percentiles import percentile
@@ -38,7 +38,9 @@ HANDLERS: Final = (
     "the same handler. PgQueuer always runs its handler in the worker, one job per call, in the queue's database, so "
     "one PgQueuer row serves the rows above it. It uses asyncpg's default pool and batches of 100 (500 for an empty "
     "handler), holds no connection while it waits, and by default does not retry a failed job; Seapost does. "
-    "PgQueuer commits each row. Seapost shares a commit among up to 256 events, except in `commit-each`."
+    "PgQueuer commits each row. Seapost shares a commit among up to 256 events, except in `commit-each` and "
+    "`django`. The latter runs `manage.py seapost_worker` beside Procrastinate's Django integration, at a concurrency "
+    f"of {PROCRASTINATE_CONCURRENCY}."
 )
 DECAY: Final = (
     "Each case takes turns with a new database. These ratios compare total times, so that stalls count. Seapost's "
@@ -49,6 +51,7 @@ ORBIT: Final = (
     "PostgreSQL directly. The rate of deliveries on one subscription is under "
     "[old snapshots](#large-tables-and-old-snapshots)."
 )
+RIVAL_NAMES: Final = {PGQUEUER.name: "PgQueuer", PROCRASTINATE.name: "Procrastinate"}
 HEADS: Final = ("ratio", "halves", "rounds", "server CPU", "client CPU")
 
 
@@ -126,13 +129,20 @@ def _cells(rounds: Rounds, name: str, unit: str = "/s") -> tuple[str, ...]:
 
 
 def handlers_table(handlers: Mapping[str, Rounds]) -> str:
-    """The workloads of each baseline, then their PgQueuer worker."""
+    """The workloads of each baseline, then the other queue's worker. The lone event has a table of its own."""
     rows: list[tuple[str, ...]] = []
     for baseline, rounds in handlers.items():
+        if baseline == LONE.name:
+            continue
         ran = [one for one in COMPARED if one.name in rounds.samples or one.name in rounds.failures]
         rows += [(f"`{one.name}`", one.description, *_cells(rounds, one.name)) for one in ran]
-        rows.append(("PgQueuer", f"as `{baseline}`", *_cells(rounds, PGQUEUER.name)))
-    return table(("workload", "handler", "rate", *HEADS), rows)
+        rows.append((RIVAL_NAMES[rounds.reference], f"as `{baseline}`", *_cells(rounds, rounds.reference)))
+    found = [table(("workload", "handler", "rate", *HEADS), rows)] if rows else []
+    if lone := handlers.get(LONE.name):
+        sides = (("Seapost", LONE.name), (RIVAL_NAMES[lone.reference], lone.reference))
+        heads = ("Lone event, handler inserts a row", "CPU (lower is better)", *HEADS)
+        found.insert(0, table(heads, [(text, *_cells(lone, name, "µs")) for text, name in sides]))
+    return "\n\n".join(found)
 
 
 def sizes_table(sizes: Mapping[str, float | None]) -> str:

@@ -1,1 +1,1 @@
-"""Handlers that write, contend, wait and fail: `seapost dispatch` at default settings beside PgQueuer."""
+"""Handlers that write, contend, wait and fail: Seapost's worker at default settings beside another queue's."""

@@ -1,7 +1,7 @@
 """Drains backlogs with workers that keep running. A backlog is committed at once, so the worker meets all of it.
 
 The clock starts at the first handler call. It stops when the queue is empty or, if some events always fail, when
-the last row is committed.
+the last row is committed. The lone event has no backlog and no clock: its figure is CPU time.
 """
 
 from __future__ import annotations
@@ -9,13 +9,14 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from typing import Final, LiteralString
 
 import psycopg
 
 from benchmarks import entrants, meters
 from benchmarks.handlers.workers import Workers, missing_broker
-from benchmarks.handlers.workloads import INCREMENT, RESET, SCHEMA, WORKLOADS, Workload
+from benchmarks.handlers.workloads import DJANGO_COLUMNS, INCREMENT, RESET, SCHEMA, WORKLOADS, Workload
 from benchmarks.hosting import SystemFailed
 from benchmarks.rounds import NotRun, Rounds, Sample, Say, Turns, alternate
 from benchmarks.server import fresh_database
@@ -24,14 +25,26 @@ from benchmarks.systems.seapost import LEFT
 
 SEAPOST: Final = entrants.SEAPOST.name
 PGQUEUER: Final = entrants.PGQUEUER.name
+PROCRASTINATE: Final = entrants.PROCRASTINATE.name
+REST_SECONDS: Final = 0.03
 DRAIN_SECONDS_MAX: Final = 40.0
 WARM_UP_SHARE: Final = 0.1
 REUSED: Final = "storage, reused"
 
-QUEUED: Final = {SEAPOST: LEFT, PGQUEUER: "select count(*) from pgqueuer"}
+ANALYZE: Final[dict[str, LiteralString]] = {
+    SEAPOST: "analyze seapost.delivery_ready",
+    PGQUEUER: "analyze pgqueuer",
+    PROCRASTINATE: "analyze procrastinate_jobs",
+}
+QUEUED: Final = {
+    SEAPOST: LEFT,
+    PGQUEUER: "select count(*) from pgqueuer",
+    PROCRASTINATE: "select count(*) from procrastinate_jobs where status in ('todo', 'doing')",
+}
 SUCCEEDED: Final = {
     SEAPOST: "select count(*) from seapost.delivery_acknowledgement",
     PGQUEUER: "select count(*) from pgqueuer_log where status = 'successful'",
+    PROCRASTINATE: "select count(*) from procrastinate_jobs where status = 'succeeded'",
 }
 WRITTEN: Final = "select count(*) from effect"
 LOST_UPDATES: Final = "select (select count(*) from effect) - sum(total) from counter"
@@ -42,27 +55,33 @@ STORED: Final = (
 
 
 def compare(settings: Settings, dsn: str, workloads: Sequence[Workload], say: Say) -> dict[str, Rounds]:
-    """By baseline, the rounds of its PgQueuer worker and of the workloads that share it."""
+    """By baseline, the rounds of the other queue's worker and of the workloads that share it."""
     found: dict[str, Rounds] = {}
-    budgets = {one.name: settings.goal if one.has_goal else settings.survey for one in workloads}
+    budgets = {
+        one.name: replace(budget, seconds_max=min(budget.seconds_max, one.seconds_max))
+        for one in workloads
+        for budget in [settings.goal if one.has_goal else settings.survey]
+    }
     for baseline in dict.fromkeys(one.baseline for one in workloads):
         say(baseline)
         turns = {one.name: _turns(settings, dsn, one, SEAPOST) for one in workloads if one.baseline == baseline}
-        turns[PGQUEUER] = _turns(settings, dsn, WORKLOADS[baseline], PGQUEUER)
-        found[baseline] = alternate(Rounds(PGQUEUER), turns, budgets, say)
+        rival = PROCRASTINATE if WORKLOADS[baseline].is_django else PGQUEUER
+        turns[rival] = _turns(settings, dsn, WORKLOADS[baseline], rival)
+        found[baseline] = alternate(Rounds(rival), turns, budgets, say)
     return found
 
 
 def _turns(settings: Settings, dsn: str, workload: Workload, system: str) -> Turns:
-    if system == PGQUEUER and (reason := entrants.PGQUEUER.missing()):
+    if reason := next((one.missing() for one in entrants.RIVALS if one.name == system), None):
         raise NotRun(reason)
     if workload.transport == "NATS" and (reason := missing_broker()):
         raise NotRun(reason)
     with ExitStack() as stack:
         worker = Drainer(stack, dsn, workload, system)
-        yield worker.drain(settings.scaled(round(workload.events * WARM_UP_SHARE)))
+        turn, warm_up = (worker.trickle, 2) if workload.is_lone else (worker.drain, WARM_UP_SHARE)
+        yield turn(settings.scaled(round(workload.events * warm_up)))
         while True:
-            yield worker.drain(settings.scaled(workload.events))
+            yield turn(settings.scaled(workload.events))
 
 
 def peak_mib(dsn: str, workload: Workload, events: int) -> float | None:
@@ -100,9 +119,15 @@ class Drainer:
             stack.enter_context(psycopg.connect(one, autocommit=True)) for one in (database, consumer)
         )
         _ = self._effects.execute(SCHEMA.encode())
+        if workload.is_django:
+            _ = self._effects.execute(DJANGO_COLUMNS)
         self._workers = workers = Workers(stack, database, workload, consumer)
-        self.process_id = workers.start_seapost() if system == SEAPOST else workers.start_pgqueuer()
-        self._append = workers.append_seapost if system == SEAPOST else workers.append_pgqueuer
+        start, self._append = {
+            SEAPOST: (workers.start_seapost, workers.append_seapost),
+            PGQUEUER: (workers.start_pgqueuer, workers.append_pgqueuer),
+            PROCRASTINATE: (workers.start_procrastinate, workers.append_procrastinate),
+        }[system]
+        self.process_id = start()
         self._meter = meters.CpuMeter(dsn, workers.process_ids)
 
     def drain(self, events: int) -> Sample:
@@ -112,7 +137,8 @@ class Drainer:
         _ = self._effects.execute(RESET.encode())
         progress.reset()
         with self.queue.transaction():
-            self._append(self.queue, events)
+            self._append(self.queue, range(events))
+            _ = self.queue.execute(ANALYZE[self._system])
             self._meter.start()
 
         def is_done() -> bool:
@@ -126,13 +152,38 @@ class Drainer:
         if not workers.wait(is_done, DRAIN_SECONDS_MAX):
             raise workers.failure(f"did not finish {expected:,} events within {DRAIN_SECONDS_MAX:g} s")
         sample = self._meter.sample(expected, time.monotonic() - progress.started_at)
+        self._finish(expected)
+        return sample
+
+    def trickle(self, events: int) -> Sample:
+        """Lone events. The value is the CPU time of the worker and its sessions, in microseconds per event."""
+        own_ids = [one.info.backend_pid for one in (self.queue, self._effects)]
+        _ = self._effects.execute(RESET.encode())
+        self._meter.start()
+        before = meters.backend_seconds(self.queue, own_ids)
+        for number in range(events):
+            self._append(self.queue, range(number, number + 1))
+            self._wait_for(WRITTEN, number + 1)
+            time.sleep(REST_SECONDS)
+        self._wait_for(QUEUED[self._system], 0)
+        after, whole = meters.backend_seconds(self.queue, own_ids), self._meter.sample(events, 1)
+        self._finish(events)
+        if whole.server_us is None or whole.client_us is None:
+            raise NotRun("needs Linux, and a server on this machine")
+        server_us = sum(max(0, seconds - before.get(one, 0)) for one, seconds in after.items()) * 1e6 / events
+        return Sample(server_us + whole.client_us, server_us, whole.client_us)
+
+    def _wait_for(self, query: str, count: int) -> None:
+        if not self._workers.wait(lambda: meters.scalar(self.queue, query) == count, DRAIN_SECONDS_MAX):
+            raise self._workers.failure(f"did not finish an event within {DRAIN_SECONDS_MAX:g} s")
+
+    def _finish(self, expected: int) -> None:
         self._succeeded += expected
-        if workload.fails_every:
+        if self._workload.fails_every:
             self._drop_retries()
         elif (succeeded := meters.scalar(self.queue, SUCCEEDED[self._system])) != self._succeeded:
             raise SystemFailed(f"{succeeded} events are recorded as done, not {self._succeeded}")
-        verify(self._effects, workload, expected)
-        return sample
+        verify(self._effects, self._workload, expected)
 
     def _drop_retries(self) -> None:
         """They would run during the other system's turn."""

@@ -19,7 +19,7 @@ from benchmarks import meters
 from benchmarks.drain import DESTINATION
 from benchmarks.entrants import RIVAL_PYTHON, ROOT, SEAPOST
 from benchmarks.events import Measured, install
-from benchmarks.handlers.workloads import ENTRYPOINT, INSTALLED, Progress, Workload
+from benchmarks.handlers.workloads import ENTRYPOINT, INSTALLED, PROCRASTINATE_CONCURRENCY, Progress, Workload
 from benchmarks.hosting import LOG_BYTES_MAX, SystemFailed
 from seapost.harness.nats_cluster import NatsCluster, find_nats_server
 from seapost.harness.scratch import free_port
@@ -35,7 +35,11 @@ POLL_SECONDS: Final = 0.01
 ENQUEUE: Final = """
     insert into pgqueuer (priority, status, entrypoint, payload)
     select 0, 'queued', %s, convert_to(json_build_object('number', n, 'filler', %s::text)::text, 'UTF8')
-    from generate_series(0, %s - 1) as n"""
+    from generate_series(%s::int, %s::int - 1) as n"""
+DEFER: Final = """
+    insert into procrastinate_jobs (queue_name, task_name, args)
+    select 'default', %s, jsonb_build_object('number', n, 'filler', %s::text)
+    from generate_series(%s::int, %s::int - 1) as n"""
 
 
 def missing_broker() -> str | None:
@@ -60,6 +64,7 @@ class Workers:
             "BENCH_WORKLOAD": workload.name,
             "BENCH_PROGRESS": str(self._folder / "progress"),
             "BENCH_DSN": consumer_dsn,
+            "DJANGO_SETTINGS_MODULE": "benchmarks.handlers.django_app.settings",
             "SEAPOST_DATABASE_DSN": dsn,
         }
         self.progress = Progress(self._folder / "progress")
@@ -72,6 +77,9 @@ class Workers:
     def start_seapost(self, *, broker_nodes: int = 1) -> int:
         """Migrate and start the dispatcher; returns its process id."""
         install(self._dsn)
+        if self._workload.is_django:
+            self._environment["BENCH_DJANGO_APP"] = "seapost.django"
+            return self._start(sys.executable, "-m", "django", "seapost_worker")
         if self._workload.transport == "in process":
             return self._start(PROGRAM, "dispatch", "--app", APP)
         if self._workload.transport == "NATS":
@@ -86,24 +94,34 @@ class Workers:
         self.wait_for_start(lambda: INSTALLED.encode() in (self._folder / "log").read_bytes())
         return process_id
 
-    def append_seapost(self, connection: meters.Connection, count: int) -> None:
-        """Append a backlog in one transaction, with statistics that know of it."""
-        numbers, filler = range(count), "x" * self._workload.filler_bytes
+    def start_procrastinate(self) -> int:
+        """Run Django's migrations and start the worker; returns its process id."""
+        self._environment["BENCH_DJANGO_APP"] = "procrastinate.contrib.django"
+        manage = (RIVAL_PYTHON, "-m", "django")
+        _ = self._start(*manage, "migrate")
+        if self._processes.pop().wait(START_SECONDS_MAX):
+            raise self.failure("could not migrate")
+        return self._start(*manage, "procrastinate", "worker", f"--concurrency={PROCRASTINATE_CONCURRENCY}")
+
+    def append_seapost(self, connection: meters.Connection, numbers: range) -> None:
+        """Append these events in one transaction."""
+        filler = "x" * self._workload.filler_bytes
         batch = max(1, min(EVENTS_PER_CALL_MAX, APPEND_BYTES // len(filler)))
         with connection.transaction():
-            for first in numbers[::batch]:
+            for first in range(0, len(numbers), batch):
                 events = [
                     seapost.prepare(Measured(number=number, filler=filler), key=f"bench-{number}", revision=1)
                     for number in numbers[first : first + batch]
                 ]
                 _ = seapost.append_many(connection, events)
-            _ = connection.execute("analyze seapost.delivery_ready")
 
-    def append_pgqueuer(self, connection: meters.Connection, count: int) -> None:
+    def append_pgqueuer(self, connection: meters.Connection, numbers: range) -> None:
         """The same for PgQueuer."""
-        with connection.transaction():
-            _ = connection.execute(ENQUEUE, (ENTRYPOINT, "x" * self._workload.filler_bytes, count))
-            _ = connection.execute("analyze pgqueuer")
+        _ = connection.execute(ENQUEUE, (ENTRYPOINT, "x" * self._workload.filler_bytes, numbers.start, numbers.stop))
+
+    def append_procrastinate(self, connection: meters.Connection, numbers: range) -> None:
+        """The same for Procrastinate."""
+        _ = connection.execute(DEFER, (ENTRYPOINT, "x" * self._workload.filler_bytes, numbers.start, numbers.stop))
 
     @property
     def process_ids(self) -> list[int]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import mmap
 import os
 import time
@@ -21,6 +22,8 @@ create table effect (number int not null);
 create table counter (id int primary key, total int not null default 0);
 insert into counter (id) select generate_series(0, {COUNTERS - 1});
 """
+DJANGO_COLUMNS: Final = "alter table effect add primary key (number), add filler text not null"
+PROCRASTINATE_CONCURRENCY: Final = 16
 RESET: Final = "truncate effect; update counter set total = 0 where total <> 0"
 INSERT: Final = "insert into effect (number) values (%s)"
 INCREMENT: Final = (
@@ -42,8 +45,11 @@ class Workload:
         is_batch: Seapost's handler takes a list of events.
         commits_each: Seapost gives each event its own transaction.
         is_separate: the consumer has a database of its own, on the same server.
+        is_lone: each event is appended after the one before has come to rest, and the figure is its CPU time.
+        is_django: a Django model writes the row, and the other system is Procrastinate.
         baseline: the workload whose PgQueuer measurement applies, because PgQueuer would do the same in both.
         has_goal: it gets the longer budget.
+        seconds_max: a lower cap than that of its budget.
     """
 
     name: str
@@ -58,9 +64,12 @@ class Workload:
     is_batch: bool = False
     commits_each: bool = False
     is_separate: bool = False
+    is_lone: bool = False
+    is_django: bool = False
     transport: Literal["in process", "HTTP", "NATS"] = "in process"
     baseline: str = ""
     has_goal: bool = False
+    seconds_max: float = math.inf
     pgqueuer_batch: int = 100
 
     def fails(self, number: int) -> bool:
@@ -71,7 +80,12 @@ class Workload:
 _INSERT: Final = Workload("insert", "inserts a row", 5_000, INSERT, baseline="insert")
 _WAIT: Final = Workload("effect-200ms", "", 4_000, INSERT, 0.2, baseline="effect-200ms")
 _EMPTY: Final = Workload("no-op", "does nothing", 12_000, baseline="no-op", pgqueuer_batch=500)
+LONE: Final = replace(_INSERT, name="lone", events=30, is_lone=True, baseline="lone", has_goal=True, seconds_max=45)
+DJANGO: Final = Workload(
+    "django", "calls Django's `update_or_create`", 200, INSERT, is_django=True, baseline="django", seconds_max=45
+)
 COMPARED: Final = (
+    LONE,
     replace(_INSERT, has_goal=True),
     replace(
         _INSERT, name="commit-each", description="the same, one transaction per event", events=2_000, commits_each=True
@@ -79,6 +93,7 @@ COMPARED: Final = (
     replace(
         _INSERT, name="batch", description="inserts a batch with COPY", events=12_000, is_batch=True, has_goal=True
     ),
+    DJANGO,
     Workload(
         "hot-counters", f"inserts, and updates one of {COUNTERS} counters", 3_000, INCREMENT, baseline="hot-counters"
     ),

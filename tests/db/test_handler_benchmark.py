@@ -1,5 +1,6 @@
 """The handler benchmark counts what the database holds, and refuses wrong results."""
 
+import sys
 from contextlib import ExitStack
 
 import psycopg
@@ -10,12 +11,23 @@ from benchmarks.handlers.workloads import SCHEMA, WORKLOADS
 from benchmarks.hosting import SystemFailed
 
 
-@pytest.mark.parametrize(("name", "events"), [("failing-5%", 40), ("memory-http", 2)])
+@pytest.mark.parametrize(("name", "events"), [("failing-5%", 40), ("memory-http", 2), ("django", 20)])
 def test_one_worker_drains_backlog_after_backlog(empty_database, name, events):
     """Each turn verifies its rows, and events whose handler raises are not left for the next."""
     with ExitStack() as stack:
         worker = Drainer(stack, empty_database.dsn, WORKLOADS[name], SEAPOST)
         assert all(worker.drain(events).value > 0 for _ in range(2))
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the CPU clocks of other processes")
+def test_lone_events_share_no_transaction(empty_database):
+    """Their figure is the CPU time of the worker and its sessions."""
+    with ExitStack() as stack:
+        worker = Drainer(stack, empty_database.dsn, WORKLOADS["lone"], SEAPOST)
+        sample = worker.trickle(5)
+        assert worker.queue.execute("select count(distinct xmin::text) from effect").fetchone() == (5,)
+    assert min(sample.server_us, sample.client_us) > 0
+    assert sample.value == sample.server_us + sample.client_us
 
 
 @pytest.mark.parametrize(

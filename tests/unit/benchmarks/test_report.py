@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks import capacity, contest, entrants, report
+from benchmarks import capacity, contest, entrants, headline, report
 from benchmarks.__main__ import measure, starting_point
 from benchmarks.chart import chart
 from benchmarks.components import BROKER, DISPATCHER, INBOX, OUTBOX, Usage
@@ -66,6 +66,21 @@ def test_the_page_has_cpu_beside_rates_and_names_who_did_not_run() -> None:
     assert "| oban | not run: needs Python ≥ 3.12 |" in page
 
 
+def test_the_lone_event_leads_and_django_names_its_own_rival() -> None:
+    """The lone event's figure is a time, so its goal is a ceiling."""
+    lone = {"lone": [Sample(3_000, 1_000, 2_000)] * 4, "pgqueuer": [Sample(2_000, 900, 1_100)] * 4}
+    django = {"django": [Sample(400)] * 4, "procrastinate": [Sample(200)] * 4}
+    handlers = {"django": Rounds("procrastinate", samples=django), "lone": Rounds("pgqueuer", samples=lone)}
+    results = replace(_results(), handlers=handlers)
+    first, second, *others = headline.summary(results).splitlines()[4:]
+    assert re.fullmatch(r"\| Lone event.* \| 3,000 µs \| 2,000 µs \| 1.5 × \| – \|", first)
+    assert second.startswith("| Drain, handler inserts a row |")
+    assert any("against Procrastinate | 400/s | 200/s | 2 × |" in row for row in others)
+    assert "| Seapost | 3,000 µs | 1.5 × | 1.5, 1.5 | 4 | 1,000 µs | 2,000 µs |" in report.page(results)
+    assert "| Procrastinate | as `django` | 200/s | reference |" in report.page(results)
+    assert "| ≤ 1.2 × | 1.5 × | **missed**, by 25% |" in goals_table(results)
+
+
 def test_the_chart_has_a_bar_for_each_figure() -> None:
     """Two converged ratios and their references; the three in the legend and the background are not bars."""
     assert len(re.findall(r'<rect [^>]*height="16"', chart(_results()))) == 4
@@ -98,7 +113,7 @@ def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
     assert not any("missed" in text for text in files.values())
     assert files["bench.svg"].startswith("<svg")
     assert "| 600/s | 700/s | 0.86 × | 710 µs / 300 µs |" in files["README.md"]
-    assert "1 of 9 did not converge" in files["README.md"]
+    assert "1 of 11 did not converge" in files["README.md"]
     assert "empty handler" not in files["README.md"]
     assert re.findall("above|stale|below", files["README.md"]) == ["above", "below"]
 

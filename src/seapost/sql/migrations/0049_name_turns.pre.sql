@@ -1,4 +1,4 @@
--- Purpose: the latest event of each name that an open transaction holds. No row is ever committed (docs/decisions/0039).
+-- Purpose: the latest event of each name that an open transaction holds. No row is committed (docs/decisions/0039).
 
 create table seapost.name_turn (
     transaction_id xid8 not null default pg_current_xact_id(),

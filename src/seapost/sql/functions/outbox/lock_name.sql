@@ -1,6 +1,6 @@
 -- Purpose: locks a name until the transaction ends, and returns its latest event, or null. An unused name goes to
--- `p_event_id`, if that is given. Later calls read name_turn, because each write to the unique index of names would pass
--- every row version that this transaction has left there.
+-- `p_event_id`, if that is given. Later calls read name_turn, because each write to the unique index of names would
+-- pass every row version that this transaction has left there.
 -- Locks: the name.
 -- Errors: 40001 above READ COMMITTED when a concurrent transaction has used the name.
 create or replace function seapost.outbox_lock_name(p_name text, p_event_id uuid)

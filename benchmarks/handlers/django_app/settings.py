@@ -1,0 +1,16 @@
+"""The same settings for both systems, except for the queue's app."""
+
+import os
+
+from psycopg.conninfo import conninfo_to_dict
+
+_options = conninfo_to_dict(os.environ["BENCH_DSN"])
+DATABASES = {
+    "default": {
+        "ENGINE": "django.db.backends.postgresql",
+        "NAME": _options.pop("dbname"),
+        "OPTIONS": _options,
+        "CONN_MAX_AGE": None,  # by default, Procrastinate would reconnect for every job
+    }
+}
+INSTALLED_APPS = [os.environ["BENCH_DJANGO_APP"], "benchmarks.handlers.django_app"]
