@@ -70,41 +70,70 @@ not_in_nav: |
 
 nav:
   - Home: index.md
-  - Tutorials:
-      - tutorials/first-delivery.md
-      - tutorials/two-services.md
-      - tutorials/first-consumer-over-http.md
-      - tutorials/first-projection.md
-      - tutorials/bill-llm-usage.md
-  - Guides:
-      - guides/append.md
-      - guides/routing.md
-      - guides/consumers.md
-      - guides/ordering.md
-      - guides/webhooks.md
-      - guides/streams.md
-      - guides/nats.md
-      - guides/runtime.md
-      - guides/projections.md
-      - guides/testing.md
-      - guides/migrate-an-outbox.md
-      - guides/extending.md
-  - Operations:
-      - operations/production.md
-      - operations/postgresql.md
-      - operations/console.md
-      - operations/diagnosis.md
-      - operations/monitoring.md
-      - operations/redelivery.md
-      - operations/upgrades.md
-      - operations/backup.md
-      - operations/retention.md
-  - Concepts:
-      - concepts/lifecycle.md
-      - concepts/guarantees.md
-      - concepts/security.md
+  - Basics:
+      - basics/define.md
+      - basics/append.md
+      - basics/handle.md
+      - basics/retry.md
+      - basics/test.md
+      - basics/deploy.md
+  - guides/fastapi.md
+  - guides/django.md
+  - guides/slow-work.md
+  - guides/scheduling.md
+  - guides/tenants.md
+  - From a job queue: guides/from-a-job-queue.md
+  - Advanced:
+      - Guides:
+          - guides/append.md
+          - guides/consumers.md
+          - guides/testing.md
+          - guides/routing.md
+          - guides/runtime.md
+          - guides/ordering.md
+          - guides/webhooks.md
+          - guides/streams.md
+          - guides/nats.md
+          - guides/projections.md
+          - guides/migrate-an-outbox.md
+          - guides/extending.md
+      - Tutorials:
+          - tutorials/first-delivery.md
+          - tutorials/two-services.md
+          - tutorials/first-consumer-over-http.md
+          - tutorials/first-projection.md
+          - tutorials/bill-llm-usage.md
+      - Operations:
+          - operations/production.md
+          - operations/postgresql.md
+          - operations/console.md
+          - operations/diagnosis.md
+          - operations/monitoring.md
+          - operations/redelivery.md
+          - operations/upgrades.md
+          - operations/backup.md
+          - operations/retention.md
+      - Concepts:
+          - concepts/lifecycle.md
+          - concepts/guarantees.md
+          - concepts/security.md
+      - Benchmarks:
+          - benchmarks/results.md
+          - benchmarks/scaling.md
+          - benchmarks/method.md
+      - Verification: verification/testing.md
+      - Design:
+          - decisions/index.md
+          - spec/delivery.md
+          - spec/projections.md
+          - spec/orbit.md
+          - spec/oceanway.md
+          - spec/verification.md
+          - spec/field-cases.md
+          - spec/by-design.md
   - Reference:
       - Python API: reference/python.md
+      - reference/events.md
       - CLI: reference/cli.md
       - Settings: reference/settings.md
       - SQL: reference/sql-functions.md
@@ -112,11 +141,6 @@ nav:
       - Errors: reference/errors.md
       - Metrics and logs: reference/metrics.md
       - reference/glossary.md
-  - Benchmarks:
-      - benchmarks/results.md
-      - benchmarks/scaling.md
-      - benchmarks/method.md
-  - Verification: verification/testing.md
   - Orbit:
       - Overview and tutorial: orbit/overview.md
       - orbit/sdk.md
@@ -136,12 +160,3 @@ nav:
       - oceanway/billing.md
       - oceanway/operations.md
       - CLI: reference/oceanway-cli.md
-  - Design:
-      - decisions/index.md
-      - spec/delivery.md
-      - spec/projections.md
-      - spec/orbit.md
-      - spec/oceanway.md
-      - spec/verification.md
-      - spec/field-cases.md
-      - spec/by-design.md

@@ -80,7 +80,7 @@ def python_api() -> Iterator[str]:
         for name, member in _members(path).items():
             yield f"\n### {name}"
             if get_origin(member) is Annotated:
-                yield "\nA field type for [events](../guides/append.md)."
+                yield "\nA field type for [events](events.md#field-types)."
             else:
                 yield from _member(member)
 

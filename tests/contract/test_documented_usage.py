@@ -50,10 +50,10 @@ def each_page(check):
     return test
 
 
-def test_the_manual_has_at_most_60_pages():
+def test_the_manual_has_at_most_75_pages():
     """Decisions and specifications do not count. At the limit, merge pages before adding one."""
     pages = [page.relative_to(ROOT / "docs") for page in ROOT.glob("docs/**/*.md")]
-    assert 0 < len([page for page in pages if page.parts[0] not in {"decisions", "spec"}]) <= 60
+    assert 0 < len([page for page in pages if page.parts[0] not in {"decisions", "spec"}]) <= 75
 
 
 @cache

@@ -15,13 +15,15 @@ import seapost
 from seapost.database.embedded import EmbeddedServer
 from seapost.testing import FakeConsumer, run_until_idle
 from tests.kit.database import TestDatabase, open_directory
-from tests.kit.documents import ROOT, PageRun, pages_with_code
+from tests.kit.documents import BASICS, ROOT, PageRun, pages_with_code
 from tests.kit.kernel import Kernel
 
 ORDERS: Final = "create table public.orders (id text primary key, total numeric not null)"
 
 DOCUMENTS: Final = ROOT / "docs"
-RUNNABLE: Final = set(pages_with_code()) - {DOCUMENTS / "tutorials" / "two-services.md"}  # see test_two_services.py
+# These run in test_basics.py and test_two_services.py.
+ELSEWHERE: Final = {*BASICS, DOCUMENTS / "guides" / "testing.md", DOCUMENTS / "tutorials" / "two-services.md"}
+RUNNABLE: Final = set(pages_with_code()) - ELSEWHERE
 ORBIT: Final = DOCUMENTS / "orbit" / "overview.md"
 TUTORIALS: Final = sorted(page for page in RUNNABLE if page.is_relative_to(DOCUMENTS / "tutorials") or page == ORBIT)
 BACKUP: Final = DOCUMENTS / "operations" / "backup.md"

@@ -42,7 +42,10 @@ from tests.kit.serving import free_port
 
 ROOT: Final = Path(__file__).resolve().parents[2]
 BIN: Final = os.environ.get("SEAPOST_TEST_BIN") or Path(sys.executable).parent
-PORTS_IN_TEXT: Final = ("8700", "8701")
+BASICS: Final = tuple(
+    ROOT / "docs" / "basics" / f"{name}.md" for name in ("define", "append", "handle", "retry", "test", "deploy")
+)
+PORTS_IN_TEXT: Final = ("8700", "8701", "9100")
 COMMAND_SECONDS_MAX: Final = 90
 STOP_SECONDS_MAX: Final = 45
 REPEAT_SECONDS_MAX: Final = 90.0
@@ -126,6 +129,10 @@ class PageRun:
             except Exception as error:
                 error.add_note(f"{self.page.relative_to(ROOT)}, line {block.line}")
                 raise
+
+    def command(self, text: str) -> None:
+        """Run a command of the test's own in the page's folder and environment."""
+        self._command(text, "")
 
     def _run(self, block: Block) -> None:
         text = self._with_free_ports(block.text)
