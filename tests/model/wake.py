@@ -109,24 +109,29 @@ class WakeWorld:
             if self.rules.polls:
                 yield Step((name, "is woken by its timer"), _with(state, index, awake))
         else:
-            yield self._claim(state, index, dispatcher)
+            yield from self._claim(state, index, dispatcher)
         if self.rules.sweeps and not dispatcher.sweep:
             yield Step((name, "owes a sweep"), _with(state, index, dispatcher._replace(sweep=True)))
 
     @staticmethod
-    def _claim(state: State, index: int, dispatcher: Dispatcher) -> Step[State]:
+    def _claim(state: State, index: int, dispatcher: Dispatcher) -> Iterator[Step[State]]:
         name = DISPATCHERS[index]
         how = "sweeps" if dispatcher.sweep else "claims above the hint"
         for number, stage in enumerate(state.events):
             if stage is Stage.READY and (dispatcher.sweep or number >= dispatcher.low):
                 done = _at(state, number, Stage.DONE)
                 busy = dispatcher._replace(declared=False, sweep=False, low=number)
-                return Step((name, how, f"and gets event {number + 1}"), _with(done, index, busy))
+                yield Step((name, how, f"and gets event {number + 1}"), _with(done, index, busy))
+                if dispatcher.connected and Stage.READY not in state.events[number + 1 :]:
+                    idle = busy._replace(declared=dispatcher.declared, waits=True)
+                    yield Step((name, how, f"and gets the lone event {number + 1}"), _with(done, index, idle))
+                return
         rested = dispatcher._replace(sweep=False)
         taken = any(other.declared for other in state.dispatchers)
         if dispatcher.connected and not taken:
-            return Step((name, how, "in vain and declares sleep"), _with(state, index, rested._replace(declared=True)))
-        return Step((name, how, "in vain and waits"), _with(state, index, rested._replace(waits=True)))
+            yield Step((name, how, "in vain and declares sleep"), _with(state, index, rested._replace(declared=True)))
+        else:
+            yield Step((name, how, "in vain and waits"), _with(state, index, rested._replace(waits=True)))
 
     @staticmethod
     def _mishaps(state: State, index: int, dispatcher: Dispatcher) -> Iterator[Step[State]]:
