@@ -1,0 +1,103 @@
+# Runs each part of .ci/run as a job, on each Python that the classifiers in pyproject.toml name.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+    inputs:
+      full:
+        description: Run with FULL=1, as a release requires
+        type: boolean
+        default: false
+
+permissions:
+  contents: read
+
+env:
+  FULL: ${{ inputs.full && '1' || '' }}
+  PYTHON: python # the job's own; .ci/run would otherwise prefer /usr/bin/python3
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  plan:
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    outputs:
+      parts: ${{ steps.list.outputs.parts }}
+      pythons: ${{ steps.list.outputs.pythons }}
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - name: List the parts and the Python versions
+        id: list
+        run: |
+          parts=$(.ci/run --list | grep -vx trace | jq -Rnc '[inputs]')
+          pythons=$(grep -oP 'Programming Language :: Python :: \K3\.\d+' pyproject.toml | jq -Rnc '[inputs]')
+          printf 'parts=%s\npythons=%s\n' "$parts" "$pythons" >>"$GITHUB_OUTPUT"
+
+  part:
+    name: ${{ matrix.part }} (${{ matrix.python }})
+    needs: plan
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ${{ fromJSON(needs.plan.outputs.pythons) }}
+        part: ${{ fromJSON(needs.plan.outputs.parts) }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    # Debian 12 packages PostgreSQL 15 and every program that .ci/run installs, which it does only as root.
+    container:
+      image: python:${{ matrix.python }}-bookworm
+      options: --init --shm-size=2g # reap the processes that tests kill; PostgreSQL needs more than the default 64 MB
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - name: Let root use git in the runner's checkout
+        run: git config --system --add safe.directory '*'
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 22
+      - name: Install PostgreSQL 15
+        if: matrix.part == 'pg'
+        run: apt-get update && apt-get install --yes --no-install-recommends postgresql-15
+      - run: .ci/run "$PART"
+        env:
+          PART: ${{ matrix.part }}
+      - name: Keep a suite's results for the trace
+        uses: actions/upload-artifact@v6
+        with:
+          name: trace-${{ matrix.python }}-${{ matrix.part }}
+          path: build/trace-*.json
+          if-no-files-found: ignore
+
+  trace:
+    name: trace (${{ matrix.python }})
+    needs: [plan, part]
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ${{ fromJSON(needs.plan.outputs.pythons) }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: ${{ matrix.python }}
+      - uses: actions/download-artifact@v7
+        with:
+          pattern: trace-${{ matrix.python }}-*
+          merge-multiple: true
+          path: build
+      - name: Date the results after the checkout, so that make does not run the suites again
+        run: touch --no-create build/trace-*.json
+      - run: .ci/run trace
