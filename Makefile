@@ -95,6 +95,7 @@ lock: $(UV) ## Regenerate the pinned, hashed requirement files (UPGRADE=--upgrad
 		--constraint requirements/dev.txt pyproject.toml requirements/platforms.in -o requirements/runtime.txt
 	@$(UV_COMPILE) $(UPGRADE) --no-deps requirements/demo.in -o requirements/demo.txt
 	@$(UV_COMPILE) $(UPGRADE) requirements/bench.in -o requirements/bench.txt
+	@$(UV_COMPILE) $(UPGRADE) requirements/twine.in -o requirements/twine.txt
 	@$(UV_COMPILE) $(UPGRADE) --group build pyproject.toml requirements/providers.in -o requirements/providers.txt
 	@$(UV_COMPILE) $(UPGRADE) $(addprefix --extra ,console embedded litellm stripe) --group build \
 		pyproject.toml requirements/gateway.in -o requirements/gateway.txt

@@ -54,6 +54,14 @@ $(GATEWAY)/.installed: requirements/gateway.txt pyproject.toml | $(BIN)/python
 	@$(GATEWAY)/bin/pip -qq install --no-deps --no-build-isolation --editable .
 	@touch $@
 
+TWINE := build/twine
+
+$(TWINE)/.installed: requirements/twine.txt | $(BIN)/python
+	@echo "setting up $(TWINE)"
+	@$(BIN)/python -m venv --clear --without-pip $(TWINE)
+	@$(PIP) --python $(TWINE)/bin/python install --no-compile --require-hashes --no-deps --only-binary :all: -r $<
+	@touch $@
+
 # The comparison systems run on Seapost's own interpreter; the benchmarks refuse any other.
 RIVALS := build/bench-venv
 RIVALS_DONE := $(dir $(RIVALS)).rivals
@@ -91,7 +99,7 @@ test-pgbouncer: venv ##verify Run append, inbox and dispatcher through PgBouncer
 test-lowest: $(LOWEST)/.installed ##verify Run a selection of the tests with the declared minimum of every dependency
 	@$(TEST_ENV) $(LOWEST)/bin/python -m pytest -n $(WORKERS) -m 'not alone' $(PYTEST_ARGS) $(LOWEST_TESTS)
 
-test-install: venv ##verify Install from a wheel and a git URL, then run the first tutorial and `seapost demo` there
+test-install: venv $(TWINE)/.installed ##verify Build and check dist/, install the wheel, the sdist and a git URL, and run the first tutorial or `seapost demo` on each
 	@.ci/install
 
 build/axe/.installed:

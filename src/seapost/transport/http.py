@@ -23,6 +23,7 @@ from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
 from seapost.model.causes import ROLLED_BACK, SENT, STALLED
 from seapost.model.delivery import Claim
 from seapost.model.errors import AddressRefused, ContractError, InvalidSetting
+from seapost.model.extras import require_extras
 from seapost.model.failure import Blame, Failure
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
@@ -109,7 +110,7 @@ class HttpTransport:
         url: where the receiver listens; without a path, the standard path is used.
         signer: signs a token for each call; None sends no token, for receivers that are protected otherwise.
         policy: where the transport may connect to; by default the public Internet only.
-        transport: replaces the network, for a receiver inside the process.
+        transport: replaces the network, for a receiver inside the process. It needs the `httpx` extra.
         proxy: the URL of an HTTP proxy. Environment variables are ignored.
 
     Raises:
@@ -147,6 +148,7 @@ class HttpTransport:
                 proxy=proxy,
             )
         else:
+            require_extras("HttpTransport(transport=...)", "httpx")
             from seapost.transport.http_supplied import SuppliedClient  # noqa: PLC0415 - loads httpx
 
             self._client = SuppliedClient(transport)
