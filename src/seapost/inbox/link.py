@@ -75,6 +75,7 @@ class Link:
         """Call before the connection goes back to its pool; whether it may be used again."""
         with self._lock:
             was_interrupted, self._is_released = self._is_released, True
+            self.evict = None  # it refers to this link, and only the garbage collector would free the cycle
         return not (was_interrupted or self.monitor.discard)
 
     async def interrupt(self) -> None:
@@ -82,7 +83,7 @@ class Link:
         with self._lock:
             if self._is_released:
                 return
-            self._is_released = True
+            self._is_released, evict = True, self.evict
         connection: Any = self.connection
         with suppress(Exception):  # the connection may be closed already
             if isinstance(self.connection, Connection | AsyncConnection):
@@ -90,9 +91,9 @@ class Link:
             else:
                 self.closing = asyncio.create_task(connection.close(timeout=CANCEL_SECONDS))
                 await self.closing
-        if self.evict is not None:
+        if evict is not None:
             with suppress(Exception):
-                await self.evict()
+                await evict()
 
     async def wait_closed(self) -> None:
         """Call before terminating an asyncpg connection, which would drop the cancel request of `interrupt`.
