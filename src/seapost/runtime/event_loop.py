@@ -10,6 +10,7 @@ from collections.abc import Coroutine
 from enum import StrEnum
 from importlib.util import find_spec
 from threading import Timer, current_thread, main_thread
+from time import thread_time
 from typing import Any, Final, TypeVar
 
 from seapost.telemetry.catalog import LogEvent
@@ -18,6 +19,9 @@ from seapost.telemetry.sink import SINK
 CLEANUP_SECONDS: Final = 5.0
 YOUNG_OBJECTS: Final = 50_000
 """Threshold of the garbage collector. At Python's default it traverses each batch in flight several times."""
+COLLECT_SECONDS: Final = 30.0
+"""Light traffic takes hours to reach that threshold, and meanwhile reference cycles keep all that they refer to."""
+PAUSE_PER_COLLECTION: Final = 1_000
 
 ResultT = TypeVar("ResultT")
 
@@ -37,9 +41,11 @@ def run_worker(main: Coroutine[Any, Any, ResultT], loop: Loop) -> ResultT:
     timers: list[Timer] = []
 
     async def bounded() -> ResultT:
+        collector = asyncio.create_task(_collect_garbage())
         try:
             return await main
         finally:
+            collector.cancel()
             timers.append(exit_after(CLEANUP_SECONDS, "a handler's task or thread did not end"))
 
     thresholds = gc.get_threshold()
@@ -69,6 +75,16 @@ def exit_after(seconds: float, reason: str) -> Timer:
     timer.daemon = True
     timer.start()
     return timer
+
+
+async def _collect_garbage() -> None:
+    """Collect at intervals, in a thousandth of the time at most."""
+    seconds = 0.0
+    while gc.isenabled():
+        await asyncio.sleep(max(COLLECT_SECONDS, PAUSE_PER_COLLECTION * seconds))
+        started_at = thread_time()
+        gc.collect()
+        seconds = thread_time() - started_at
 
 
 def _is_asyncio_untouched() -> bool:
