@@ -13,6 +13,7 @@ import seapost
 from seapost.inbox.scheduling.workers import Workers
 from seapost.store.schedules import Stored
 from tests.kit.drivers.django_drivers import add_database, connections
+from tests.kit.eventually import eventually_async
 
 from seapost.adapters.django import DjangoTransactions  # isort: skip - after Django's settings
 
@@ -65,3 +66,20 @@ async def test_a_lost_connection_fails_one_call_and_the_query_log_stays_empty(da
     await call()
     await workers.aclose()
     assert [logged for logged, _ in seen] == [0] * 3
+
+
+@pytest.mark.parametrize("has_adapter", [False, True])
+async def test_an_idle_thread_closes_its_connection_as_it_ends(alias, has_adapter, monkeypatch):
+    """Although `CONN_MAX_AGE` would keep it. One thread stays for the next event, with its connection."""
+    monkeypatch.setattr("seapost.inbox.scheduling.workers.RETIRE_SECONDS", 0.001)
+    workers = Workers(seapost.Inbox("any", transactions=DjangoTransactions(alias) if has_adapter else None))
+    opened = []
+
+    async def work():
+        connections[alias].ensure_connection()
+        opened.append(connections[alias].connection)
+
+    assert await asyncio.gather(*(workers.start(work, is_async=False) for _ in range(3))) == [None] * 3
+    await eventually_async(lambda: sum(one.closed for one in opened) == 2)
+    await workers.aclose()
+    await eventually_async(lambda: all(one.closed for one in opened))

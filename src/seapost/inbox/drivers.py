@@ -22,15 +22,15 @@ CONCURRENCY: Final = 16
 Known = tuple[Mapping[UUID, KnownReceipt], datetime]
 """The receipts that were there before, by event, and the `committed_at` of the new ones."""
 
-CLEAN_UPS: Final[set[Callable[[bool], None]]] = set()
-"""What the frameworks of this process do between requests. The argument says whether the code before has failed."""
+CLEAN_UPS: Final[set[Callable[[bool, bool], None]]] = set()
+"""What the frameworks of this process do between requests. They take the arguments of `clean_up`."""
 
 
-def clean_up(*, has_failed: bool) -> None:
+def clean_up(*, has_failed: bool = False, is_thread_ending: bool = False) -> None:
     """Call in the thread or task that has just run application code of any kind, with or without an adapter."""
     for one in CLEAN_UPS:
         with suppress(Exception):  # a connection that cannot be closed fails its next use, which is logged
-            one(has_failed)
+            one(has_failed, is_thread_ending)
 
 
 class Opened(Protocol):

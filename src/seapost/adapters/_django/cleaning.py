@@ -20,8 +20,10 @@ def keep_connections() -> None:
     _thread.is_keeping = True
 
 
-def between_calls(has_failed: bool) -> None:  # noqa: FBT001 - a callback
-    """Empty the query log, and close the connections that are broken or too old."""
+def between_calls(has_failed: bool, is_thread_ending: bool) -> None:  # noqa: FBT001 - a callback
+    """Empty the query log, and close the connections that are broken, too old or about to lose their thread."""
+    if is_thread_ending:
+        connections.close_all()
     try:
         asyncio.get_running_loop()
     except RuntimeError:

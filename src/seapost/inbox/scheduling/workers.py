@@ -1,7 +1,7 @@
 """Runs application code in tasks and daemon threads, and keeps count of the calls that never came back.
 
 Python cannot stop a thread, and `concurrent.futures` joins its threads at exit, so one hung handler would keep the
-process alive. These threads are started on demand and can be abandoned.
+process alive. These threads are started on demand, end when they are not needed, and can be abandoned.
 """
 
 from __future__ import annotations
@@ -23,6 +23,8 @@ from seapost.inbox.inbox import Inbox
 from seapost.model.errors import SeapostError
 
 IDLE_SECONDS: Final = 0.25
+RETIRE_SECONDS: Final = 60.0
+"""A thread ends after so long without work, unless it is the one that the next call would get."""
 CLOSE_SECONDS: Final = 1.0
 """How long closing an inbox waits for handlers; the dispatcher or receiver has drained before."""
 ABANDONED_MAX: Final = 512
@@ -54,7 +56,8 @@ class Workers:
         ended: Ended = asyncio.get_running_loop().create_future()
         if not self._idle:
             queue: _Queue = SimpleQueue()
-            thread = Thread(target=self._serve, args=(queue,), name=f"seapost-inbox-{self._name}", daemon=True)
+            serve = partial(self._serve, queue, ended.get_loop())
+            thread = Thread(target=serve, name=f"seapost-inbox-{self._name}", daemon=True)
             try:
                 thread.start()
             except RuntimeError as error:  # the operating system allows no more threads
@@ -103,8 +106,8 @@ class Workers:
         if not self._per_event[event_id]:
             del self._per_event[event_id]
 
-    def _serve(self, queue: _Queue) -> None:
-        while (job := self._next(queue)) is not None:
+    def _serve(self, queue: _Queue, loop: asyncio.AbstractEventLoop) -> None:
+        while (job := self._next(queue, loop)) is not None:
             work, ended = job
             error = run_blocking(_caught(work))
             with suppress(RuntimeError):  # the loop was closed meanwhile
@@ -113,14 +116,26 @@ class Workers:
         if self._adapter is not None:
             with suppress(Exception):
                 self._adapter.retire()
+        clean_up(is_thread_ending=True)
 
-    def _next(self, queue: _Queue) -> tuple[Work, Ended] | None:
+    def _next(self, queue: _Queue, loop: asyncio.AbstractEventLoop) -> tuple[Work, Ended] | None:
         if self._adapter is not None:
             with suppress(Empty):
                 return queue.get(timeout=IDLE_SECONDS)
             with suppress(Exception):  # a connection that fails to close fails the next transaction, which logs it
                 self._adapter.idle()
-        return queue.get()
+        while True:
+            with suppress(Empty):
+                return queue.get(timeout=RETIRE_SECONDS)
+            with suppress(RuntimeError):  # the loop was closed meanwhile
+                loop.call_soon_threadsafe(self._retire, queue)
+
+    def _retire(self, queue: _Queue) -> None:
+        """Only the loop knows whether it has just given this thread more work."""
+        if queue in self._idle[:-1]:
+            self._idle.remove(queue)
+            del self._threads[queue]
+            queue.put(None)
 
     def _ended(self, queue: _Queue, ended: Ended, error: BaseException | None) -> None:
         if queue in self._threads:
