@@ -121,6 +121,10 @@ test-gateway: $(GATEWAY)/.installed ##verify Pay by webhook and bill 1,000 calls
 slow-work: venv ##verify Run two three-minute jobs and 1,000 mails to a slow relay at the shipped settings; 4 min
 	@SEAPOST_FULL_SIZE=1 $(TEST_ENV) $(BIN)/python -m pytest -n 0 tests/e2e/test_slow_work.py
 
+memory: venv ##verify Check that a worker's memory, threads and descriptors stay flat; about an hour (EVENTS=200000, SEED=n)
+	@EVENTS=$(if $(filter file,$(origin EVENTS)),200000,$(EVENTS)) $(if $(filter file,$(origin SEED)),,SEAPOST_SEED=$(SEED)) \
+		$(BIN)/python -m tests.memory
+
 test-size: venv ##verify Check query plans with a backlog of a million deliveries
 	@SEAPOST_PLAN_ROWS=1000000 $(BIN)/python -m pytest -n 0 tests/db/test_plans_at_size.py
 
