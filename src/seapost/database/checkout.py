@@ -6,6 +6,7 @@ The only round trip is the check for a write freeze, which a pool makes at most 
 from __future__ import annotations
 
 import asyncio
+import logging
 import math
 import os
 import select
@@ -33,6 +34,15 @@ READ_ONLY_SECONDS_MAX: Final = 1.0
 FREEZE_CHECK_SECONDS: Final = 2.0
 GROWTH_MARGIN: Final = 2
 """The last connections are left to psycopg's serial growth, which runs concurrently with ours."""
+
+
+def _is_news(record: logging.LogRecord) -> bool:
+    """Drops psycopg's warning about a closed connection of ours: closing one is how these pools replace it."""
+    is_ours = any(isinstance(one, SessionState) for one in record.args or ())
+    return not (is_ours and str(record.msg).startswith("discarding closed connection"))
+
+
+logging.getLogger("psycopg.pool").addFilter(_is_news)
 
 
 class Connector:

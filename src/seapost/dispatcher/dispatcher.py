@@ -207,7 +207,7 @@ class Dispatcher:
 
     async def _watch(self) -> None:
         """Publish the gauges that change without an event, such as overdue loops and a lost listener."""
-        connected: bool | None = None
+        session: int | None = None
         pause = WATCH_SECONDS / 64  # most changes happen during startup
         with self._context.metrics.reading() as reading:
             while True:
@@ -216,9 +216,9 @@ class Dispatcher:
                     gauges.breaker(loop.settings.name, loop.breaker.state)
                 gauges.healthy("dispatcher", not self.obstacles())
                 if self._listener is not None:
-                    was_connected, connected = connected, self._listener.connected
-                    gauges.listener(connected)
-                    if was_connected and not connected:
+                    earlier, session = session, self._listener.connections if self._listener.connected else None
+                    gauges.listener(session is not None)
+                    if earlier not in (None, session):  # also if it has reconnected meanwhile
                         _LOG.warning(LogEvent.LISTENER_LOST, reason=self._listener.last_error)
                 reading.publish(gauges, SLACK_SECONDS)
                 await asyncio.sleep(pause := min(2 * pause, WATCH_SECONDS))

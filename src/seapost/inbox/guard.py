@@ -37,7 +37,7 @@ class DatabaseTraits:
     Attributes:
         parameters: compared before and after the handlers.
         has_subtransactions: a function has an EXCEPTION block, so any statement may open a subtransaction.
-        hides_changes: a function or trigger has changed a parameter, so values must be compared before each COMMIT.
+        hides_changes: a function or trigger changes a parameter, so values must be compared before each COMMIT.
         hide_lock_waits: event classes whose batch handler could catch the short lock timeout, and so runs without it.
     """
 
@@ -51,6 +51,7 @@ class DatabaseTraits:
         """Read the catalog, unless that was done recently."""
         if monotonic() - self._inspected_at > INSPECT_EVERY_SECONDS:
             names, self.has_subtransactions = await store.inspect(connection)
+            self.hides_changes |= bool(names)
             self.watch(names)
             self._inspected_at = monotonic()
 

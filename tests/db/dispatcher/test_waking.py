@@ -110,6 +110,21 @@ async def test_a_killed_listener_costs_only_the_poll_interval(database: TestData
             await eventually_async(lambda made=made: listener.connections > made)
 
 
+async def test_a_listener_that_reconnects_at_once_still_warns(database, capsys):
+    """The loss is logged although no look at the listener has found it disconnected."""
+    log = []
+    async with serving(database, (QUICK, ScriptedTransport())) as service:
+        listener = service.dispatcher.listener
+        await eventually_async(lambda: listener.process_id)
+
+        def warned():
+            log.append(capsys.readouterr().err)
+            listener._connections += 1  # as after a reconnection between two looks
+            return "listener.lost" in "".join(log)
+
+        await eventually_async(warned, what="the warning")
+
+
 @pytest.mark.req("F72")
 async def test_a_reconnected_listener_sweeps(database: TestDatabase, lean_kernel: Kernel) -> None:
     """With polls a minute apart, what was appended in the gap is found when the listener is back."""

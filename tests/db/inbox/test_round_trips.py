@@ -138,3 +138,17 @@ async def test_statements_that_another_user_of_the_pool_deallocated_are_prepared
             assert isinstance(await deliver(INSERT), Acknowledged)
             await elsewhere("deallocate all")
     assert lean_kernel.count("inbox_receipt") == 3
+
+
+async def test_an_audit_trigger_costs_no_connection_and_a_replaced_one_no_warning(handling, lean_kernel, caplog):
+    """A function that sets a custom parameter is known beforehand. A temporary table needs a new connection."""
+    lean_kernel.run(
+        "create table public.backends (pid int default pg_backend_pid());"
+        "create function public.audit() returns text language sql as $$ select set_config('app.actor', 'a', true) $$"
+    )
+    note = "insert into backends default values"
+    async with handling() as (deliver, _):
+        for steps in ([note, "select audit()"], [note, "create temporary table scratch ()"], [note]):
+            assert isinstance(await deliver(*steps), Acknowledged)
+    assert lean_kernel.value("select count(distinct pid) from public.backends") == 2
+    assert [record.getMessage() for record in caplog.records if record.name == "psycopg.pool"] == []

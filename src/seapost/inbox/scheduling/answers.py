@@ -9,7 +9,14 @@ from typing import Final
 from seapost.database.sqlstates import is_unavailable
 from seapost.inbox.deciding import RevisionAwaited
 from seapost.inbox.examine import Accepted, Refused
-from seapost.inbox.failures import HandlerFailed, HandlerTimedOut, TransactionLost, outcome_of
+from seapost.inbox.failures import (
+    HandlerFailed,
+    HandlerTimedOut,
+    LockWaitHidden,
+    StateChanged,
+    TransactionLost,
+    outcome_of,
+)
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receipts import ConsumerReceiptWriter
 from seapost.inbox.scheduling.backlog import Call, Pending
@@ -101,7 +108,7 @@ class Answers:
     def split(self, delivery: IncomingDelivery | None, error: BaseException, events: int) -> None:
         """Log why a shared transaction was rolled back; the error may not recur when its events run again."""
         fields = {"consumer": self.inbox.name} if delivery is None else self._fields(delivery)
-        log = _log.info if isinstance(_cause(error), Retry) else _log.warning
+        log = _log.info if isinstance(_cause(error), Retry | LockWaitHidden | StateChanged) else _log.warning
         log(LogEvent.BATCH_SPLIT, events=events, exc_info=_cause(error), **fields)
 
     def sharing_stopped(self, item: Accepted, reason: str) -> None:
