@@ -87,7 +87,7 @@ with engine.connect() as connection:
 """
 MORE_TESTS = """
 from app import db, receiving
-from app.events import credits
+from app.inbox import credits
 from app.models import Credit
 
 
@@ -100,7 +100,7 @@ def test_the_handler(session):
 def test_that_commits(engine):
     db.sessions.configure(bind=engine)
     client.post("/users", json={"email": "ada@example.com"})
-    with db.sessions() as session, patch("app.events.send_mail") as send_mail:
+    with db.sessions() as session, patch("app.inbox.send_mail") as send_mail:
         for _ in range(2):
             run_until_idle(session, mail)
             session.commit()
