@@ -63,7 +63,7 @@ class AppendOutsideTransaction(SeapostError):
 
 
 class NoActiveDeliverySet(SeapostError):
-    """No delivery set is active in this database; run `seapost routes apply` first."""
+    """No delivery set is active in this database; run `seapost migrate --app APP` first."""
 
     sqlstate = "SP001"
 
