@@ -11,7 +11,7 @@ from typing import Final
 import psycopg
 
 from benchmarks import entrants, meters
-from benchmarks.handlers.measure import DRAIN_SECONDS_MAX, SEAPOST, SUCCEEDED, verify
+from benchmarks.handlers.measure import ANALYZE, DRAIN_SECONDS_MAX, SEAPOST, SUCCEEDED, verify
 from benchmarks.handlers.workers import Workers, missing_broker
 from benchmarks.handlers.workloads import SCHEMA, WORKLOADS
 from benchmarks.hosting import Hosted, SystemFailed
@@ -96,7 +96,8 @@ class _Pipeline:
         self._dispatcher = self._workers.start_seapost(broker_nodes=BROKER_NODES)
         self._producer = stack.enter_context(Hosted(entrants.SEAPOST))
         self._producer.call("setup", dsn=outbox, install=False)
-        self._workers.append_seapost(self._outbox, warm_up)
+        self._workers.append_seapost(self._outbox, range(warm_up))
+        _ = self._outbox.execute(ANALYZE[SEAPOST])
         self._appended = warm_up
         self._wait()
 
