@@ -123,7 +123,10 @@ class NatsListener:
                     pulled = await subscription.fetch(1, timeout=PULL_SECONDS)
                 except TimeoutError:
                     if connection.is_open and time.monotonic() - checked_at > CHECK_SECONDS:
-                        await self._stream.ensure_consumer()
+                        try:
+                            await self._stream.ensure_consumer()
+                        except TimeoutError:  # a busy machine may have paused this process or the server
+                            await self._stream.ensure_consumer()
                         checked_at = time.monotonic()
                     await asyncio.sleep(0.01)  # the client also reports a refused pull as a timeout, at once
                     continue
