@@ -53,7 +53,7 @@ class ReceiptCheck:
         self.task: asyncio.Task[Retryable | None] | None = None
         self._is_due = True
         self._is_ordered = True  # until the first check reads the setting
-        self._has_warned = False
+        self._has_warned = self._has_failed = False
         self._started_at = self._checked_at = self._answered_at = -math.inf
         self._earlier: LatestReceipt | None = None
 
@@ -100,9 +100,11 @@ class ReceiptCheck:
     async def _check(self, deadline: float, *, is_idle: bool) -> Retryable | None:
         try:
             obstacle = await self._find_loss(deadline, is_idle=is_idle)
+            self._has_failed = False
         except Exception as error:  # noqa: BLE001 - either database or the network; the check is repeated
-            _LOG.warning(LogEvent.RECEIPT_CHECK_FAILED, destination=self._destination, exc_info=error)
-            obstacle = UNANSWERED
+            if self._has_failed or not is_idle:  # a busy machine can make one check fail
+                _LOG.warning(LogEvent.RECEIPT_CHECK_FAILED, destination=self._destination, exc_info=error)
+            obstacle, self._has_failed = UNANSWERED, True
             if isinstance(error, _LookupHung) or is_exhaustion(error):
                 obstacle = replace(UNANSWERED, reference=new_reference(STALLED), failure=Failure(Blame.DISPATCHER))
         self._checked_at = self._context.clock()

@@ -66,7 +66,7 @@ class Sampler:
         self._scope = scope
         self._part = part
         self._metrics = metrics
-        self._failing: set[str] = set()
+        self._failing: dict[str, bool] = {}  # whether the failure was logged
         self._sampled = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         self._is_closed = False
@@ -127,12 +127,13 @@ class Sampler:
                 await self._collectors[name](gauges)
         except Exception as error:  # noqa: BLE001 - sampling must outlive any failure
             reading.expire()
-            if name not in self._failing:
+            is_fault = name in self._failing or not isinstance(error, TimeoutError)  # else the machine may be busy
+            if is_fault and not self._failing.get(name):
                 _log.warning(LogEvent.REFRESH_FAILED, collector=name, exc_info=error)
-            self._failing.add(name)
+            self._failing[name] = is_fault
         else:
             reading.publish(gauges, self._every_seconds + READ_SECONDS_MAX * len(self._collectors))
-            self._failing.discard(name)
+            self._failing.pop(name, None)
 
     def _flags(self, name: str) -> Gauges:
         gauges = Gauges()

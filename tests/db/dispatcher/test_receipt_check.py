@@ -2,6 +2,7 @@
 
 import asyncio
 from dataclasses import replace
+from types import SimpleNamespace
 
 import psycopg
 import pytest
@@ -75,3 +76,23 @@ async def test_a_slow_check_that_nothing_depends_on_still_ends(database, lean_ke
         await link.check.task
     assert allowed == [100, 50]
     assert lean_kernel.value("select is_lost from seapost.reconcile_state_v1('billing')")
+
+
+@pytest.mark.usefixtures("claim")
+async def test_an_idle_check_warns_only_if_its_failure_repeats(database, monkeypatch):
+    """On a busy machine a healthy consumer is sometimes late."""
+    clock, logged, answers = ManualClock(), [], iter([False, True, False, False])
+    monkeypatch.setattr(receipt_check, "_LOG", SimpleNamespace(warning=lambda event, **_: logged.append(event)))
+
+    async def lookup(_receipt, _seconds):
+        if not next(answers):
+            raise TimeoutError
+        return True
+
+    async with open_context(database, clock=clock) as context:
+        check = Link(context, Destination(QUICK, ScriptedTransport(), lookup)).check
+        for warnings in (0, 0, 0, 1):
+            clock.advance(receipt_check.IDLE_SECONDS + 1)
+            check.idle()
+            await check.task
+            assert len(logged) == warnings
