@@ -17,6 +17,7 @@ from threading import Lock
 from types import ModuleType
 from typing import Any, Final
 
+from seapost.inbox.link import Link
 from seapost.model.delivery import Claim
 from seapost.model.outcome import Outcome
 from seapost.store import delivery, handler_transaction
@@ -85,6 +86,8 @@ class Points:
         self._around(delivery, "claim", Point.CLAIM_UNSENT, Point.CLAIM_COMMITTED, only_if_result=True)
         self._around(delivery, "acknowledge", Point.SETTLE_UNSENT, Point.SETTLE_COMMITTED)
         self._around(handler_transaction, "finish", None, Point.RECEIPT_WRITTEN)
+        if self._trap is not None and self._trap.point is Point.RECEIPT_WRITTEN:
+            Link.may_commit = False  # otherwise a lone event has no moment between its receipt and COMMIT
 
     def _around(
         self, module: ModuleType, name: str, before: Point | None, after: Point, *, only_if_result: bool = False

@@ -113,7 +113,7 @@ class _Supervised:
     def _check_out(self, connection: BaseConnection[Any]) -> bool:
         if self.connector is None or not isinstance(connection, SessionState):
             return True
-        if not self.connector.slots.mark(connection, in_use=True) or _has_input(connection):
+        if not self.connector.slots.mark(connection, in_use=True) or has_input(connection):
             return False
         if self.connector.options.behind_pooler or not is_read_only(connection):
             return connection.opened_at > self.connector.frozen_at
@@ -285,7 +285,7 @@ class SyncPool(ConnectionPool[Connection], _Supervised):
         super().putconn(conn)
 
 
-def _has_input(connection: BaseConnection[Any]) -> bool:
+def has_input(connection: BaseConnection[Any]) -> bool:
     """An idle connection is readable when the server has terminated it or TCP keepalives have failed."""
     poller = select.poll()
     poller.register(connection.pgconn.socket, select.POLLIN)

@@ -14,6 +14,7 @@ import psycopg
 from psycopg import AsyncConnection, Connection, IsolationLevel
 from psycopg.pq import TransactionStatus
 
+from seapost.database.checkout import has_input
 from seapost.database.durability import confirmed_commit
 from seapost.database.exchange import Exchange
 from seapost.database.pool import AsyncPool, SyncPool
@@ -39,7 +40,7 @@ class Link:
     Attributes:
         connection: psycopg's or asyncpg's.
         evict: gives the pool back the slot of a connection whose handler never returns.
-        may_commit: the guard sends BEGIN with its first statement, and may send COMMIT with its last.
+        is_pipelined: the guard sends BEGIN with its first statement, and may send COMMIT with its last.
         is_committed: the server has committed; the library may still be running commit callbacks.
         closing: the close of an interrupted asyncpg connection.
     """
@@ -47,7 +48,7 @@ class Link:
     connection: AnyConnection
     monitor: StatementMonitor = field(default_factory=StatementMonitor)
     evict: Callable[[], Awaitable[None]] | None = None
-    may_commit: bool = False
+    is_pipelined: bool = False
     is_committed: bool = False
     closing: asyncio.Task[None] | None = None
     _is_released: bool = False
@@ -58,6 +59,11 @@ class Link:
         """Whether a statement is known to be running; asyncpg does not say."""
         connection = self.connection
         return isinstance(connection, Connection | AsyncConnection) and connection.pgconn.transaction_status == _ACTIVE
+
+    @property
+    def may_commit(self) -> bool:
+        """Whether COMMIT may travel with the receipt. If the session has ended, that would raise a needless doubt."""
+        return self.is_pipelined and not has_input(cast("Any", self.connection))
 
     @contextmanager
     def committing(self) -> Generator[Callable[..., None]]:
@@ -221,7 +227,7 @@ async def open_transaction_async(pool: AsyncPool, *, is_guarded: bool = False) -
 def _left_to_guard(link: Link, exchange: Exchange) -> Generator[None]:
     """Stands in for psycopg's transaction block, which would spend a round trip on BEGIN and another on COMMIT."""
     connection: Any = link.connection
-    exchange.begin, exchange.is_committed, link.may_commit = b"BEGIN", False, True
+    exchange.begin, exchange.is_committed, link.is_pipelined = b"BEGIN", False, True
     connection.commit = connection.rollback = _refuse_end
     is_plain = False
     try:
