@@ -7,6 +7,7 @@ returns table (member_count bigint)
 language plpgsql
 stable
 set search_path = pg_catalog, pg_temp
+set enable_nestloop = off  -- without statistics, as after a rebuild, the planner may compare every pair of rows
 as $$
 begin
     return query  -- RETURN QUERY allows a parallel plan
