@@ -98,6 +98,7 @@ def _work(victim: _Victim) -> None:
     victim.rest()  # the trigger that checks a cancellation at commit
     victim.run("insert into seapost.cancellation (event_id) values (%s)", UUID(int=1))
     victim.run("update seapost.cancellation set commit_by = 'infinity'")
+    victim.run("insert into seapost.name_turn (turn, name) values (1, 'n')")  # and the one that releases a name
     _fold(victim)
 
 
