@@ -60,7 +60,7 @@ def test_concurrent_replacements_leave_one_event(database, lean_kernel, sessions
 @LEVELS
 @pytest.mark.parametrize("uses", ["rr", "crr", "rcr", "c"])
 def test_a_name_stays_locked_through_all_its_uses(database, lean_kernel, sessions, level, uses):
-    """Whoever waited for it gets the last event of the transaction, or none."""
+    """The waiting transaction gets the last event of the first one, or none."""
     first, second = sessions(database)
     begin(second, level)
     for use in uses:

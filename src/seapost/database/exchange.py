@@ -34,7 +34,7 @@ class Exchange:
 
     Attributes:
         begin: the command that precedes the next statement, if a transaction is about to start.
-        prepared: the statements that the server is believed to have. psycopg deallocates them all after a rollback.
+        prepared: the statements that this object has prepared. psycopg may deallocate them all after a rollback.
         is_committed: the last statement was followed by a COMMIT, which succeeded.
     """
 
