@@ -52,10 +52,15 @@ class QuickReplies:
                 if self._poller.poll(0):
                     state = gen.send(_READY_READ)
         except StopIteration as stop:
-            self._misses = 0
-            return stop.value
-        self._misses += 1
-        return await self._wait(_resumed(gen, state), *args, **kwargs)
+            self._misses, rest = 0, _finished(stop.value)
+        else:
+            self._misses, rest = self._misses + 1, _resumed(gen, state)
+        return await self._wait(rest, *args, **kwargs)  # always: it raises if no standby has confirmed a COMMIT
+
+
+def _finished(result: ResultT) -> PQGen[ResultT]:
+    yield from ()
+    return result
 
 
 def _resumed(gen: PQGen[ResultT], state: Wait) -> PQGen[ResultT]:
