@@ -38,11 +38,9 @@ async def test_plain_inbox(database, event_type):
         assert len(inbox.effects()) == 3
 
 
-@pytest.mark.parametrize("turns", [0, 10**9], ids=["slow-reply", "quick-reply"])
 @pytest.mark.parametrize("event_type", [ORDERED, PAID], ids=["sync", "async"])
-async def test_lone_event(database, monkeypatch, event_type, turns):
-    """Its COMMIT travels with the receipt, and a busy event loop finds the reply without waiting for it."""
-    monkeypatch.setattr("seapost.database.quick_replies.TURNS_MAX", turns)
+async def test_lone_event(database, event_type):
+    """Its COMMIT travels with the receipt, and not through psycopg's own wait."""
     async with consumer(database) as inbox:
         await assert_acknowledged_only_when_replicated(database, inbox.receiving, [claim(event_type)])
         assert len(inbox.effects()) == 1

@@ -33,13 +33,13 @@ class Exchange:
     """The prepared statements of one connection.
 
     Attributes:
-        begin: the command that precedes the next statement, if a transaction is about to start.
+        begins: a transaction is about to start, so BEGIN precedes the next statement.
         prepared: the statements that this object has prepared. psycopg may deallocate them all after a rollback.
         is_committed: the last statement was followed by a COMMIT, which succeeded.
     """
 
     def __init__(self, connection: BaseConnection[Any]) -> None:
-        self.begin: bytes | None = None
+        self.begins = False
         self.prepared: set[bytes] = set()
         self.is_committed = False
         self._pgconn = connection.pgconn
@@ -48,7 +48,7 @@ class Exchange:
 
     def run(self, query: str, arguments: Sequence[object], *, commit: bool) -> PQGen[Rows]:
         """The exchange, for the connection's `wait`. Without `commit`, the statement must start its transaction."""
-        before, self.begin = [self.begin] if self.begin else [], None
+        before, self.begins = [b"BEGIN"] if self.begins else [], False
         try:
             return (yield from self._run(before, query, arguments, commit=commit))
         except InvalidSqlStatementName:

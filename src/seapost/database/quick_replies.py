@@ -1,66 +1,99 @@
-"""Collects a statement's reply without registering its socket with the event loop.
+"""Keeps a pooled connection's socket registered with the event loop from one statement to the next.
 
-psycopg adds and removes a reader and a timer for every statement. A nearby server often answers sooner than the other
-tasks take for one turn of the loop, so polling the socket after that turn costs less.
+psycopg adds and removes a reader and a timer for every statement, which costs more than a short statement itself.
 """
 
 from __future__ import annotations
 
 import asyncio
+import os
 import select
-from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Any, Final, TypeVar
 
 from psycopg import AsyncConnection
 from psycopg.abc import PQGen
+from psycopg.pq import TransactionStatus
+from psycopg.rows import TupleRow
 from psycopg.waiting import Ready, Wait
 
-TURNS_MAX: Final = 3
-MISSES_MAX: Final = 8
-
-_WAIT_READ, _READY_READ = Wait.R, Ready.R
+_ACTIVE: Final = int(TransactionStatus.ACTIVE)
+_WAIT_READ: Final = int(Wait.R)
+_READY_READ: Final = Ready.R
 
 ResultT = TypeVar("ResultT")
 
 
-class QuickReplies:
-    """Wraps `AsyncConnection.wait` for one transaction, and stops polling after several slow replies in a row."""
+class _Reader:
+    """Watches a duplicate descriptor: libpq closes its own when the connection fails, too early to unregister it."""
 
-    def __init__(self, connection: AsyncConnection[Any]) -> None:
-        self._wait: Callable[..., Awaitable[Any]] = connection.wait
-        self._poller = select.poll()
-        self._poller.register(connection.pgconn.socket, select.POLLIN)
-        self._misses = 0
+    def __init__(self, descriptor: int) -> None:
+        self.loop = asyncio.get_running_loop()
+        self.waiter: asyncio.Future[None] | None = None
+        self.is_open = True
+        self._descriptor, self._poller = os.dup(descriptor), select.poll()
+        self._poller.register(self._descriptor, select.POLLIN)
+        self.loop.add_reader(self._descriptor, self._readable)
 
-    async def wait(self, gen: PQGen[ResultT], *args: object, **kwargs: object) -> ResultT:
-        """Complete one exchange, leaving anything but a quick reply to psycopg."""
-        task = asyncio.current_task()
-        if self._misses >= MISSES_MAX or task is None:
-            return await self._wait(gen, *args, **kwargs)
+    def close(self) -> None:
+        if self.is_open:
+            self.is_open = False
+            _ = self.loop.remove_reader(self._descriptor)
+            os.close(self._descriptor)
+        if self.waiter is not None and not self.waiter.done():
+            self.waiter.set_result(None)
+
+    def _readable(self) -> None:
+        if not self._poller.poll(0):  # the input was read after the loop had looked
+            return
+        if self.waiter is None:  # the loop would report unread input at every turn
+            self.close()
+        elif not self.waiter.done():
+            self.waiter.set_result(None)
+
+
+class QuickReplies(AsyncConnection[TupleRow]):
+    """Waits for replies itself if `keeps_reader` is set, and leaves every other wait to psycopg."""
+
+    keeps_reader = False
+    _reader: _Reader | None = None
+
+    async def wait(self, gen: PQGen[ResultT], *args: Any, **kwargs: Any) -> ResultT:
+        """Complete one exchange with the server."""
+        is_plain = not (args or kwargs or self.pgconn.transaction_status == _ACTIVE)  # no COPY or pipeline
+        if not is_plain or (reader := self._open_reader()) is None or reader.loop is not asyncio.get_running_loop():
+            return await super().wait(gen, *args, **kwargs)
         try:
             state = next(gen)
-            for _ in range(TURNS_MAX):
-                if state != _WAIT_READ:
-                    break
+            while state == _WAIT_READ and reader.is_open:
+                reader.waiter = reader.loop.create_future()
                 try:
-                    await asyncio.sleep(0)
+                    await reader.waiter
                 except asyncio.CancelledError as cancelled:
-                    # Deliver it again inside psycopg's wait, which cancels the statement on the server.
-                    _ = task.uncancel()
-                    _ = task.cancel(*cancelled.args)
+                    task: Any = asyncio.current_task()  # again inside psycopg's wait, which cancels the statement
+                    task.uncancel()
+                    task.cancel(*cancelled.args)
                     break
-                if self._poller.poll(0):
-                    state = gen.send(_READY_READ)
+                finally:
+                    reader.waiter = None
+                state = gen.send(_READY_READ)
         except StopIteration as stop:
-            self._misses, rest = 0, _finished(stop.value)
-        else:
-            self._misses, rest = self._misses + 1, _resumed(gen, state)
-        return await self._wait(rest, *args, **kwargs)  # always: it raises if no standby has confirmed a COMMIT
+            return stop.value
+        reader.close()
+        return await super().wait(_resumed(gen, state))
 
+    async def close(self) -> None:
+        """Close the connection, and wake a statement that is waiting on it."""
+        if self._reader is not None:
+            self._reader.close()
+        await super().close()
 
-def _finished(result: ResultT) -> PQGen[ResultT]:
-    yield from ()
-    return result
+    def _open_reader(self) -> _Reader | None:
+        if self.keeps_reader and not (self._reader and self._reader.is_open):
+            self._reader = None
+            with suppress(OSError):  # no descriptor is left
+                self._reader = _Reader(self.pgconn.socket)
+        return self._reader
 
 
 def _resumed(gen: PQGen[ResultT], state: Wait) -> PQGen[ResultT]:

@@ -17,6 +17,7 @@ from seapost.database.durability import AsyncDurableConnection, DurableConnectio
 from seapost.database.exchange import Exchange
 from seapost.database.parameters import NO_TIMEOUTS, RoleTimeouts
 from seapost.database.pooled import AsyncPooledCursor, PooledCursor, TransactionSetup
+from seapost.database.quick_replies import QuickReplies
 from seapost.model.errors import InvalidSetting
 
 if TYPE_CHECKING:
@@ -111,7 +112,7 @@ class Session(DurableConnection, SessionState):
         super().close()
 
 
-class AsyncSession(AsyncDurableConnection, SessionState):
+class AsyncSession(AsyncDurableConnection, QuickReplies, SessionState):
     """A connection made by `connect_async`."""
 
     @asynccontextmanager

@@ -17,8 +17,6 @@ from typing import Any, Final
 from psycopg import AsyncConnection, AsyncCursor, Connection, sql
 from psycopg.pq import TransactionStatus
 
-from seapost.database.quick_replies import QuickReplies
-
 CACHED_LENGTH_MAX: Final = 8_192
 OWN_STATEMENT: Final = "/* seapost */"
 """Prefix of the statement that restores parameters, which is not a change of its own."""
@@ -163,13 +161,10 @@ class StatementMonitor:
         """Observe a psycopg connection, and afterwards restore the factories that a handler may have replaced."""
         target: Any = connection
         cursor_factory, row_factory, wait = target.cursor_factory, target.row_factory, target.wait
-        statement_wait: Any = QuickReplies(connection).wait if isinstance(connection, AsyncConnection) else wait
 
         def observed_wait(*args: Any, **kwargs: Any) -> object:
             if self.announced:
                 self.announced -= 1
-                if not self.announced:  # a single statement, not `executemany`
-                    return statement_wait(*args, **kwargs)
             else:
                 self.widen(Scope.TRANSACTION)
                 self.may_hide_errors |= connection.pgconn.transaction_status == TransactionStatus.INERROR

@@ -227,7 +227,7 @@ async def open_transaction_async(pool: AsyncPool, *, is_guarded: bool = False) -
 def _left_to_guard(link: Link, exchange: Exchange) -> Generator[None]:
     """Stands in for psycopg's transaction block, which would spend a round trip on BEGIN and another on COMMIT."""
     connection: Any = link.connection
-    exchange.begin, exchange.is_committed, link.is_pipelined = b"BEGIN", False, True
+    exchange.begins, exchange.is_committed, link.is_pipelined = True, False, True
     connection.commit = connection.rollback = _refuse_end
     is_plain = False
     try:
@@ -238,7 +238,7 @@ def _left_to_guard(link: Link, exchange: Exchange) -> Generator[None]:
         is_plain = link.monitor.scope <= Scope.DATA
     finally:
         del connection.commit, connection.rollback
-        exchange.begin = None
+        exchange.begins = False
         if not is_plain:  # there may be a rollback, if only to a savepoint
             exchange.prepared.clear()
 

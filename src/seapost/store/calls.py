@@ -73,15 +73,15 @@ async def call_often(
     lent: Any = connection
     exchange: Exchange | None = getattr(lent, "exchange", None)
     is_alone = exchange and lent.autocommit and lent.pgconn.transaction_status == _IDLE
-    if exchange is None or not (commit or exchange.begin or is_alone):
+    if exchange is None or not (commit or exchange.begins or is_alone):
         return await call_async(connection, query, arguments)
-    announce(connection, query)
+    wait: Any = type(connection).wait  # not a statement monitor's replacement, which is for the handler's statements
     with translated():
         if isinstance(lent, Connection):
             with lent.lock:
-                return lent.wait(exchange.run(query, arguments, commit=commit))
+                return wait(lent, exchange.run(query, arguments, commit=commit))
         async with connection.lock:
-            return await connection.wait(exchange.run(query, arguments, commit=commit))
+            return await wait(lent, exchange.run(query, arguments, commit=commit))
 
 
 async def records_async(

@@ -31,7 +31,7 @@ _BEGIN: Final = (  # offset 0: the values are read before the function changes l
 )
 _FINISH: Final = f"select {_VALUES}, seapost.inbox_finish_v1(%b, %b, %b, %b, %b)"
 _COMMIT: Final = (  # the target list is evaluated in order
-    f"{OWN_STATEMENT} select {_VALUES}, pg_catalog.set_config('synchronous_commit', %b, true),"
+    f"select {_VALUES}, pg_catalog.set_config('synchronous_commit', %b, true),"
     " seapost.inbox_finish_v1(%b, %b, %b, %b, %b)"
 )
 _READ: Final = f"select {_VALUES}"

@@ -6,6 +6,7 @@ import psycopg
 import pytest
 
 from seapost.contracts.events import Event
+from seapost.database.durability import AsyncDurableConnection, DurableConnection
 from seapost.database.pool import open_pool, open_sync_pool
 from seapost.dispatcher.claim import Claimer
 from seapost.inbox.inbox import Inbox
@@ -97,12 +98,11 @@ async def test_a_handler_with_one_statement_takes_three_round_trips(handling, le
 
         monkeypatch.setattr(kind, "wait", counted)
 
-    monkeypatch.setattr("seapost.database.quick_replies.MISSES_MAX", 0)
     monkeypatch.setattr("seapost.database.checkout.FREEZE_CHECK_SECONDS", 3_600)
     async with handling() as (deliver, _):
         assert isinstance(await deliver(INSERT), Acknowledged)
-        count(psycopg.Connection)
-        count(psycopg.AsyncConnection)
+        count(DurableConnection)
+        count(AsyncDurableConnection)
         assert isinstance(await deliver(INSERT), Acknowledged)
         assert len(waits) == 3
     assert lean_kernel.value("select count(*) from public.effects") == lean_kernel.count("inbox_receipt") == 2
