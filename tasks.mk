@@ -22,7 +22,7 @@ LOWEST_TESTS := tests/durability tests/compat/test_dependencies.py tests/conform
 	tests/conformance/test_django.py tests/conformance/test_sqlalchemy.py tests/db/archive/test_places.py \
 	tests/db/test_sessions_and_pools.py tests/db/test_alembic.py \
 	tests/e2e/test_django_app.py::test_migrate_installs_and_upgrades_and_the_worker_delivers \
-	tests/db/inbox/test_quick_replies.py tests/db/test_spans.py tests/nats/test_command.py tests/brokers/test_settings.py \
+	tests/db/test_quick_replies.py tests/db/test_spans.py tests/nats/test_command.py tests/brokers/test_settings.py \
 	tests/db/runtime/test_runtime.py tests/db/runtime/test_finding_the_database.py \
 	tests/db/testing tests/orbit/contract/test_event_socket.py \
 	tests/orbit/e2e/test_conformance.py tests/orbit/e2e/test_http_problems.py \

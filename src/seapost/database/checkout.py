@@ -79,6 +79,7 @@ class Connector:
             with self._attempt():
                 session = await connect_async(dsn, self.options, autocommit=self._autocommit)
             self._adopt(session)
+            session.keeps_reader = True  # which only `close` releases
             return session
 
         return type("PooledSession", (AsyncSession,), {"connect": staticmethod(opened)})
@@ -168,11 +169,36 @@ class AsyncPool(AsyncConnectionPool[AsyncConnection], _Supervised):
 
     _callers = 0
     """Tasks in `getconn`. Only for them does psycopg wait while it holds the pool's lock."""
+    _spare: AsyncConnection | None = None
+    """An idle connection that psycopg has not got back. Light traffic uses it alone, which keeps its backend warm."""
 
     async def open(self, wait: bool = False, timeout: float = 30.0) -> None:  # noqa: ASYNC109, FBT001, FBT002 - psycopg's
         """Open the pool in this process."""
         self._opened_by = os.getpid()
         await super().open(wait=wait, timeout=timeout)
+
+    async def wait(self, timeout: float = 30.0) -> None:  # noqa: ASYNC109 - psycopg's signature
+        """Wait until the minimum number of connections is idle."""
+        await self._return_spare()
+        await super().wait(timeout)
+
+    async def close(self, timeout: float = 5.0) -> None:  # noqa: ASYNC109 - psycopg's signature
+        """Close the pool and its idle connections."""
+        try:
+            await super().close(timeout)
+        finally:
+            await self._return_spare()
+
+    def get_stats(self) -> dict[str, int]:
+        """The statistics of psycopg's pool."""
+        stats = super().get_stats()
+        stats["pool_available"] += self._spare is not None
+        return stats
+
+    async def _return_spare(self) -> None:
+        spare, self._spare = self._spare, None
+        if spare is not None:
+            await super().putconn(spare)
 
     async def getconn(self, timeout: float | None = None) -> AsyncConnection:  # noqa: ASYNC109 - psycopg's signature
         """Take a usable connection, in the process that opened the pool."""
@@ -193,14 +219,16 @@ class AsyncPool(AsyncConnectionPool[AsyncConnection], _Supervised):
             raise
 
     async def _take(self, deadline: float) -> AsyncConnection:
-        with self._growth(self.get_stats) as wanted:
-            if wanted:
-                await self._grow()
+        if self._callers > 1:
+            with self._growth(self.get_stats) as wanted:
+                if wanted:
+                    await self._grow()
         while True:  # psycopg's own `check` sleeps between connections, for seconds after a restart
-            connection, is_usable = None, False
+            connection, self._spare, is_usable = self._spare, None, False
             try:
-                with keeping_cancellation():
-                    connection = await super().getconn(deadline - time.monotonic())
+                if connection is None:
+                    with keeping_cancellation():
+                        connection = await super().getconn(deadline - time.monotonic())
                 is_usable = self._check_out(connection) and await self._is_current(connection, deadline)
             finally:
                 if connection is not None and not is_usable:
@@ -232,8 +260,15 @@ class AsyncPool(AsyncConnectionPool[AsyncConnection], _Supervised):
             await abort_on_cancel(conn, super().putconn(conn))  # it rolls back first
         elif self._callers:
             await to_completion(super().putconn(conn))
+        elif self._spare is None and self._may_keep(conn):
+            self._spare = conn
         else:
             await super().putconn(conn)
+
+    def _may_keep(self, connection: AsyncConnection) -> bool:
+        """Whether psycopg would neither close this idle connection now, nor later to reach a size of zero."""
+        is_young = isinstance(connection, SessionState) and time.monotonic() - connection.opened_at < self.max_lifetime
+        return is_young and self.min_size > 0 and not (self.closed or connection.closed)
 
 
 class SyncPool(ConnectionPool[Connection], _Supervised):

@@ -45,7 +45,8 @@ async def session(pool: Pool, seconds_max: float, in_use: set[Connection]) -> As
     It is listed in `in_use` during the block.
     """
     with keeping_cancellation():
-        async with asyncio.timeout(seconds_max), pool.connection() as connection:
+        async with asyncio.timeout(seconds_max):
+            connection = await pool.getconn()
             in_use.add(connection)
             try:
                 if not connection.autocommit:
@@ -54,6 +55,7 @@ async def session(pool: Pool, seconds_max: float, in_use: set[Connection]) -> As
                     yield connection
             finally:
                 in_use.discard(connection)
+                await pool.putconn(connection)
 
 
 async def hang_up(in_use: set[Connection], timeout_seconds: float) -> None:
