@@ -149,7 +149,7 @@ class Call:
             task.exception()
 
     async def _send(self, claims: list[Claim]) -> None:
-        """Send rounds until every run has ended, the call turns slow or the consumer is in trouble; then supplies."""
+        """Send rounds until every run has ended, the call turns slow or the consumer is in trouble."""
         timeout, rest = self._settings.timeout_seconds, claims
         while rest:
             sent, rest = runs.next_round(rest, self._link.keeps_order)
@@ -158,6 +158,12 @@ class Call:
             if not is_quick or any(map(_is_general, self._round_answers.values())):
                 break
             rest = runs.continuing(sent, rest, self._known, self._context.receipts)
+        if any(isinstance(one, Retryable) for one in self._known.values()):
+            await self._supply(claims)
+
+    async def _supply(self, claims: list[Claim]) -> None:
+        """Send the claims again for which the consumer has asked something, together with that."""
+        timeout = self._settings.timeout_seconds
         for want, supply in SUPPLIES.items():
             answered = ((claim, self._known[claim.fence.event_id]) for claim in claims)
             asking = [(claim, one) for claim, one in answered if isinstance(one, Retryable) and want_of(one) is want]

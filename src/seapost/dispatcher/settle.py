@@ -9,7 +9,6 @@ newer lease, and is logged and skipped (CLM-09). One reported as `invalid` has a
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -100,11 +99,19 @@ class Settler:
                 self._count("acknowledged", ((claims[item.fence.event_id], None) for item in acknowledged.done))
             self._plan_invalid(plan, claims, acknowledged.invalid)
             _add(settled, acknowledged)
-        await self._write_retries(batch, plan.retries, claims, settled)
+        if plan.retries:
+            await self._write_retries(batch, plan.retries, claims, settled)
         if batch.probing and plan.stalled and any(one.failure and one.failure.blame in _DOWN for one in plan.retries):
             await self._retire_old(None, settled)  # an open circuit breaker lets too few deliveries fail
-        plan.quarantines.sort(key=lambda item: item.fence.event_id.int)
-        quarantined = await self._writer.write(batch, plan.quarantines, self._quarantine)
+        if plan.quarantines:
+            await self._write_quarantines(batch, plan.quarantines, claims, settled)
+        return settled
+
+    async def _write_quarantines(
+        self, batch: Batch, quarantines: list[QuarantineRequest], claims: dict[UUID, Claim], settled: Settled
+    ) -> None:
+        quarantines.sort(key=lambda item: item.fence.event_id.int)
+        quarantined = await self._writer.write(batch, quarantines, self._quarantine)
         for item in quarantined.done:
             if item.failure is not None and item.failure.wants is Want.RETIREMENT:
                 self._report_retired("seapost.Retire", [item.fence.event_id], settled)
@@ -114,7 +121,6 @@ class Settler:
         self._context.tallies[self._settings.name].failed += settled.quarantined
         self._count("non_retryable", ((claims[item.fence.event_id], item.code) for item in quarantined.done))
         _add(settled, quarantined)
-        return settled
 
     async def _write_retries(
         self, batch: Batch, retries: list[RetryRequest], claims: dict[UUID, Claim], settled: Settled
@@ -261,7 +267,10 @@ class Settler:
 
     def _count(self, outcome: str, finishes: Iterable[tuple[Claim, str | None]]) -> None:
         """Count finishes by event type, version and code (MET-02, MET-03)."""
-        numbers = Counter((claim.member.member_id, code) for claim, code in finishes)
+        numbers: dict[tuple[int, str | None], int] = {}
+        for claim, code in finishes:
+            key = claim.member.member_id, code
+            numbers[key] = numbers.get(key, 0) + 1
         for (member_id, code), number in numbers.items():
             member = self._context.members[member_id]
             self._context.metrics.settled(

@@ -68,9 +68,7 @@ class Writer:
 
     async def write(self, batch: Batch, items: Sequence[ItemT], call: Call[ItemT]) -> Written[ItemT]:
         """Call until it commits, fails permanently, or the lease is estimated to have expired."""
-        written = Written[ItemT]()
-        if not items:
-            return written
+        written: Written[ItemT] = Written()
         try:
             refusals = await self._persist(batch, items, call)
         except (InvalidArgument, psycopg.DataError, psycopg.IntegrityError) as error:

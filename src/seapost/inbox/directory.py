@@ -44,9 +44,13 @@ class MemberDirectory:
         self._read_at: float | None = None
         self._reading = asyncio.Lock()
 
+    def knows(self, definitions: Iterable[DefinitionQuad]) -> bool:
+        """Whether all these delivery sets are known."""
+        return all(definition.digest in self._definitions for definition in definitions)
+
     async def know(self, definitions: Iterable[DefinitionQuad]) -> None:
         """Read the registry when one of these delivery sets is not known yet."""
-        if all(definition.digest in self._definitions for definition in definitions):
+        if self.knows(definitions):
             return
         async with self._reading:
             now = asyncio.get_running_loop().time()

@@ -151,10 +151,7 @@ class Receiving:
         call = Call(request.timeout_seconds, lambda: self._is_stopping or is_caller_stopping())
         call.has_tenant_limit = request.has_tenant_limit
         try:
-            async with asyncio.timeout(request.timeout_seconds):
-                if not self.inbox.require_registration:
-                    await self._directory.accept(request)
-                await self._directory.know(delivery.definition for delivery in deliveries)
+            await self._learn_definitions(request)
         except Exception as error:  # noqa: BLE001 - the registry cannot be read: try again later
             return [self._answers.unavailable(error)] * len(deliveries)
         accepted: dict[int, Accepted] = {}
@@ -185,6 +182,14 @@ class Receiving:
         outcomes = [call.outcomes.get(position, DEFERRED) for position in range(len(deliveries))]
         self._answers.count(outcome for outcome in outcomes if outcome is not _REQUEST)
         return outcomes
+
+    async def _learn_definitions(self, request: DeliveryRequest) -> None:
+        definitions = [delivery.definition for delivery in request.deliveries]
+        if not self._directory.knows(definitions):
+            async with asyncio.timeout(request.timeout_seconds):
+                if not self.inbox.require_registration:
+                    await self._directory.accept(request)
+                await self._directory.know(definitions)
 
     async def _keep_offered(self, call: Call, request: DeliveryRequest, offered: set[int]) -> None:
         """Store what a projection failed to apply. An event is rejected permanently only once it is stored."""

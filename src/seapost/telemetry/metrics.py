@@ -10,10 +10,12 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Generator, Hashable, Iterable
 from contextlib import contextmanager
-from typing import Final
+from functools import cache
+from typing import Any, Final
 
 from prometheus_client import CollectorRegistry, Counter, Histogram, generate_latest
 from prometheus_client import Metric as Family
+from prometheus_client.metrics import MetricWrapperBase
 from typing_extensions import override
 
 from seapost.model.outcome import NON_RETRYABLE_CODES, RETRYABLE_CODES, ErrorCode
@@ -49,6 +51,7 @@ class Metrics(Gauges):
         self._routes = set[tuple[str, str, str]]()
         self._registry = CollectorRegistry(auto_describe=True)
         self._guard = LabelGuard(distinct_max)
+        self._series: Callable[..., Any] = cache(MetricWrapperBase.labels)  # for what every event updates
         self._claimed = self.counter(catalog.CLAIMED)
         self._settled = self.counter(catalog.SETTLED)
         self._recovered = self.counter(catalog.RECOVERED)
@@ -57,7 +60,6 @@ class Metrics(Gauges):
         self._refused = self.counter(catalog.REFUSED)
         self._delivery_seconds = self._histogram(catalog.DELIVERY_SECONDS)
         self._apply_seconds = self._histogram(catalog.APPLY_SECONDS)
-        self._apply_series: dict[str, Histogram] = {}  # observed for every event
         self._received = self.counter(catalog.RECEIVED)
         self._schema_rejects = self.counter(catalog.SCHEMA_REJECTS)
 
@@ -112,7 +114,7 @@ class Metrics(Gauges):
 
     def claimed(self, destination: str, number: int) -> None:
         """Count deliveries claimed (MET-02)."""
-        self._claimed.labels(self._guard.admit("destination", destination)).inc(number)
+        self._series(self._claimed, self._guard.admit("destination", destination)).inc(number)
 
     def settled(
         self,
@@ -125,7 +127,8 @@ class Metrics(Gauges):
     ) -> None:
         """Count attempts finished: `acknowledged`, `retryable` or `non_retryable` with its code (MET-02, MET-03)."""
         guard = self._guard
-        self._settled.labels(
+        self._series(
+            self._settled,
             guard.admit("destination", destination),
             guard.admit("event_type", event_type),
             guard.admit("schema_version", schema_version),
@@ -151,20 +154,16 @@ class Metrics(Gauges):
 
     def delivery_seconds(self, destination: str, seconds: float) -> None:
         """Record how long one call to a consumer took."""
-        self._delivery_seconds.labels(self._guard.admit("destination", destination)).observe(seconds)
+        self._series(self._delivery_seconds, self._guard.admit("destination", destination)).observe(seconds)
 
     def apply_seconds(self, consumer: str, seconds: float) -> None:
         """Record how long one handler call took (MET-04)."""
-        shown = self._guard.admit("consumer", consumer)
-        series = self._apply_series.get(shown)
-        if series is None:
-            series = self._apply_series.setdefault(shown, self._apply_seconds.labels(shown))
-        series.observe(seconds)
+        self._series(self._apply_seconds, self._guard.admit("consumer", consumer)).observe(seconds)
 
     def received(self, consumer: str, outcome: str, code: str | None = None, number: int = 1) -> None:
         """Count a consumer's outcomes (MET-04)."""
-        guard = self._guard
-        self._received.labels(guard.admit("consumer", consumer), guard.outcome(outcome), guard.code(code)).inc(number)
+        labels = self._guard.admit("consumer", consumer), self._guard.outcome(outcome), self._guard.code(code)
+        self._series(self._received, *labels).inc(number)
 
     def schema_reject(self, consumer: str, event_type: str, schema_version: str, code: str, number: int = 1) -> None:
         """Count an event that this consumer cannot read (MET-04)."""

@@ -10,6 +10,7 @@ language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
+set plan_cache_mode = force_generic_plan  -- otherwise every call is replanned for its limit
 set timezone = 'UTC'  -- makes an interval of one day 24 hours in any session time zone
 as $$
 #variable_conflict use_column
