@@ -14,6 +14,7 @@ from typing import Any, Final, TypeVar
 from psycopg import AsyncConnection
 from psycopg.abc import PQGen
 from psycopg.pq import TransactionStatus
+from psycopg.pq.abc import PGconn
 from psycopg.rows import TupleRow
 from psycopg.waiting import Ready, Wait
 
@@ -55,6 +56,7 @@ class _Reader:
 class QuickReplies(AsyncConnection[TupleRow]):
     """Waits for replies itself if `keeps_reader` is set, and leaves every other wait to psycopg."""
 
+    pgconn: PGconn  # a documented attribute of the instance
     keeps_reader = False
     _reader: _Reader | None = None
 
