@@ -143,8 +143,8 @@ class DispatcherSettings:
     """Settings shared by all destinations of a dispatcher.
 
     Attributes:
-        drain_seconds: how long shutdown waits for running calls. A remote consumer can use 90 % of its destination's
-            `timeout_seconds`.
+        drain_seconds: how long shutdown waits for running calls. A remote consumer can use nearly all of its
+            destination's `timeout_seconds`.
         give_back_seconds: timeout for releasing the remaining leases at shutdown.
         poll_seconds: successive polling intervals while a queue is empty. The last one repeats, with one query for
             all destinations.

@@ -64,6 +64,7 @@ _BLAMED: Final = (
 RELEASE_CODES: Final = frozenset({ErrorCode.DEFERRED, ErrorCode.WORKER_STOPPED})
 CONSUMER_CODES: Final = frozenset({ErrorCode.CAPACITY_PROTECTED, ErrorCode.ACK_INVALID, ErrorCode.DEFERRED})
 
+_TIMED_OUT: Final = "handler-HandlerTimedOut"
 _CODES: Final = {
     "ack_invalid": "The consumer's answer had no valid receipt; check its latest deployment.",
     "bootstrap_unparsable": "A row of the imported outbox is not a valid event.",
@@ -100,6 +101,8 @@ _LABELS: Final = {
     "endpoint_waiting": "The event was not sent, because its endpoint is busy, failing or has asked for a pause.",
     "handler": "The handler raised `{}`. Its message and traceback are stored only if the process that runs the "
     "handler has `SEAPOST_LOG_ERROR_DETAILS=true`.",
+    _TIMED_OUT: "The function did not finish in time; find what it waits for, or raise its own timeout or the inbox's "
+    "`handler_timeout_seconds`.",
     "handler-Retry": "The handler asked for a retry. `seapost delivery list` has its reason.",
     "http": "The endpoint answered with HTTP status {}.",
     "http-401": "The endpoint refused the dispatcher's credentials (HTTP 401); compare both sides' keys and clocks.",
@@ -208,7 +211,8 @@ def advice_for(error_code: str | None, cause: str | None) -> str:
     """What an error means and what to check, with code in backticks. Empty if neither argument is known."""
     general = _CODES.get(error_code or "", "")
     kind, _, name = (cause or "").partition("-")
-    if kind == "handler" and error_code not in {"dependency_unavailable", "policy_max_attempts"}:
+    is_raised = kind == "handler" and cause != _TIMED_OUT
+    if is_raised and error_code not in {"dependency_unavailable", "policy_max_attempts"}:
         return general  # the handler chose the code itself
     specific = _LABELS.get(cause or "", _LABELS.get(kind, "")).format(name)
     return f"{general} {specific}".strip() if error_code == "policy_max_attempts" else specific or general

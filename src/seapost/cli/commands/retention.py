@@ -310,7 +310,7 @@ def receipts(
 ) -> ExitCode:
     """Delete a retired projection version's receipts for purged events.
 
-    No other receipts are ever deleted. Recorded in the audit log.
+    It deletes no other receipts. Recorded in the audit log.
     """
     total = 0
     with _connected(consumer, dsn, config) as connection:
