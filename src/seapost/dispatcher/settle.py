@@ -9,6 +9,7 @@ newer lease, and is logged and skipped (CLM-09). One reported as `invalid` has a
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -267,10 +268,7 @@ class Settler:
 
     def _count(self, outcome: str, finishes: Iterable[tuple[Claim, str | None]]) -> None:
         """Count finishes by event type, version and code (MET-02, MET-03)."""
-        numbers: dict[tuple[int, str | None], int] = {}
-        for claim, code in finishes:
-            key = claim.member.member_id, code
-            numbers[key] = numbers.get(key, 0) + 1
+        numbers = Counter((claim.member.member_id, code) for claim, code in finishes)
         for (member_id, code), number in numbers.items():
             member = self._context.members[member_id]
             self._context.metrics.settled(
