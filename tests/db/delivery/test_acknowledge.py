@@ -105,6 +105,16 @@ def test_a_receipt_that_speaks_of_something_else_is_invalid(kernel: Kernel, case
     assert kernel.acknowledge(claim) == []
 
 
+@pytest.mark.req("DLV-07", "PUB-03")
+@pytest.mark.parametrize("candidate", [None, b"null", b"{}"], ids=str)
+def test_a_missing_or_empty_receipt_is_invalid(kernel: Kernel, candidate: bytes | None) -> None:
+    """Only the exact bytes may go unparsed."""
+    (event_id,) = kernel.append_new()
+    claim = kernel.claim_one()
+    assert kernel.acknowledge(claim, receipts=[candidate]) == [(event_id, claim.fence.attempt_id, "invalid")]
+    assert kernel.status(event_id) == "leased"
+
+
 @pytest.mark.req("DLV-07", "DLV-11", "PUB-03", "NEG-08", "SET-20")
 @pytest.mark.parametrize(
     "override",

@@ -37,13 +37,13 @@ declare
     v_done bigint[];
     v_shared uuid[];
     v_events uuid[];
-    v_held int;
+    v_moved int;
 begin
     if current_setting('transaction_isolation') <> 'read committed' then
         raise exception using errcode = 'SP012',
             message = 'deliveries must be acknowledged in a READ COMMITTED transaction';
     end if;
-    perform seapost.delivery_check_arguments(p_destination, p_event_ids, cardinality(p_attempt_ids),
+    p_event_ids := seapost.delivery_checked_ids(p_destination, p_event_ids, cardinality(p_attempt_ids),
         cardinality(p_tokens), cardinality(p_event_digests), cardinality(p_receipt_refs),
         cardinality(p_receipt_candidates));
     -- Looks up the routes that accept this receipt type once, so that the main statement joins only the lease. On a
@@ -64,15 +64,13 @@ begin
         v_shared := seapost.delivery_lock_publications(p_destination, p_event_ids, v_shared_routes);
     end if;
 
-    with given as materialized (
-        select g.*
-        from unnest(p_event_ids, p_attempt_ids, p_tokens, p_event_digests, p_receipt_refs, p_receipt_candidates)
-            with ordinality as g (event_id, attempt_id, token, event_digest, receipt_ref, receipt_candidate, ordinal)
-        order by event_id),
-    held as materialized (  -- LATERAL forces one index probe per argument, even if the statistics show an empty table
+    with held as materialized (  -- LATERAL forces one index probe per argument, even if statistics show an empty table
         select g.event_id, g.attempt_id, g.receipt_ref, sha256(g.receipt_candidate) as receipt_digest, l.member_id,
             g.ordinal, g.event_digest, l.attempt_count, g.event_id = any (v_redelivered) as is_again
-        from given as g
+        from (select * from unnest(
+                p_event_ids, p_attempt_ids, p_tokens, p_event_digests, p_receipt_refs, p_receipt_candidates)
+              with ordinality as g (event_id, attempt_id, token, event_digest, receipt_ref, receipt_candidate, ordinal)
+              order by event_id offset 0) as g
         cross join lateral (
             select l.member_id, l.attempt_count, array_position(v_members, l.member_id) as route_index
             from seapost.delivery_lease as l
@@ -80,17 +78,17 @@ begin
               and l.token = g.token and l.event_digest = g.event_digest and l.member_id = any (v_members)
             for update) as l
         cross join lateral (  -- fast path: a receipt with exactly the expected bytes is not parsed
-            select g.receipt_candidate = convert_to(v_templates[l.route_index][1] || encode(g.event_digest, 'hex')
-                || '","eventId":"' || g.event_id || v_templates[l.route_index][2], 'UTF8') as is_exact offset 0) as u
-        cross join lateral (
-            select case when u.is_exact then null else convert_from(g.receipt_candidate, 'UTF8')::jsonb end as content
+            select case when g.receipt_candidate = convert_to(v_templates[l.route_index][1]
+                || encode(g.event_digest, 'hex') || '","eventId":"' || g.event_id || v_templates[l.route_index][2],
+                'UTF8') then null else coalesce(convert_from(g.receipt_candidate, 'UTF8')::jsonb, '{}') end as content
             offset 0) as r
-        where u.is_exact or seapost.delivery_receipt_matches(r.content, g.event_id, g.event_digest, p_destination,
-            v_consumers[l.route_index], v_projection_names[l.route_index], v_projection_versions[l.route_index])),
+        where r.content is null or seapost.delivery_receipt_matches(r.content, g.event_id, g.event_digest,
+            p_destination, v_consumers[l.route_index], v_projection_names[l.route_index],
+            v_projection_versions[l.route_index])),
     moved as (  -- by key, never by ctid: a renewal updates these rows
         delete from seapost.delivery_lease as l
         where l.event_id = any (array(select h.event_id from held as h)) and l.destination = p_destination
-        returning l.attempt_id, l.event_id),
+        returning 1),
     finished as (
         insert into seapost.delivery_attempt_finish (event_id, attempt_id, finished_at, outcome)
         select h.event_id, h.attempt_id, v_now, 1 from held as h),
@@ -111,10 +109,10 @@ begin
     published as (
         insert into seapost.publication (event_id, published_at)
         select h.event_id, v_now from held as h where h.member_id = any (v_single_routes) and not h.is_again)
-    select array_agg(m.attempt_id), array_agg(m.event_id), (select count(*) from held),
-        (select array_agg(h.ordinal) from held as h where h.is_again)
-    into v_done, v_events, v_held, v_repeat_indexes from moved as m;
-    if coalesce(cardinality(v_done), 0) <> v_held then
+    select array_agg(h.attempt_id), array_agg(h.event_id), array_agg(h.ordinal) filter (where h.is_again),
+        (select count(*) from moved)
+    into v_done, v_events, v_repeat_indexes, v_moved from held as h;
+    if coalesce(cardinality(v_done), 0) <> v_moved then
         raise exception using errcode = 'SP011', message = 'a lease was settled more than once',
             detail = 'destination ' || p_destination;
     end if;
@@ -126,7 +124,7 @@ begin
         perform seapost.delivery_publish(v_shared);
     end if;
     perform seapost.ordering_release(p_destination, v_events);
-    if v_held < cardinality(p_event_ids) then
+    if v_moved < cardinality(p_event_ids) then
         return query
         select * from seapost.delivery_refused(p_destination, p_event_ids, p_attempt_ids, p_tokens, v_done);
     end if;

@@ -23,7 +23,7 @@ declare
     v_held int;
     v_ended uuid[];
 begin
-    perform seapost.delivery_check_arguments(p_destination, p_event_ids, cardinality(p_attempt_ids),
+    p_event_ids := seapost.delivery_checked_ids(p_destination, p_event_ids, cardinality(p_attempt_ids),
         cardinality(p_tokens), cardinality(p_codes), cardinality(p_refs),
         coalesce(cardinality(p_messages), cardinality(p_event_ids)),
         coalesce(cardinality(p_tracebacks), cardinality(p_event_ids)),

@@ -13,7 +13,7 @@ set enable_seqscan = off
 set timezone = 'UTC'  -- makes an interval of one day 24 hours in any session time zone
 as $$
 begin
-    perform seapost.delivery_check_arguments(p_destination, p_event_ids, cardinality(p_attempt_ids),
+    p_event_ids := seapost.delivery_checked_ids(p_destination, p_event_ids, cardinality(p_attempt_ids),
         cardinality(p_tokens));
     if p_lease is null or p_lease not between interval '100 milliseconds' and interval '1 day' then
         raise exception using errcode = 'SP013', message = 'p_lease must be 100 ms to 1 day';

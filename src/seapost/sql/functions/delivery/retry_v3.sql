@@ -29,7 +29,7 @@ declare
     v_events uuid[];
     v_gaps uuid[];
 begin
-    perform seapost.delivery_check_arguments(p_destination, p_event_ids, cardinality(p_attempt_ids),
+    p_event_ids := seapost.delivery_checked_ids(p_destination, p_event_ids, cardinality(p_attempt_ids),
         cardinality(p_tokens), cardinality(p_delays), cardinality(p_codes), cardinality(p_refs),
         cardinality(p_counted), cardinality(p_lost), coalesce(cardinality(p_messages), cardinality(p_event_ids)),
         coalesce(cardinality(p_tracebacks), cardinality(p_event_ids)),

@@ -17,7 +17,7 @@ as $$
 declare
     v_version seapost.projection_version;
 begin
-    perform seapost.delivery_check_arguments(p_consumer, p_event_ids, cardinality(p_event_digests));
+    p_event_ids := seapost.delivery_checked_ids(p_consumer, p_event_ids, cardinality(p_event_digests));
     select v.* into v_version from seapost.projection_version as v
     where v.projection_name = p_projection_name and v.projection_version = p_projection_version;
     return query

@@ -17,10 +17,10 @@ set plan_cache_mode = force_generic_plan  -- otherwise calls with short arrays a
 as $$
 #variable_conflict use_column
 begin
-    perform seapost.delivery_check_arguments(p_consumer, p_event_ids, cardinality(p_event_digests));
-    perform pg_advisory_xact_lock(k.key)
-    from (select distinct hashtextextended('seapost.inbox/' || p_consumer || '/' || e, 0) as key
-          from unnest(p_event_ids) as e order by key) as k;
+    p_event_ids := seapost.delivery_checked_ids(p_consumer, p_event_ids, cardinality(p_event_digests));
+    perform pg_advisory_xact_lock(k.key)  -- volatile, so it runs after the sort
+    from (select hashtextextended('seapost.inbox/' || p_consumer || '/' || e, 0) as key
+          from unnest(p_event_ids) as e) as k order by k.key;
     return query
     select g.event_id, case when i.event_digest = g.event_digest then 'duplicate' else 'conflict' end,
         coalesce(i.receipt_ref, ''), coalesce(i.receipt_candidate, ''), coalesce(i.committed_at, now()),

@@ -19,7 +19,7 @@ as $$
 declare
     v_new uuid[];
 begin
-    perform seapost.delivery_check_arguments(p_consumer, p_event_ids, cardinality(p_event_digests),
+    p_event_ids := seapost.delivery_checked_ids(p_consumer, p_event_ids, cardinality(p_event_digests),
         cardinality(p_receipt_refs), cardinality(p_receipt_candidates));
     with written as (
         insert into seapost.inbox_receipt (event_id, committed_at, event_digest, consumer,

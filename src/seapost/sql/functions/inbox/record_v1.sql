@@ -14,7 +14,7 @@ set enable_seqscan = off
 set plan_cache_mode = force_generic_plan  -- otherwise calls with short arrays are replanned every time
 as $$
 begin
-    perform seapost.delivery_check_arguments(p_consumer, p_event_ids, cardinality(p_event_digests),
+    p_event_ids := seapost.delivery_checked_ids(p_consumer, p_event_ids, cardinality(p_event_digests),
         cardinality(p_receipt_refs), cardinality(p_receipt_candidates));
     insert into seapost.inbox_receipt (event_id, committed_at, event_digest, consumer,
         receipt_ref, receipt_candidate, destination, event_type, schema_version)

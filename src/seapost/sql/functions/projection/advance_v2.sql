@@ -21,8 +21,8 @@ declare
     v_rows bigint;
     v_resolved bigint := 0;
 begin
-    perform seapost.delivery_check_arguments(p_name, p_last_event_ids, cardinality(p_producers), cardinality(p_kinds),
-        cardinality(p_ids), cardinality(p_from), cardinality(p_to), cardinality(p_passed_counts),
+    p_last_event_ids := seapost.delivery_checked_ids(p_name, p_last_event_ids, cardinality(p_producers),
+        cardinality(p_kinds), cardinality(p_ids), cardinality(p_from), cardinality(p_to), cardinality(p_passed_counts),
         cardinality(p_passed_sums));
     for v_at in 1 .. cardinality(p_producers) loop  -- row by row, so that every plan uses the primary key
         update seapost.projection_aggregate as a
