@@ -7,7 +7,7 @@ from pathlib import Path
 import psycopg
 import pytest
 import uvloop
-from psycopg_pool import PoolClosed
+from psycopg_pool import AsyncConnectionPool, PoolClosed
 
 from seapost.database import quick_replies
 from seapost.database.pool import open_pool
@@ -144,6 +144,25 @@ def test_the_spare_connection_is_counted_aged_and_closed_like_any_idle_one(on_po
         assert connection.closed
         with pytest.raises(PoolClosed):
             await pool.getconn()
+
+    on_pool(use)
+
+
+@pytest.mark.skipif(not hasattr(AsyncConnectionPool, "drain"), reason="needs psycopg-pool 3.3")
+def test_drain_and_check_reach_the_spare_connection(on_pool, database):
+    """`drain` replaces it whether it is idle or in use, and `check` finds it broken."""
+
+    async def use(pool):
+        idle = await backend_of(pool)
+        await pool.drain()
+        async with pool.connection() as connection:
+            assert await value(connection, "select pg_backend_pid()") != idle
+            await pool.drain()
+        assert connection.closed
+        with database.connect(autocommit=True) as admin:
+            admin.execute("select pg_terminate_backend(%s, 30000)", (await backend_of(pool),))
+        await pool.check()
+        assert pool.get_stats()["connections_lost"] == 1
 
     on_pool(use)
 

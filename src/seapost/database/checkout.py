@@ -171,6 +171,7 @@ class AsyncPool(AsyncConnectionPool[AsyncConnection], _Supervised):
     """Tasks in `getconn`. Only for them does psycopg wait while it holds the pool's lock."""
     _spare: AsyncConnection | None = None
     """An idle connection that psycopg has not got back. Light traffic uses it alone, which keeps its backend warm."""
+    _kept_from = -math.inf
 
     async def open(self, wait: bool = False, timeout: float = 30.0) -> None:  # noqa: ASYNC109, FBT001, FBT002 - psycopg's
         """Open the pool in this process."""
@@ -188,6 +189,17 @@ class AsyncPool(AsyncConnectionPool[AsyncConnection], _Supervised):
             await super().close(timeout)
         finally:
             await self._return_spare()
+
+    async def check(self) -> None:
+        """Test the idle connections, and replace the broken ones."""
+        await self._return_spare()
+        await super().check()
+
+    async def drain(self) -> None:
+        """Replace every connection; those in use when they are returned."""
+        self._kept_from = time.monotonic()
+        await self._return_spare()
+        await super().drain()
 
     def get_stats(self) -> dict[str, int]:
         """The statistics of psycopg's pool."""
@@ -267,7 +279,8 @@ class AsyncPool(AsyncConnectionPool[AsyncConnection], _Supervised):
 
     def _may_keep(self, connection: AsyncConnection) -> bool:
         """Whether psycopg would neither close this idle connection now, nor later to reach a size of zero."""
-        is_young = isinstance(connection, SessionState) and time.monotonic() - connection.opened_at < self.max_lifetime
+        oldest = max(self._kept_from, time.monotonic() - self.max_lifetime)
+        is_young = isinstance(connection, SessionState) and connection.opened_at > oldest
         return is_young and self.min_size > 0 and not (self.closed or connection.closed)
 
 
