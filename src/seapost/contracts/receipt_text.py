@@ -16,7 +16,7 @@ from hashlib import sha256
 from typing import Final, NamedTuple
 from uuid import UUID
 
-from seapost.contracts.identifiers import check_event_type, check_name, check_version
+from seapost.contracts.identifiers import check_event_type, check_name, check_version, write_timestamp
 
 TEXTS_MAX: Final = 1024
 
@@ -112,13 +112,13 @@ class LocalReceipt:
     event_digest: bytes
     reference: str
     candidate: bytes
-    committed_at: str
+    committed_at: datetime
 
     def serialize(self) -> tuple[bytes, bytes]:
         """Return the canonical receipt and acknowledgement."""
         texts, digest, reference = self.texts, hex_digest(self.candidate), self.reference.encode()
         event_id, event_digest = reference.removeprefix(texts.reference_head), self.event_digest.hex().encode()
-        moment = self.committed_at.encode()
+        moment = moment_text(self.committed_at).encode()
         return (
             texts.receipt(event_id, event_digest, receipt_digest=digest, reference=reference, moment=moment),
             texts.ack(event_id, event_digest, receipt_digest=digest, reference=reference),
@@ -155,6 +155,12 @@ def consumer_receipt_texts(
         ).encode(),
         reference_head=f"{consumer_name}:".encode(),
     )
+
+
+@lru_cache(maxsize=64)  # one transaction commits many receipts at one time
+def moment_text(committed_at: datetime) -> str:
+    """The time of a commit, as a receipt states it."""
+    return write_timestamp(committed_at)
 
 
 def hex_digest(candidate: bytes) -> bytes:

@@ -8,14 +8,18 @@ into templates (`contracts.receipt_text`).
 from __future__ import annotations
 
 from datetime import datetime
-from functools import lru_cache
 from typing import NamedTuple, Protocol
 from uuid import UUID
 
 from seapost.contracts.ack import ack_bytes
-from seapost.contracts.identifiers import write_timestamp
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
-from seapost.contracts.receipt_text import ConsumerReceiptTexts, LocalReceipt, consumer_receipt_texts, hex_digest
+from seapost.contracts.receipt_text import (
+    ConsumerReceiptTexts,
+    LocalReceipt,
+    consumer_receipt_texts,
+    hex_digest,
+    moment_text,
+)
 from seapost.contracts.receipts import ConsumerReceipt
 from seapost.model.outcome import Acknowledged
 
@@ -75,7 +79,7 @@ class ConsumerReceiptWriter:
 
         A candidate that another release wrote with other fields is read by its contract instead.
         """
-        moment = _moment(committed_at)
+        moment = moment_text(committed_at)
         texts = self._texts(subject)
         event_id, event_digest = subject.event_id.encode(), subject.digest.encode()
         if candidate != texts.candidate(event_id, event_digest) or not _is_plain(reference):
@@ -92,17 +96,10 @@ class ConsumerReceiptWriter:
     ) -> Acknowledged:
         """Like `answer`, for a receipt that was just written from `reference` and `candidate`."""
         texts, reference = self._texts(subject), self.reference(subject)
-        return Acknowledged.lazy(
-            LocalReceipt(texts, event_id, event_digest, reference, candidate, _moment(committed_at))
-        )
+        return Acknowledged.lazy(LocalReceipt(texts, event_id, event_digest, reference, candidate, committed_at))
 
     def _texts(self, subject: ReceiptSubject) -> ConsumerReceiptTexts:
         return consumer_receipt_texts(self._name, self._destination, subject.event_type, subject.schema_version)
-
-
-@lru_cache(maxsize=64)  # one transaction commits many receipts at one time
-def _moment(committed_at: datetime) -> str:
-    return write_timestamp(committed_at)
 
 
 def _is_plain(text: str) -> bool:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from contextlib import suppress
 from functools import partial
 from time import monotonic
 from typing import Final, Self
@@ -259,12 +258,14 @@ class Receiving:
         """Wait for the outcomes of distinct events until the deadline. Those still unanswered then are running."""
         call.expect(events)
         self._calls.add(call)
+        seconds = call.seconds_left
+        timer = None if seconds is None else asyncio.get_running_loop().call_later(seconds, call.answered.set)
         try:
             await self._ownership.claim(events)
-            with suppress(TimeoutError):
-                async with asyncio.timeout(call.seconds_left):
-                    await call.answered.wait()
+            await call.answered.wait()
         finally:
+            if timer is not None:
+                timer.cancel()
             self._calls.discard(call)
             if call.unanswered:
                 is_busy = self._scheduler.is_saturated or self._effects.is_busy

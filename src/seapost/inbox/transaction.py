@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, AsyncExitStack, nullcontext
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext
 from datetime import datetime
 from inspect import isawaitable
 from time import monotonic
@@ -87,7 +87,7 @@ class HandlerTransaction:
         self._traits = traits
         self._seconds = seconds
         self._stop_at = deadline
-        self._is_full = False
+        self._is_full = self._is_finished = False
         self._writers = 0
         self._is_traced = tracing.is_recording()
         self._monitor = StatementMonitor()
@@ -111,42 +111,38 @@ class HandlerTransaction:
             NotOpened: no transaction could be opened.
             Exception: the database refused or was lost.
         """
-        is_finished = False
-        try:
-            async with AsyncExitStack() as stack:
-                await self._open(stack, open_transaction)
-                if self.link is None:
-                    await self._apply_unguarded()
-                else:
-                    is_shared = len(self.items) > 1 and not self.is_batch
-                    guard = Guard(self.link.connection, self._monitor, self._traits, is_shared=is_shared)
-                    await self._apply(guard)
-                    if guard.found_change and self.unshared_position is None:
-                        self.unshared_position = 0
-                self.is_committing = True
-                self._step(None)
-                is_finished = True
-        except BaseException as error:
-            if not (is_finished and self.link is not None and self.link.is_committed):
-                raise
-            self.callback_error = error
-
-    async def _open(self, stack: AsyncExitStack, open_transaction: Open) -> None:
         try:
             block = open_transaction()
             if isinstance(block, AbstractAsyncContextManager):
-                self._opened = await stack.enter_async_context(block)
+                async with block as opened:
+                    await self._run_in(opened)
             else:
-                self._opened = stack.enter_context(block)
-        except UNREACHABLE:
-            raise
-        except Exception as error:
-            raise NotOpened from error
-        self.link = getattr(self._opened, "link", None)
+                with block as opened:
+                    await self._run_in(opened)
+        except BaseException as error:
+            if self.is_waiting and isinstance(error, Exception) and not isinstance(error, UNREACHABLE):
+                raise NotOpened from error
+            if not (self._is_finished and self.link is not None and self.link.is_committed):
+                raise
+            self.callback_error = error
+
+    async def _run_in(self, opened: object) -> None:
+        self._opened, self.link = opened, getattr(opened, "link", None)
         if self.link is not None:
             self._monitor = self.link.monitor
         self.is_waiting = False
         self._stop_at = min(self._stop_at, self._step(None) + self._seconds)
+        if self.link is None:
+            await self._apply_unguarded()
+        else:
+            is_shared = len(self.items) > 1 and not self.is_batch
+            guard = Guard(self.link.connection, self._monitor, self._traits, is_shared=is_shared)
+            await self._apply(guard)
+            if guard.found_change and self.unshared_position is None:
+                self.unshared_position = 0
+        self.is_committing = True
+        self._step(None)
+        self._is_finished = True
 
     async def _begin(self, guard: Guard, *, short_locks: bool) -> list[int]:
         """Lock the events; the positions of the new ones."""

@@ -158,9 +158,6 @@ class Scheduler:
         for running in self._running:
             self._abort(running)
         await asyncio.gather(*self._aborting)
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
         await self._launcher.aclose()
 
     def _pump(self) -> None:
@@ -192,6 +189,9 @@ class Scheduler:
             ended.add_done_callback(partial(self._ended, running))
         if self._running and self._timer is None and not self._is_closed:
             self._timer = asyncio.get_running_loop().call_later(WATCH_SECONDS, self._watch, monotonic())
+        elif not self._running and self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
 
     def _busy_partitions(self) -> set[Hashable]:
         if isinstance(self._inbox, DecidingInbox):
