@@ -161,7 +161,7 @@ faults: venv $(if $(FAULT),,operations) ##verify Run `operations` and the fault-
 	@$(BIN)/python -m tests.fault.matrix --seed $(SEED) --rounds $(or $(ROUNDS),20) $(addprefix --fault ,$(FAULT))
 
 mutants: venv ##verify Inject known protocol bugs; fail unless the named test detects each (MUTANTS=a,b)
-	@$(BIN)/python -m tests.mutants --jobs $(WORKERS) --only "$(MUTANTS)"
+	@$(TEST_ENV) $(BIN)/python -m tests.mutants --jobs $(WORKERS) --only "$(MUTANTS)"
 
 proof-faults: venv ##verify Check that projection verification detects corrupted rows; 5 min (FAULTS=n, SEED=n)
 	@FAULTS=$(FAULTS) SEAPOST_SEED=$(SEED) $(BIN)/python -m tests.proof

@@ -74,6 +74,7 @@ def _run(work: Path, dsn: str, mutants: list[Mutant], jobs: int) -> list[tuple[M
         source = _copy(work, mutant.name)
         mutant.apply(source)
         verdict = judge(source, mutant.killers, dsn, work / f"{mutant.name}.xml")
+        shutil.rmtree(source)
         progress.advance(task)
         return verdict
 
