@@ -31,7 +31,7 @@ KINDS = {
     "batch": "inbox.batch(OrderPlaced, size_max=1)(lambda transaction, events: call(*events))",
     "prepare": "inbox.consumer(OrderPlaced, prepare=call, prepare_concurrency=2)(lambda transaction, event, it: it)",
 }
-DEFERRED = "select 1 from seapost.outbox_deliveries where last_error_code = 'deferred'"
+DEFERRED = "select 1 from seapost.outbox_delivery_attempt_finishes where normalized_error_code = 'deferred'"
 
 
 def started(shop):
