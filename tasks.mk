@@ -158,7 +158,7 @@ operations: venv ##verify Check random sequences of operator actions against a m
 		$(if $(PROJECTION),--projection)
 
 faults: venv $(if $(FAULT),,operations) ##verify Run `operations` and the fault-injection matrix; over 30 min (SEED=n ROUNDS=n FAULT=name)
-	@$(BIN)/python -m tests.fault.matrix --seed $(SEED) --rounds $(or $(ROUNDS),20) $(addprefix --fault ,$(FAULT))
+	@$(TEST_ENV) $(BIN)/python -m tests.fault.matrix --seed $(SEED) --rounds $(or $(ROUNDS),20) $(addprefix --fault ,$(FAULT))
 
 mutants: venv ##verify Inject known protocol bugs; fail unless the named test detects each (MUTANTS=a,b)
 	@$(TEST_ENV) $(BIN)/python -m tests.mutants --jobs $(WORKERS) --only "$(MUTANTS)"
