@@ -61,6 +61,8 @@ class Subscriber(Model):
         self._accepted: set[int] = set()
         """The steps that had been committed when the operator last dismissed a fork or a gap."""
         self._is_history_late = self._was_copied = False
+        self._has_ended_producer = False
+        """A former subscriber published too, so its successor rightly reports it as silent."""
         self._subscriber = None
         self._was_restored = False
         self._doubts = 0
@@ -125,6 +127,7 @@ class Subscriber(Model):
         self.trade(["deliver"])
         self.processes.stop("subscriber")
         self.server.drop(self._subscriber)
+        self._has_ended_producer |= self._publishes
         self._name, self._publishes, self._feed.rows = f"{self._name}x", False, []
         self._roles, self._withheld, self._start_at = [ROLE], [], "beginning"
         self._feed.outbox.owed = {one for one in self._feed.outbox.owed if one[0] == ROLE}
@@ -257,7 +260,7 @@ class Subscriber(Model):
             eventually(lambda is_heard=is_heard: self.processes.call(is_heard), what="heartbeats")
 
         def is_idle() -> list[tuple]:
-            if self._was_copied and self._query(_SILENT):
+            if (self._was_copied or self._has_ended_producer) and self._query(_SILENT):
                 self._dismiss("orders", "silent")
             rows = self._query(_IDLE)
             return [] if any(row[1] == "stopped" for row in rows) else rows  # on a busy machine, a check can be late

@@ -70,6 +70,7 @@ HISTORIES = {
         ("give_up_gaps", {"then": [A]}),
         ("publish_too", {"then": [A]}),
         ("republish_history", {"option": "", "then": [A]}),
+        ("start_now_and_restore", {"lost": [A]}),
     ],
     "a producer of two streams is restored": [
         ("add_stream", {"then": [A, DELIVER]}),
