@@ -9,6 +9,8 @@ from tests.fault.matrix.stage import CONSUMER, DISPATCHERS
 
 KILLS: Final = 10
 FEEDER: Final = "feeder"
+BACKLOG: Final = 500
+"""Deliveries in the one burst of the other faults. With much more, recovery would measure the machine's throughput."""
 
 
 class KilledRepeatedly(Fault):
@@ -23,7 +25,8 @@ class KilledRepeatedly(Fault):
         victims = [self.rng.choice(names) for _ in range(KILLS)]
         stage.plan(f"kill {', '.join(victims)}")
         for name in victims:
-            stage.burst(100, 30)
+            if stage.unended() < BACKLOG:
+                stage.burst(100, 30)
             stage.linger(0.0, 0.1)
             if name == FEEDER:
                 stage.kill_feeder()
