@@ -15,7 +15,7 @@ from typing import Any, Final, cast
 from websockets.asyncio.client import ClientConnection as AsyncSocket
 from websockets.asyncio.client import connect as connect_async
 from websockets.exceptions import ConnectionClosed as SocketClosed
-from websockets.exceptions import InvalidHandshake, InvalidMessage, InvalidStatus
+from websockets.exceptions import InvalidHandshake, InvalidStatus
 from websockets.protocol import State
 from websockets.sync.client import ClientConnection as Socket
 from websockets.sync.client import connect
@@ -44,6 +44,8 @@ RECONNECT_CODES: Final = frozenset({1000, 1001, 1005, LOST, 1011, 1012, 1013, 10
 
 _PASSING: Final = frozenset({HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_EARLY, HTTPStatus.TOO_MANY_REQUESTS})
 """Transient 4xx statuses that a proxy may return."""
+_NOT_OPENED: Final = (OSError, EOFError, InvalidHandshake, SocketClosed)
+"""What a failed handshake raises. The last means that the connection ended before the request was sent."""
 
 
 class _QuietLogger(logging.LoggerAdapter[logging.Logger]):
@@ -95,7 +97,7 @@ async def dial_async(access: Access, timeout: float) -> AsyncSocket:  # noqa: AS
     """Open a socket with a supported subprotocol; raises OrbitApiError or Unreachable."""
     try:
         socket = await _Connect(access.events_url, **_options(access, timeout))
-    except (OSError, InvalidHandshake, InvalidMessage, EOFError) as error:
+    except _NOT_OPENED as error:
         raise _refusal(error) from error
     if socket.subprotocol not in {PROTOCOL, NACK_PROTOCOL}:
         await socket.close()
@@ -109,7 +111,7 @@ def dial(access: Access, timeout: float) -> Socket:
     try:
         # Enter the context at once: in newer versions of the library, `connect` does not return the socket itself.
         socket = cast("Callable[..., Socket]", connect)(access.events_url, **options).__enter__()
-    except (OSError, InvalidHandshake, InvalidMessage, EOFError) as error:
+    except _NOT_OPENED as error:
         raise _refusal(error) from error
     if socket.subprotocol not in {PROTOCOL, NACK_PROTOCOL}:
         socket.close()

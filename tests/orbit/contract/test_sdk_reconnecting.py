@@ -6,6 +6,8 @@ import asyncio
 from typing import Any
 
 import pytest
+from websockets.asyncio.client import ClientConnection as AsyncSocket
+from websockets.sync.client import ClientConnection as Socket
 
 from orbit.sdk import ConnectionClosed, Forbidden, ReceivedEvent, Unauthenticated, Unreachable
 from orbit.sdk import consuming as consuming_module
@@ -118,6 +120,31 @@ async def test_a_refused_token_stops_the_consumer_after_a_busy_server_did_not(
             await consuming.running
         assert len(server.refusals) == 1
     assert [str(told) for _, told in consuming.errors] == ["503 SERVICE_NOT_READY: SERVICE_NOT_READY (request req_1)"]
+
+
+@pytest.mark.req("orbit:SDK-14", "F60")
+async def test_a_connection_that_ends_before_the_request_is_sent_is_tried_again(
+    flavour: Flavour, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A dying server resets the connections that it has not accepted yet, and a proxy without a backend closes them."""
+    handshake, handshake_async = Socket.handshake, AsyncSocket.handshake
+
+    def late(socket: Socket, *args: Any, **kwargs: Any) -> None:
+        socket.recv_events_thread.join()
+        handshake(socket, *args, **kwargs)
+
+    async def late_async(socket: AsyncSocket, *args: Any, **kwargs: Any) -> None:
+        await socket.wait_closed()
+        await handshake_async(socket, *args, **kwargs)
+
+    monkeypatch.setattr(Socket, "handshake", late)
+    monkeypatch.setattr(AsyncSocket, "handshake", late_async)
+    async with await asyncio.start_server(lambda _, writer: writer.transport.abort(), "127.0.0.1", 0) as server:
+        url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        async with flavour.consuming(url, "t", "sub_1", collecting([]), prepare=hasty) as consuming:
+            await eventually_async(lambda: len(consuming.errors) >= 2 or consuming.running.done())
+            assert not consuming.running.done()
+    assert {type(told) for _, told in consuming.errors} == {Unreachable}
 
 
 @pytest.mark.req("orbit:SDK-18", "F60")
