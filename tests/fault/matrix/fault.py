@@ -41,6 +41,9 @@ class Fault(ABC):
     def strike(self) -> None:
         """Do the fault and end it: on return nothing is in the way of recovery any more."""
 
+    def assist(self) -> None:  # noqa: B027 - most faults need no help
+        """Called repeatedly during recovery, for what the manual leaves to an operator."""
+
     def mend(self) -> None:
         """After recovery: the crew is whole again and nobody is frozen; called once."""
         self.stage.tend()

@@ -126,7 +126,7 @@ def _play(fault: Fault, stage: Stage, effort: Effort, seed: int, began: float) -
     stage.machine.mark()
     _await_fed(stage)
     stage.stop_feeding()
-    recovery = stage.await_recovery(ended_at)
+    recovery = stage.await_recovery(ended_at, fault.assist)
     stage.machine.mark()
     stage.await_end()
     fault.mend()

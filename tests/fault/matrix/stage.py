@@ -261,9 +261,9 @@ class Stage(Scene):
 
     # Looking ----------------------------------------------------------------------------------------------
 
-    def await_recovery(self, since: datetime) -> float:
+    def await_recovery(self, since: datetime, assist: Callable[[], None]) -> float:
         """Wait until everything committed before `since` has been delivered; seconds until the last of it was."""
-        self.await_true(lambda: not self.source.value(_OPEN, since), "recovery")
+        self.await_true(lambda: not self.source.value(_OPEN, since), "recovery", assist)
         return max(0.0, self.source.value(_LAST, since, since) or 0.0)
 
     def close(self) -> None:

@@ -5,12 +5,14 @@ from __future__ import annotations
 from typing import ClassVar
 
 from tests.fault.matrix.fault import Fault
-from tests.fault.matrix.stage import CONSUMER, DISPATCHERS, LEASE_SECONDS, Stage
+from tests.fault.matrix.stage import CONSUMER, DISPATCHERS, LEASE_SECONDS, TIMEOUTS, Stage
+from tests.kit.backends import backends
 from tests.kit.crash import Blow, Point, Trap
 from tests.kit.processes import Worker
 
 POINTS = (Point.CLAIM_COMMITTED, Point.CALL_STARTED, Point.ANSWERED, Point.SETTLE_UNSENT)
 SLEEP_MAX_SECONDS = 2.0
+HALF_SENT = "state = 'active' and wait_event = 'ClientRead' and now() - query_start > make_interval(secs => %s)"
 
 
 class DispatcherFrozen(Fault):
@@ -43,6 +45,13 @@ class DispatcherFrozen(Fault):
                 seconds = stage.linger(LEASE_SECONDS, SLEEP_MAX_SECONDS)
                 stage.plan(f"freeze the consumer for {seconds:.3f} s")
                 stage.staff[CONSUMER].wake()
+
+    def assist(self) -> None:
+        """End the session of a zombie that froze while sending a statement, because no timeout of PostgreSQL does."""
+        connection = self.stage.sink.connection
+        for pid in backends(connection, HALF_SENT, TIMEOUTS["idle_in_transaction_seconds"]):
+            self.stage.plan("terminate a session that waits for the rest of a statement")
+            connection.execute("select pg_terminate_backend(%s)", (pid,))
 
     def mend(self) -> None:
         """Wake the zombie; a third dispatcher then leaves, so that the crew is the same as before."""
