@@ -82,12 +82,15 @@ class Side:
 
         def end() -> bool:
             nonlocal ended
-            found = backends(self.connection, "application_name like %s", f"seapost-{part}%")
-            ended += len(self.rows(_TERMINATE, found))
+            ended += self.terminate_where("application_name like %s", f"seapost-{part}%")
             return ended >= least
 
         eventually(end, what=f"a session of {part}")
         return ended
+
+    def terminate_where(self, condition: LiteralString, *arguments: object) -> int:
+        """End the sessions that meet a condition on `pg_stat_activity` now; how many there were."""
+        return len(self.rows(_TERMINATE, backends(self.connection, condition, *arguments)))
 
     def close(self) -> None:
         """Give the session back."""

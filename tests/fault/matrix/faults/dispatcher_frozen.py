@@ -6,7 +6,6 @@ from typing import ClassVar
 
 from tests.fault.matrix.fault import Fault
 from tests.fault.matrix.stage import CONSUMER, DISPATCHERS, LEASE_SECONDS, TIMEOUTS, Stage
-from tests.kit.backends import backends
 from tests.kit.crash import Blow, Point, Trap
 from tests.kit.processes import Worker
 
@@ -48,10 +47,8 @@ class DispatcherFrozen(Fault):
 
     def assist(self) -> None:
         """End the session of a zombie that froze while sending a statement, because no timeout of PostgreSQL does."""
-        connection = self.stage.sink.connection
-        for pid in backends(connection, HALF_SENT, TIMEOUTS["idle_in_transaction_seconds"]):
+        if self.stage.sink.terminate_where(HALF_SENT, TIMEOUTS["idle_in_transaction_seconds"]):
             self.stage.plan("terminate a session that waits for the rest of a statement")
-            connection.execute("select pg_terminate_backend(%s)", (pid,))
 
     def mend(self) -> None:
         """Wake the zombie; a third dispatcher then leaves, so that the crew is the same as before."""
