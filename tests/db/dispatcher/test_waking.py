@@ -13,7 +13,7 @@ from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.loop import DestinationLoop
 from seapost.dispatcher.renew import Renewer
 from seapost.dispatcher.settings import DispatcherSettings
-from seapost.dispatcher.wake import Wake
+from seapost.dispatcher.wake import DECLARATIONS_MAX, Wake
 from seapost.model.delivery import Claim
 from seapost.model.outcome import Outcome
 from tests.kit import builders
@@ -79,19 +79,33 @@ async def test_two_dispatchers_share_a_destination(database: TestDatabase, lean_
     assert {owner for (owner,) in owners} == {one.dispatcher.owner, other.dispatcher.owner}
 
 
-async def test_a_second_dispatcher_hears_the_first_ones_declaration(
-    database: TestDatabase, lean_kernel: Kernel
-) -> None:
-    """Only one can declare; when it is busy with a call, the other one declares and is woken."""
+async def _idle_and_refused(dispatcher):
+    """Wait until the dispatcher has stopped asking for a declaration that another session holds."""
+    [loop] = dispatcher._loops.values()
+    await eventually_async(lambda: loop.is_idle and loop._wake._refusals >= DECLARATIONS_MAX, what="the refusals")
+
+
+async def test_a_second_dispatcher_hears_the_first_ones_declaration(database, lean_kernel):
+    """Only one can declare, and both are notified. The first is a plain session, so that it claims nothing."""
+    assert lean_kernel.value("select seapost.dispatcher_sleep_v1(%s)", BILLING)
+    async with serving(database, (QUICK, ScriptedTransport()), settings=DEAF_POLLING) as other:
+        await _idle_and_refused(other.dispatcher)
+        database.connect(autocommit=True).execute("select seapost.outbox_append_v1(%s)", ([builders.envelope()],))
+        await all_acknowledged(lean_kernel, 1)
+
+
+@pytest.mark.req("F72")
+async def test_a_second_dispatcher_declares_after_the_first_has_stopped(database, lean_kernel):
+    """No append notifies in between, so the shipped poll finds the next event."""
+    shipped = DispatcherSettings()
     async with serving(database, (QUICK, ScriptedTransport()), settings=DEAF_POLLING) as one:
         await _asleep(lean_kernel)
-        async with serving(database, (QUICK, ScriptedTransport()), settings=DEAF_POLLING) as other:
-            await eventually_async(
-                lambda: other.dispatcher.listener is not None and other.dispatcher.listener.connected
-            )
+        async with serving(database, (QUICK, ScriptedTransport()), settings=shipped) as other:
+            await _idle_and_refused(other.dispatcher)
             await one.end()
             lean_kernel.append_new()
             await all_acknowledged(lean_kernel, 1)
+            await _asleep(lean_kernel)
 
 
 @pytest.mark.req("F72")
