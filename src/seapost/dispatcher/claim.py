@@ -41,10 +41,15 @@ class SweepTimer:
         self._interval_seconds = interval_seconds
         self._clock = clock
         self._due_at = clock()
+        self._is_forced = False
 
     def due(self) -> bool:
         """Whether to sweep now."""
-        return self._clock() >= self._due_at
+        return self._is_forced or self._clock() >= self._due_at
+
+    def begin(self) -> None:
+        """Record that a sweep starts. One that is forced from now on is due after it, since it may miss that change."""
+        self._due_at, self._is_forced = self._clock(), False
 
     def swept(self, duration_seconds: float) -> None:
         """Record a finished sweep and its duration."""
@@ -53,7 +58,7 @@ class SweepTimer:
 
     def force(self) -> None:
         """Sweep with the next claim."""
-        self._due_at = self._clock()
+        self._is_forced = True
 
 
 class Hint:
@@ -139,7 +144,8 @@ class Claimer:
         self.has_more = True
 
     async def _claim_ordinary(self, limit: int) -> Batch | None:
-        low = self._hint.low()
+        if (low := self._hint.low()) is None:
+            self._hint.timer.begin()
         sent_at, claims = await self._claim(limit, low, suspects=False)
         self._hint.claimed(low, claims, self._context.clock() - sent_at)
         if self.has_more and low is None:
@@ -148,6 +154,7 @@ class Claimer:
         return self._batch(sent_at, claims, suspects=False)
 
     async def _claim_suspects(self, limit: int) -> Batch | None:
+        self._suspects.begin()
         sent_at, claims = await self._claim(limit, None, suspects=True)
         self._suspects_last = bool(claims)
         if not claims and not self.has_more:  # otherwise there may be more, so the timer stays due

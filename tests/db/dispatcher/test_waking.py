@@ -183,6 +183,29 @@ async def test_a_late_commit_below_the_hint_is_claimed_by_the_next_sweep(
         assert [claim.fence.event_id for claim in second.claims] == [builders.event_id_of(late)]
 
 
+@pytest.mark.req("F72")
+async def test_a_sweep_that_is_forced_during_a_sweep_follows_it(database, lean_kernel, monkeypatch):
+    """A row commits below the hint after the first sweep has read the queue, and the listener reconnects."""
+    writer = database.connect()
+    writer.execute("select seapost.outbox_append_v1(%s)", ([builders.envelope()],))
+    lean_kernel.append_new(PLACED, 3)
+    async with open_context(database) as context:
+        claimer = Claimer(context, QUICK)
+        claim = claimer._claim
+
+        async def overtaken(*arguments, suspects):
+            answer = await claim(*arguments, suspects=suspects)
+            if not suspects:
+                writer.commit()
+                claimer.sweep()
+            return answer
+
+        with monkeypatch.context() as patch:
+            patch.setattr(claimer, "_claim", overtaken)
+            assert len((await claimer.run_once(100)).claims) == 3
+        assert await claimer.run_once(100) is not None
+
+
 @pytest.mark.req("AMB-48")
 async def test_a_running_dispatcher_finds_a_late_commit(database: TestDatabase, lean_kernel: Kernel) -> None:
     """The same with all loops running: the late event is delivered although nothing newer ever comes."""
@@ -259,6 +282,28 @@ async def test_one_batch_of_suspects_is_out_at_a_time(database: TestDatabase, le
         assert await claimer.run_once(2) is None
         lean_kernel.acknowledge(*first.claims)
         claimer.finished(first)
+        assert await claimer.run_once(2) is not None
+
+
+@pytest.mark.req("F20")
+async def test_suspects_that_end_during_an_empty_claim_are_followed_at_once(database, lean_kernel, monkeypatch):
+    """The database refused that claim while they were out, so it does not count as the sweep that their end forces."""
+    lean_kernel.append_new(PLACED, 4)
+    lean_kernel.retry(*lean_kernel.claim(limit=4), lost=True)
+    async with open_context(database) as context:
+        claimer = Claimer(context, QUICK)
+        first, claim = await claimer.run_once(2), claimer._claim
+
+        async def overtaken(*arguments, suspects):
+            answer = await claim(*arguments, suspects=suspects)
+            if suspects:
+                lean_kernel.acknowledge(*first.claims)
+                claimer.finished(first)
+            return answer
+
+        with monkeypatch.context() as patch:
+            patch.setattr(claimer, "_claim", overtaken)
+            assert await claimer.run_once(2) is None
         assert await claimer.run_once(2) is not None
 
 
