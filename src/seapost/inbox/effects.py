@@ -25,9 +25,9 @@ from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import require_committed
 from seapost.inbox.ownership import Ownership
 from seapost.inbox.scheduling.answers import DEFERRED, Answers
-from seapost.inbox.scheduling.backlog import Pending, tenant_of
+from seapost.inbox.scheduling.backlog import Pending, State, tenant_of
 from seapost.inbox.scheduling.pacing import EVENTS_MAX
-from seapost.inbox.scheduling.ramp import STEP_SECONDS, Ramp, Start
+from seapost.inbox.scheduling.ramp import Ramp, Start
 from seapost.inbox.scheduling.scheduler import Scheduler
 from seapost.inbox.scheduling.workers import Ended, Workers, error_of
 from seapost.inbox.transaction import new_receipt, span
@@ -53,38 +53,18 @@ class _Run:
 
 @dataclass(slots=True)
 class _Queue:
-    """The calls of one function. One that has timed out no longer counts as running.
-
-    Attributes:
-        ahead: the last event that started beyond the ramp's limit.
-        slow_id: the newest such event that did not succeed quickly. Older ones wait for their turn.
-    """
+    """The calls of one function. One that has timed out no longer counts as running."""
 
     limits: EffectLimits
     ramp: Ramp | None
     is_prepare: bool
     waiting: Turns[Pending] = field(default_factory=Turns[Pending])
     running: dict[Ended, _Run] = field(default_factory=dict[Ended, _Run])
-    ahead: Pending | None = None
-    slow_id: int = 0
 
-    def take(self, now: float, *, may_pass: bool) -> Pending | None:
-        """The event to start now. With `may_pass`, the newest passes a slow backlog, one at a time."""
+    def is_full(self, now: float) -> bool:
+        """Whether the function is at its limit."""
         running = len(self.running)
-        if not self.waiting or running >= self.limits.concurrency:
-            return None
-        if self.ramp is None or self.ramp.allows(running, now):
-            return self.waiting.take()
-        if self.ahead is not None and not self.ahead.has_succeeded:
-            if now - (self.ahead.started_at or 0.0) < STEP_SECONDS:
-                return None
-            self.slow_id, self.ahead = self.ahead.item.event_id.int, None
-        if not may_pass:
-            return None
-        unstarted = (one for one in self.waiting if not (one.is_answered or one.started_at))
-        newest = max(unstarted, key=lambda one: one.item.event_id.int, default=None)
-        self.ahead = newest if newest is not None and newest.item.event_id.int > self.slow_id else None
-        return self.ahead
+        return running >= self.limits.concurrency or not (self.ramp is None or self.ramp.allows(running, now))
 
 
 class Effects:
@@ -168,13 +148,13 @@ class Effects:
             self._timer.cancel()
             self._timer = None
         for queue in self._queues.values():
-            self._pump(queue, may_pass=True)
+            self._pump(queue)
 
-    def _pump(self, queue: _Queue, *, may_pass: bool) -> None:
+    def _pump(self, queue: _Queue) -> None:
         now = monotonic()
         is_held = self._is_closed or (queue.is_prepare and self._scheduler.is_behind)
-        while not is_held and (event := queue.take(now, may_pass=may_pass)) is not None:
-            if event.is_answered or event.started_at is not None:
+        while queue.waiting and not (is_held or queue.is_full(now)):
+            if (event := queue.waiting.take()).state is not State.QUEUED:
                 continue
             if event.call.is_stopping():
                 event.answer(DEFERRED)
@@ -186,9 +166,8 @@ class Effects:
             self._timer = asyncio.get_running_loop().call_later(PUMP_SECONDS, self._pump_all)
 
     def _start(self, queue: _Queue, event: Pending, now: float) -> None:
-        event.started_at = now
-        ramp = None if event is queue.ahead else queue.ramp
-        run = _Run(event, ramp and ramp.started(len(queue.running) + 1, now))
+        event.start(now)
+        run = _Run(event, queue.ramp and queue.ramp.started(len(queue.running) + 1, now))
         handler = event.item.handler.prepare or event.item.handler
         ended = self._workers.start(partial(self._perform, run), is_async=handler.is_async)
         run.timeout = ended.get_loop().call_later(queue.limits.timeout_seconds, self._ended, queue, run, ended)
@@ -216,7 +195,7 @@ class Effects:
             if error is None and not (self._is_closed or isinstance(ended, asyncio.Task)):  # a task was cancelled
                 self._succeeded(self._ownership.resume(event), run.result)
             return
-        seconds = now - (event.started_at or now)
+        seconds = now - event.started_at
         if not queue.is_prepare:
             metrics.apply_seconds(self._inbox.name, seconds)
         if queue.ramp is not None and run.start is not None:
@@ -225,15 +204,15 @@ class Effects:
             self._succeeded(event, run.result)
         else:
             self._workers.abandon(ended, event.item.event_id)
-            if not event.has_succeeded:
+            if event.state is State.RUNNING:
                 event.answer(self._answers.failed(event.item.delivery, error, is_effect=not queue.is_prepare))
-        self._pump(queue, may_pass=event is queue.ahead)
+        self._pump(queue)
 
     def _succeeded(self, event: Pending, result: object) -> None:
         """The first success counts, whichever attempt it belongs to."""
-        if event.has_succeeded:
+        if event.state in (State.RETURNED, State.ANSWERED):
             return
-        event.has_succeeded, event.started_at = True, event.started_at or monotonic()
+        event.returned()
         if event.item.handler.prepare is not None:
             event.item.prepare(result)
             self._scheduler.prepared(event)

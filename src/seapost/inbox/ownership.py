@@ -19,7 +19,7 @@ from uuid import UUID, uuid4
 from seapost.database.pool import AsyncPool
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.scheduling.answers import DEFERRED, Answers
-from seapost.inbox.scheduling.backlog import Call, Pending
+from seapost.inbox.scheduling.backlog import Call, Pending, State
 from seapost.model.causes import failure_of
 from seapost.model.failure import Blame
 from seapost.model.outcome import Acknowledged, ErrorCode, Outcome
@@ -50,7 +50,6 @@ class Ownership:
         self._id = uuid4()
         self._open: dict[int, Pending] = {}  # by the number that is the event's ID
         self._joined: dict[Pending, list[Pending]] = {}  # the later deliveries of an open event
-        self._elsewhere: set[Pending] = set()  # the open events that another process runs
         self._failures: dict[UUID, Failed] = {}  # not yet stored
         self._written: set[UUID] = set()
         self._written_at = -math.inf
@@ -73,14 +72,14 @@ class Ownership:
         if events[0].call.runs:
             _defer_followers(events)
         if retried or events[0].call.runs:
-            own = [event for event in own if not (event.is_answered or event.started_at)]
+            own = [event for event in own if event.state is State.QUEUED]
         self._start(own)
 
     def release(self, events: Sequence[Pending]) -> None:
         """Their call has ended. Forget these events, except those whose function goes on in this process."""
         for event in events:
             key = event.item.delivery.event_id.int
-            if self._open.get(key) is not event or event in self._elsewhere:
+            if self._open.get(key) is not event or event.state is State.ELSEWHERE:
                 event.answer(RUNNING)
             elif event.is_answered:
                 del self._open[key]
@@ -99,7 +98,6 @@ class Ownership:
         key = event.item.event_id.int
         found = self._open.get(key)
         if found is not None and not found.is_answered and found.item.delivery.digest == event.item.delivery.digest:
-            self._elsewhere.discard(found)
             return found
         call = Call(event.call.timeout_seconds)
         call.is_closed = True
@@ -111,7 +109,7 @@ class Ownership:
     def stop(self) -> list[Pending]:
         """Start nothing from now on, and return the events that this process has not finished."""
         self._is_stopped = True
-        for event in list(self._elsewhere):
+        for event in self._in(State.ELSEWHERE):
             event.answer(RUNNING)
         return [event for event in self._open.values() if not event.is_answered]
 
@@ -134,7 +132,8 @@ class Ownership:
                 self._open[key] = event
                 own.append(event)
             else:
-                first.on_answer, event.started_at = self._ended, monotonic()
+                first.on_answer = self._ended
+                event.join()
                 self._joined[first] = [*(one for one in self._joined.get(first, ()) if not one.is_answered), event]
         if own and (self._keeper is None or self._keeper.done()):
             self._keeper = asyncio.create_task(self._keep())
@@ -144,7 +143,6 @@ class Ownership:
         """Pass an outcome on to the deliveries that wait for it, or else keep a failure for the next."""
         if self._open.get(event.item.event_id.int) is event:
             del self._open[event.item.event_id.int]
-        self._elsewhere.discard(event)
         is_deferral = _is_deferral(outcome)
         waiting = [one for one in self._joined.pop(event, ()) if not one.is_answered]
         for one in waiting:
@@ -161,19 +159,21 @@ class Ownership:
             self._watch(event)
 
     def _watch(self, event: Pending) -> None:
-        event.on_answer, event.started_at = self._ended, event.started_at or monotonic()
-        self._elsewhere.add(event)
+        event.on_answer = self._ended
+        event.watch()
+
+    def _in(self, *states: State) -> list[Pending]:
+        return [event for event in self._open.values() if event.state in states]
 
     async def _ask(self, events: Sequence[Pending]) -> None:
         """Watch the events that have an owner, and answer those whose owner has left a failure."""
         async with self._pool.connection() as connection:
             found = await owners.find(connection, consumer=self._key, event_ids=[one.item.event_id for one in events])
         for event in events:
-            if event.is_answered or event.has_succeeded:
+            if event.state in (State.RETURNED, State.ANSWERED):
                 continue
             if event.item.event_id not in found:
-                event.started_at = None
-                self._elsewhere.discard(event)
+                event.requeue()
             elif (failure := found[event.item.event_id]) is not None:
                 event.answer(failure)
             elif event.call.is_stopping():
@@ -191,26 +191,21 @@ class Ownership:
             written, self._next_write = self._next_write, asyncio.Event()
             await self._write()
             written.set()
-            if watched := list(self._elsewhere):
+            if watched := self._in(State.ELSEWHERE):
                 try:
                     async with asyncio.timeout(STATEMENT_SECONDS_MAX):
                         await self._ask(watched)
                 except Exception as error:  # noqa: BLE001 - logged; the events go on waiting
                     _ = self._answers.unavailable(error)
-                free = [event for event in watched if not (event.is_answered or event.started_at)]
+                free = [event for event in watched if event.state is State.QUEUED]
                 for call in {event.call for event in free}:
                     self._start([event for event in free if event.call is call])
 
     async def _write(self) -> None:
         """Make this process's rows say what it runs, if that has changed or their renewal is due."""
         now, failures = monotonic(), self._failures.copy()
-        running = {
-            event.item.event_id
-            for event in self._open.values()
-            if event.started_at is not None
-            and (event.call.is_closed or now - event.started_at >= SLOW_SECONDS)
-            and not (event.is_answered or event in self._elsewhere)
-        }
+        here = self._in(State.RUNNING, State.RETURNED)
+        running = {one.item.event_id for one in here if one.call.is_closed or now - one.started_at >= SLOW_SECONDS}
         is_due = running and now - self._written_at >= LEASE_SECONDS / RENEWALS_PER_LEASE
         if not (is_due or failures or running != self._written):
             return
@@ -235,7 +230,7 @@ def _defer_followers(events: Sequence[Pending]) -> None:
     """No event of a run starts while an earlier one waits for its owner."""
     waiting: set[UUID] = set()
     for event in events:
-        if event.item.run is not None and event.started_at is not None:
+        if event.item.run is not None and event.state not in (State.QUEUED, State.ANSWERED):
             waiting.add(event.item.run)
         elif event.item.run in waiting:
             event.answer(DEFERRED)

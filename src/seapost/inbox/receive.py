@@ -25,7 +25,7 @@ from seapost.inbox.inbox import Inbox
 from seapost.inbox.ownership import Ownership
 from seapost.inbox.sampling import inbox_sampler
 from seapost.inbox.scheduling.answers import DEFERRED, Answers
-from seapost.inbox.scheduling.backlog import Call, Pending
+from seapost.inbox.scheduling.backlog import Call, Pending, State
 from seapost.inbox.scheduling.launcher import Launcher
 from seapost.inbox.scheduling.scheduler import Scheduler
 from seapost.inbox.scheduling.workers import CLOSE_SECONDS
@@ -121,10 +121,10 @@ class Receiving:
             await asyncio.sleep(CLOSE_POLL_SECONDS)
         self._scheduler.mark_started()
         for event in self._ownership.stop():
-            if event.started_at is not None:
+            if event.state is not State.QUEUED:
                 self.abandoned += 1
                 self._answers.abandoned(event.item.delivery, monotonic() - event.started_at)
-            event.answer(DEFERRED if event.started_at is None else UNFINISHED)
+            event.answer(DEFERRED if event.state is State.QUEUED else UNFINISHED)
         await asyncio.gather(self.sampler.aclose(), self._scheduler.aclose(), self._effects.aclose())
         await self._ownership.aclose()
         if self.abandoned:
@@ -221,9 +221,8 @@ class Receiving:
     def _look(self, call: Call, request: DeliveryRequest) -> tuple[dict[UUID, Outcome], dict[UUID, float]]:
         """The outcomes of a call so far, and since when each of its running events has run."""
         ids = [delivery.event_id for delivery in request.deliveries]
-        started = (one for one in call.events if not (one.is_answered or one.has_succeeded))
-        running = {one.item.event_id: one.started_at for one in started if one.started_at}
-        running |= self._scheduler.running(call)
+        started = (one for one in call.events if one.state in (State.JOINED, State.ELSEWHERE, State.RUNNING))
+        running = {one.item.event_id: one.started_at for one in started} | self._scheduler.running(call)
         is_projection = self.inbox.projection is not None  # its rejections are reported once they are stored
         ended = {at: one for at, one in call.outcomes.items() if not (is_projection and isinstance(one, NonRetryable))}
         return {ids[position]: outcome for position, outcome in ended.items()}, running

@@ -78,24 +78,6 @@ async def test_hundreds_run_at_once_without_a_connection_and_only_once(mailer, m
         assert sorted(mail.keys) == sorted(str(uuid5(one.fence.event_id, NAME)) for one in claims)
 
 
-@pytest.mark.req("DLV-21", "DLV-24")
-async def test_new_events_pass_a_slow_backlog_without_flooding_its_service(mailer, monkeypatch):
-    """Of the backlog, only the newest event starts beyond the first eight."""
-    monkeypatch.setattr(ramp, "QUIET_SECONDS", 3_600)
-    async with mailer() as mail:
-        slow = [claim(do="wait") for _ in range(100)]
-        backlog = asyncio.ensure_future(mail.deliver(slow))
-        await eventually_async(lambda: len(mail.keys) == 9)
-        monkeypatch.setattr(effects, "STEP_SECONDS", 0)
-        [queue] = mail.running.receiving._effects._queues.values()
-        await eventually_async(lambda: queue.slow_id)
-        monkeypatch.setattr(effects, "STEP_SECONDS", 3_600)
-        assert await mail.deliver([claim() for _ in range(5)]) == ["applied"] * 5
-        assert len(mail.keys) == 9 + 5
-        mail.release()
-        assert await backlog == ["applied"] * 100
-
-
 async def test_each_event_has_its_own_outcome_and_a_retry_has_the_same_key(mailer):
     """A timeout or any exception leaves no receipt."""
     async with mailer(timeout_seconds=0.5) as mail:

@@ -19,7 +19,7 @@ from seapost.inbox.failures import (
 )
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receipts import ConsumerReceiptWriter
-from seapost.inbox.scheduling.backlog import Call, Pending
+from seapost.inbox.scheduling.backlog import Call, Pending, State
 from seapost.model.causes import NO_RESULTS, ROLLED_BACK
 from seapost.model.errors import Reject, Retry
 from seapost.model.failure import Blame, Failure, Want
@@ -181,7 +181,7 @@ def startable(events: list[Pending], call: Call) -> list[Pending]:
     if not is_over and not behind:
         return events
     for event in events:
-        if event.position in behind or (is_over and not event.has_succeeded):
+        if event.position in behind or (is_over and event.state is not State.RETURNED):
             event.answer(DEFERRED)
     return [event for event in events if not event.is_answered]
 

@@ -7,6 +7,7 @@ import math
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass
+from enum import Enum, auto
 from operator import attrgetter
 from time import monotonic
 from typing import Any, Final
@@ -74,17 +75,27 @@ class Call:
         return found
 
 
+class State(Enum):
+    """Where an event is. In every state between the first and the last, it outlives its call."""
+
+    QUEUED = auto()  # also in a quick transaction, until that stalls or its call ends
+    JOINED = auto()  # it waits for an earlier delivery of the same event in this process
+    ELSEWHERE = auto()  # another process runs its function
+    RUNNING = auto()
+    RETURNED = auto()  # its effect or `prepare` has succeeded, and its receipt is still to be written
+    ANSWERED = auto()
+
+
 @dataclass(slots=True, eq=False)
 class Pending:
-    """An event without an outcome.
+    """An event on its way to an outcome. Only its own methods change `state`.
 
     Attributes:
         order: its place within a transaction.
         partition: events with the same one never overtake each other; None: no such rule.
         size_max: the largest transaction it may join; lowered to find the cause of a rollback.
         is_unconfirmed: its commit got no response. Only a receipt or a handler's failure says what became of it.
-        started_at: since when its function has run, in this process or another. Set late for a quick transaction.
-        has_succeeded: its effect or `prepare` has returned.
+        started_at: when it left the queue.
         on_answer: receives its outcome, also after its call has ended.
     """
 
@@ -95,17 +106,41 @@ class Pending:
     order: Any
     partition: Hashable = None
     size_max: int = EVENTS_MAX
-    is_answered: bool = False
+    state: State = State.QUEUED
     is_unconfirmed: bool = False
-    started_at: float | None = None
-    has_succeeded: bool = False
+    started_at: float = 0.0
     on_answer: Callable[[Pending, Outcome], None] | None = None
+
+    @property
+    def is_answered(self) -> bool:
+        """Whether it has its outcome."""
+        return self.state is State.ANSWERED
+
+    def join(self) -> None:
+        """An earlier delivery of the event is unfinished in this process."""
+        self.state, self.started_at = State.JOINED, monotonic()
+
+    def watch(self) -> None:
+        """Another process may be running its function."""
+        self.state, self.started_at = State.ELSEWHERE, self.started_at or monotonic()
+
+    def requeue(self) -> None:
+        """No process is running its function."""
+        self.state, self.started_at = State.QUEUED, 0.0
+
+    def start(self, at: float) -> None:
+        """Its first function has begun in this process."""
+        if self.state is State.QUEUED:
+            self.state, self.started_at = State.RUNNING, at
+
+    def returned(self) -> None:
+        """Its effect or `prepare` has succeeded, in this attempt or an earlier one."""
+        self.state, self.started_at = State.RETURNED, self.started_at or monotonic()
 
     def answer(self, outcome: Outcome) -> None:
         """Give the event its outcome, unless it has one."""
-        if not self.is_answered:
-            self.is_answered = True
-            call = self.call
+        if self.state is not State.ANSWERED:
+            self.state, call = State.ANSWERED, self.call
             if self.is_unconfirmed and isinstance(outcome, Retryable):
                 failure = failure_of(outcome)
                 outcome = outcome if failure.blame is Blame.EVENT or failure.may_have_applied else UNFINISHED

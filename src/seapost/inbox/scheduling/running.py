@@ -90,7 +90,7 @@ class Running:
     def mark_started(self) -> None:
         """Its events now belong to this process until it ends, whatever becomes of their call."""
         for event in self.events:
-            event.started_at = event.started_at or self.transaction.since
+            event.start(self.transaction.since)
 
     @property
     def _stall_seconds(self) -> float:

@@ -23,7 +23,7 @@ from seapost.inbox.examine import Accepted
 from seapost.inbox.failures import UNREACHABLE, HandlerTimedOut, NotOpened, is_lock_conflict, is_serialization_failure
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.scheduling.answers import Answers, startable
-from seapost.inbox.scheduling.backlog import Backlog, Call, Pending
+from seapost.inbox.scheduling.backlog import Backlog, Call, Pending, State
 from seapost.inbox.scheduling.idleness import Idleness
 from seapost.inbox.scheduling.launcher import Launcher
 from seapost.inbox.scheduling.pacing import EVENTS_MAX
@@ -135,7 +135,7 @@ class Scheduler:
                 running.mark_started()
             elif running.call is call:
                 self._abort(running)
-        unstarted = [event for event in call.events if not (event.is_answered or event.started_at)]
+        unstarted = [event for event in call.events if event.state is State.QUEUED]
         if unstarted and transactions and is_shut_out and monotonic() - call.began_at > call.timeout_seconds / 2:
             self._open_failures += 1
             outcome = self._answers.unavailable(PoolTimeout("no connection before the deadline of the call"))
