@@ -87,6 +87,8 @@ UV := build/uv/bin/uv
 UV_COMPILE = $(UV) pip compile --quiet --universal --python-version 3.11 \
 	--no-emit-index-url --generate-hashes --no-header
 USER_EXTRAS := alembic all asyncpg django kafka rabbitmq sqlalchemy testing
+NEWEST_COMPILE = $(subst 3.11,3.14,$(UV_COMPILE)) $(addprefix --extra ,$(USER_EXTRAS)) --group build --group newest \
+	pyproject.toml requirements/platforms.in
 PLATFORMS := {x86_64,aarch64}-{manylinux_2_28,apple-darwin}
 
 lock: $(UV) ## Regenerate the pinned, hashed requirement files (UPGRADE=--upgrade)
@@ -101,7 +103,8 @@ lock: $(UV) ## Regenerate the pinned, hashed requirement files (UPGRADE=--upgrad
 		pyproject.toml requirements/gateway.in -o requirements/gateway.txt
 	@$(UV_COMPILE) $(UPGRADE) --resolution lowest-direct $(addprefix --extra ,$(USER_EXTRAS)) --group build --group lowest \
 		pyproject.toml -o requirements/lowest.txt
-	@for platform in $(PLATFORMS); do for python in 3.11 3.12 3.13; do for lock in runtime dev; do \
+	@$(NEWEST_COMPILE) $(UPGRADE) -o requirements/newest.txt
+	@for platform in $(PLATFORMS); do for python in 3.11 3.12 3.13 3.14; do for lock in runtime dev; do \
 		$(UV) pip install --quiet --dry-run --target build/wheels --python-platform $$platform --python-version $$python \
 			--require-hashes --no-deps --only-binary :all: -r requirements/$$lock.txt || \
 			{ echo "requirements/$$lock.txt lacks a wheel for Python $$python on $$platform" >&2; exit 1; }; \
