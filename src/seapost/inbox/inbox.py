@@ -48,6 +48,7 @@ EFFECT_TASKS: Final = 1_000
 EFFECT_THREADS: Final = 256
 EFFECT_CONCURRENCY_MAX: Final = 10_000
 TIMEOUT_SECONDS_MAX: Final = 86_400
+ATTEMPTS_MAX: Final = 1_000_000
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 EventT = TypeVar("EventT", bound=Event)
@@ -74,10 +75,12 @@ class Inbox:
             least 20 seconds.
         require_registration: apply only deliveries whose delivery set was registered with `seapost routes apply
             --consumer`. By default the inbox obtains an unknown one from the dispatcher.
+        max_attempts: failures after which an event is quarantined; unlimited by default. The destination's setting
+            overrides it. Behind HTTP or a broker, only that setting of the dispatcher applies.
 
     Raises:
         ContractError: the name or destination is invalid.
-        InvalidSetting: the timeout is out of range.
+        InvalidSetting: the timeout or `max_attempts` is out of range.
     """
 
     def __init__(
@@ -90,7 +93,11 @@ class Inbox:
         transaction_per_event: bool = False,
         handler_timeout_seconds: float = HANDLER_TIMEOUT_SECONDS,
         require_registration: bool = False,
+        max_attempts: int | None = None,
     ) -> None:
+        if max_attempts is not None and (type(max_attempts) is not int or not 1 <= max_attempts <= ATTEMPTS_MAX):
+            raise InvalidSetting(f"max_attempts: must be an integer from 1 to {ATTEMPTS_MAX}, not {max_attempts!r}.")
+        self.max_attempts = max_attempts
         self.name = check_name(name, "/consumerName")
         self.destination = check_name(name if destination is None else destination, "/destination")
         self.receipts: ReceiptWriter = receipts or ConsumerReceiptWriter(self.name, self.destination)

@@ -15,6 +15,7 @@ import random
 import ssl
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Final, TypedDict
@@ -40,6 +41,8 @@ from seapost.runtime.keys import signing_key
 from seapost.runtime.settings import AddressSettings, DatabaseSettings, DestinationEntry, Settings
 from seapost.runtime.streaming import publisher_opener
 from seapost.runtime.transports import Endpoint, factories_of, read_receipt
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
 from seapost.transport.address import AddressPolicy
 from seapost.transport.http import HttpTransport
 from seapost.transport.inprocess import InProcessTransport
@@ -130,6 +133,14 @@ async def opened_inboxes(
         yield receivings
 
 
+def warn_of_remote_limits(inboxes: Sequence[Inbox]) -> None:
+    """Attempts are counted by the dispatcher, which does not see the code of an inbox in another process."""
+    for inbox in inboxes:
+        if inbox.max_attempts is not None:
+            advice = f"Set destinations.{inbox.destination}.max_attempts in the dispatcher's settings instead."
+            get_logger("seapost.inbox").warning(LogEvent.LIMIT_IGNORED, consumer=inbox.name, advice=advice)
+
+
 class _Session(TypedDict):
     role_timeouts: RoleTimeouts
     role: str | None
@@ -167,7 +178,9 @@ def chosen_destinations(
             raise InvalidSetting(f"destinations.{name}: must not have both an inbox and webhook settings.")
         if name in local and entry.address.stream is not None:
             raise InvalidSetting(f"destinations.{name}: must not have both an inbox and a stream to publish to.")
-        found[name] = entry
+        declared = (one.max_attempts for one in inboxes if one.destination == name and one.max_attempts)
+        limit = entry.worker.max_attempts or max(declared, default=None)
+        found[name] = replace(entry, worker=replace(entry.worker, max_attempts=limit))
     return found
 
 

@@ -20,7 +20,7 @@ from seapost.model.causes import ROLLED_BACK, is_in_doubt
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.failure import Blame, Failure
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
-from seapost.runtime.assembly import opened_inboxes, wait_for_database
+from seapost.runtime.assembly import opened_inboxes, wait_for_database, warn_of_remote_limits
 from seapost.runtime.draining import Drain
 from seapost.runtime.event_loop import Loop, run_worker
 from seapost.runtime.logs import follow_log_output
@@ -128,6 +128,7 @@ class Consumer:
 
     async def _open(self, stack: AsyncExitStack, settings: Settings) -> None:
         follow_log_output(settings.log.output)
+        warn_of_remote_limits(self._inboxes)
         served = [_Destination(name, self._url, settings) for name in self._names]
         dsn = await wait_for_database(settings.consumer, "consumer", wait_seconds=self._wait_seconds, roles=[CONSUMER])
         stack.enter_context(showing_details(enabled=settings.log.error_details))

@@ -14,7 +14,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 from seapost.database.urls import Dsn
 from seapost.inbox.inbox import Inbox
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.assembly import opened_inboxes, wait_for_database
+from seapost.runtime.assembly import opened_inboxes, wait_for_database, warn_of_remote_limits
 from seapost.runtime.draining import Drain
 from seapost.runtime.event_loop import Loop, run_worker
 from seapost.runtime.http import HttpServer, listen, url_of
@@ -94,6 +94,7 @@ class Receiver:
             raise RuntimeError("This Receiver is already running.")
         settings = resolve_settings(self._dsn, self._settings, "consumer")
         follow_log_output(settings.log.output)
+        warn_of_remote_limits(self._inboxes)
         verifier = _verifier(settings.receiver)
         limits = receiver.ReceiverSettings(**settings.receiver.limits)  # pyright: ignore[reportArgumentType]
         dsn = await wait_for_database(settings.consumer, "consumer", wait_seconds=self._wait_seconds, roles=[CONSUMER])

@@ -321,6 +321,8 @@ class LogEvent(StrEnum):
     INBOX_ABANDONED = "inbox.work_abandoned"
     SHARING_STOPPED = "inbox.sharing_stopped"
     HANDLERS_IDLE = "inbox.handlers_idle"
+    LIMIT_IGNORED = "inbox.max_attempts_ignored"
+    WRITES_NOT_COMMITTED = "inbox.writes_not_committed"
     FOLLOWING_FAILED = "inbox.following_failed"
     DEFINITION_UNREADABLE = "routes.definition_unreadable"
     APPEND_NOT_COMMITTED = "outbox.append_not_committed"

@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import asyncio
 import random
+import sys
 import time
 from collections.abc import Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, nullcontext
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
+from pathlib import Path
 from typing import Any, Final, Literal, cast
 from uuid import UUID
 
@@ -28,6 +30,7 @@ from seapost.dispatcher.context import Context, new_owner
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.link import Link
 from seapost.dispatcher.liveness import LoopHeartbeat
+from seapost.dispatcher.policy import RetryDecision, decide
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
 from seapost.dispatcher.settle import Settled, Settler
 from seapost.dispatcher.stopping import Stopping
@@ -37,6 +40,7 @@ from seapost.model.delivery import Claim
 from seapost.model.errors import InvalidSetting
 from seapost.model.outcome import Outcome, Retryable
 from seapost.outbox.application import Application
+from seapost.runtime.settings import load_settings
 from seapost.store import schedules
 from seapost.store.destination import shorten_waits
 from seapost.telemetry.error_details import showing_details
@@ -77,10 +81,11 @@ def run_until_idle(
     database: object,
     *consumers: Inbox | FakeConsumer | Application,
     consumer_database: TestDatabase | None = None,
-    attempts_max: int = ATTEMPTS_MAX,
+    attempts_max: int | None = None,
     receipts: ReceiptRegistry = DEFAULT_RECEIPTS,
     set_roles: bool = False,
     advance: timedelta | Literal["tick"] | None = None,
+    config: Path | None = None,
 ) -> Drained:
     """Deliver events to the given consumers until none is due.
 
@@ -92,11 +97,13 @@ def run_until_idle(
         consumers: inboxes, whose handlers run in their own transactions, or fakes. Other destinations are skipped.
             An application gives `advance` its periodic events.
         consumer_database: the database for receipts and handlers. Defaults to `database`.
-        attempts_max: maximum attempts per delivery in this call.
+        attempts_max: maximum attempts per delivery in this call. By default 3, or as many as it takes to reach the
+            limit of an `Inbox` that has `max_attempts`.
         receipts: the accepted receipt types.
         set_roles: run as `seapost_dispatcher` and `seapost_consumer` instead of the database's owner, to test grants.
         advance: first shorten these consumers' delays (`not_before`) and retry waits by this much, and append the
             periodic events of that time. `"tick"` advances to the next of those.
+        config: the settings file, if not the one that a worker would find. Only `max_attempts` is taken from settings.
 
     Raises:
         InvalidSetting: the `transactions` adapter of an inbox does not use a test database, or has an asyncpg pool of
@@ -115,6 +122,7 @@ def run_until_idle(
             receipts=receipts,
             set_roles=set_roles,
             advance=advance,
+            config=config,
         )
     )
 
@@ -123,10 +131,11 @@ async def run_until_idle_async(
     database: object,
     *consumers: Inbox | FakeConsumer | Application,
     consumer_database: TestDatabase | None = None,
-    attempts_max: int = ATTEMPTS_MAX,
+    attempts_max: int | None = None,
     receipts: ReceiptRegistry = DEFAULT_RECEIPTS,
     set_roles: bool = False,
     advance: timedelta | Literal["tick"] | None = None,
+    config: Path | None = None,
 ) -> Drained:
     """The same as `run_until_idle`, inside an event loop."""
     served = [one for one in consumers if not isinstance(one, Application)]
@@ -157,14 +166,29 @@ async def run_until_idle_async(
             context = drain_context(cast("AsyncPool", lent), receipts, _LentContext)
         stack.enter_context(showing_tracebacks())
         stack.enter_context(showing_details())
-        lines = [Line(context, *pair) for pair in zip(destinations, receivers, strict=True)]
-        return await _drain(lines, attempts_max)
+        configured, lines = _configured_limits(config, destinations), list[Line]()
+        for one, receiver in zip(served, receivers, strict=True):
+            declared = one.max_attempts if isinstance(one, Inbox) else None
+            limit = configured.get(one.destination) or declared
+            default = max(limit, ATTEMPTS_MAX) if declared and limit else ATTEMPTS_MAX
+            attempts = default if attempts_max is None else attempts_max
+            lines.append(Line(context, one.destination, receiver, attempts, limit))
+        return await _drain(lines)
 
 
-async def _drain(lines: Sequence[Line], attempts_max: int) -> Drained:
+def _configured_limits(config: Path | None, destinations: list[str]) -> dict[str, int | None]:
+    try:
+        entries = load_settings(file=config, destinations=tuple(destinations)).destinations
+    except InvalidSetting as error:  # the file may rely on variables that only production has
+        sys.stderr.write(f"seapost: run_until_idle takes no max_attempts from the settings: {error}\n")
+        return {}
+    return {name: entry.worker.max_attempts for name, entry in entries.items()}
+
+
+async def _drain(lines: Sequence[Line]) -> Drained:
     drained = Drained()
     while True:
-        found = [await line.turn(drained, attempts_max) for line in lines]
+        found = [await line.turn(drained) for line in lines]
         if not any(found):
             if not any(line.soon for line in lines):
                 break
@@ -241,6 +265,8 @@ class Line:
     """Delivers to one destination, one batch at a time.
 
     Attributes:
+        wait_after: the attempts after which a delivery is left pending.
+        quarantine_after: the destination's `max_attempts`.
         soon: deliveries that are retried immediately.
         later: deliveries left pending.
     """
@@ -248,43 +274,45 @@ class Line:
     context: Context
     destination: str
     receiver: Receiver
+    wait_after: int
+    quarantine_after: int | None
     soon: set[UUID] = field(default_factory=set[UUID])
     later: set[UUID] = field(default_factory=set[UUID])
-    _batch_size: int = field(init=False)
+    _settings: DestinationSettings = field(init=False)
     _claimer: Claimer = field(init=False)
     _link: Link = field(init=False)
     _settler: Settler = field(init=False)
 
     def __post_init__(self) -> None:
-        settings = DestinationSettings(
+        self._settings = settings = DestinationSettings(
             name=self.destination,
+            max_attempts=self.quarantine_after,
             backoff_min_seconds=AT_ONCE_SECONDS,
             backoff_base_seconds=AT_ONCE_SECONDS,
             backoff_max_seconds=AT_ONCE_SECONDS,
             rollout_seconds=0.0,  # no other process can have the handler
         )
-        self._batch_size = settings.batch_size
         self._claimer = Claimer(self.context, settings)
         self._link = Link(self.context, Destination(settings, InProcessTransport(self.receiver)))
         self._settler = Settler(self.context, settings, LoopHeartbeat("testing", self.context.clock))
 
-    async def turn(self, drained: Drained, attempts_max: int) -> bool:
+    async def turn(self, drained: Drained) -> bool:
         """Process one batch; return False if nothing is due."""
         self._claimer.sweep()
-        batch = await self._claimer.run_once(self._batch_size)
+        batch = await self._claimer.run_once(self._settings.batch_size)
         if batch is None:
             return False
         delivered = await Call(self.context, self._link, batch).run()
-        outcomes = [(claim, self._bounded(claim, outcome, attempts_max)) for claim, outcome in delivered]
+        outcomes = [(claim, self._bounded(claim, outcome)) for claim, outcome in delivered]
         settled = await self._settler.run_once(batch, outcomes)
         self._claimer.finished(batch)
         self._note(outcomes)
         _add(drained, settled)
         return True
 
-    def _bounded(self, claim: Claim, outcome: Outcome, attempts_max: int) -> Outcome:
+    def _bounded(self, claim: Claim, outcome: Outcome) -> Outcome:
         """Delay a retry that is requested after the last allowed attempt."""
-        if isinstance(outcome, Retryable) and claim.attempt_number >= attempts_max:
+        if isinstance(outcome, Retryable) and claim.attempt_number >= self.wait_after:
             return replace(outcome, retry_after_seconds=max(outcome.retry_after_seconds or 0.0, LATER_SECONDS))
         return outcome
 
@@ -293,7 +321,9 @@ class Line:
             event_id = claim.fence.event_id
             self.soon.discard(event_id)
             self.later.discard(event_id)
-            if isinstance(outcome, Retryable):
+            if not isinstance(outcome, Retryable):
+                continue
+            if isinstance(decide(self._settings, claim, outcome, self.context.rng), RetryDecision):
                 (self.later if (outcome.retry_after_seconds or 0.0) > AT_ONCE_SECONDS else self.soon).add(event_id)
 
 
