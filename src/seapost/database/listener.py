@@ -232,14 +232,7 @@ class Listener:
 class _Session:
     """One connection shared by the loop, which watches its socket, and by queries, one at a time."""
 
-    def __init__(
-        self,
-        connection: AsyncConnection,
-        watched_socket: socket.socket,
-        timeout_seconds: float,
-        on_notify: Callable[[str], None],
-    ) -> None:
-        self._on_notify = on_notify
+    def __init__(self, connection: AsyncConnection, watched_socket: socket.socket, timeout_seconds: float) -> None:
         self.lost = asyncio.Event()
         self.process_id = connection.info.backend_pid
         self._connection = connection
@@ -281,12 +274,13 @@ class _Session:
                     self.watch()
 
     def _read_notifications(self) -> None:
-        """Read the socket without blocking."""
+        """Read the socket without blocking, and pass notifications to psycopg's handler."""
         pgconn = self._connection.pgconn
         try:
             pgconn.consume_input()
             while (notification := pgconn.notifies()) is not None:
-                self._on_notify(notification.extra.decode())
+                if pgconn.notify_handler is not None:
+                    pgconn.notify_handler(notification)
         except psycopg.OperationalError:
             self._shut_down()
 
@@ -309,7 +303,7 @@ async def _watched(
 
     connection.add_notify_handler(handle)
     with socket.socket(fileno=_duplicate(connection)) as watched_socket:
-        session = _Session(connection, watched_socket, timeout_seconds, on_notify)
+        session = _Session(connection, watched_socket, timeout_seconds)
         session.watch()
         try:
             yield session

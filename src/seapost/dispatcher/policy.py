@@ -164,7 +164,7 @@ def hold_seconds(settings: DestinationSettings, outcomes: Iterable[Outcome], rng
     wishes = [
         one.retry_after_seconds or 0.0 for one in outcomes if isinstance(one, Retryable) and one.holds_destination
     ]
-    return min(max(wishes) * rng.uniform(1.0, 1.0 + WISH_JITTER), settings.retry_after_max_seconds) if wishes else 0.0
+    return min(max(wishes, default=0.0) * rng.uniform(1.0, 1.0 + WISH_JITTER), settings.retry_after_max_seconds)
 
 
 def _reference(reference: str | None) -> str | None:

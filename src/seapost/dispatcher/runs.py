@@ -36,8 +36,7 @@ class RunLength:
     def observe(self, outcomes: Sequence[tuple[Claim, Outcome]], seconds: float) -> None:
         """Adjust the limit to a call that took `seconds`."""
         applied = [claim.run for claim, outcome in outcomes if isinstance(outcome, Acknowledged)]
-        followers = max(Counter(filter(None, applied)).values()) if any(applied) else 0
-        longest = followers + bool(applied)
+        longest = max(Counter(filter(None, applied)).values(), default=0) + bool(applied)
         was_cut = len(applied) < len(outcomes) and any(is_skipped(outcome) for _, outcome in outcomes)
         fitting = max(1, int(longest * TARGET_SECONDS / max(seconds, 0.001)))
         if was_cut or seconds > TARGET_SECONDS:

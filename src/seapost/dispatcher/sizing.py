@@ -45,8 +45,6 @@ class ClaimSize:
         """Adjust the limit to a call that took `seconds`. `suspects` can only raise it: a failure may be theirs."""
         timeout_seconds = self._settings.timeout_seconds
         retries = [outcome for outcome in outcomes if isinstance(outcome, Retryable)]
-        if not retries and self.limit == self._settings.batch_size:
-            return
         deferred = sum(one.code is ErrorCode.DEFERRED for one in retries)
         late = [one for one in retries if one.code is ErrorCode.TIMEOUT and one.reached]
         handled = [one for one in retries if failure_of(one).blame is Blame.EVENT and one.code is not ErrorCode.TIMEOUT]
