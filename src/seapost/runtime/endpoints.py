@@ -13,7 +13,7 @@ from typing import Any
 
 from seapost.contracts.events import Event
 from seapost.database.pool import open_pool, open_sync_pool
-from seapost.dispatcher.endpoints import IDLE_CONNECTIONS_MAX, EndpointOptions, EndpointsTransport
+from seapost.dispatcher.webhooks.endpoints import IDLE_CONNECTIONS_MAX, EndpointOptions, EndpointsTransport
 from seapost.inbox.drivers import CONCURRENCY, Transactions
 from seapost.inbox.endpoint_finder import Finder, Open
 from seapost.inbox.endpoint_lookup import EndpointLookup

@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from seapost.dispatcher import gates
-from seapost.dispatcher.gates import Capacity, Gate, Gates
 from seapost.dispatcher.settings import DestinationSettings
+from seapost.dispatcher.webhooks import gates
+from seapost.dispatcher.webhooks.gates import Capacity, Gate, Gates
 
 pytestmark = pytest.mark.req("WHK-05")
 

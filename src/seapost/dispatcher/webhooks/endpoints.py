@@ -22,8 +22,8 @@ from seapost.contracts.events import Event
 from seapost.contracts.receipt_registry import ENDPOINT_RECEIPT
 from seapost.dispatcher import policy
 from seapost.dispatcher.breaker import BreakerState
-from seapost.dispatcher.gates import Capacity, Gate, Gates, Turn
 from seapost.dispatcher.settings import DestinationSettings
+from seapost.dispatcher.webhooks.gates import Capacity, Gate, Gates, Turn
 from seapost.inbox.endpoint_finder import Finder, LookupFailed, Question
 from seapost.inbox.failures import UNREACHABLE, HandlerTimedOut, outcome_of
 from seapost.model.causes import UNHANDLED, failure_of

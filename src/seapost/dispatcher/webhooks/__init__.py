@@ -1,0 +1,1 @@
+"""The transport to customers' endpoints, which an ordinary event never meets."""
