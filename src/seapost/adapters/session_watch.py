@@ -15,10 +15,16 @@ from sqlalchemy.pool import ConnectionPoolEntry, Pool
 
 from seapost.adapters import sqlalchemy_calls as calls
 from seapost.adapters import uncommitted
+from seapost.adapters._other_sessions import reporting_lost_writes
 from seapost.database.statement_monitor import Scope
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import InvalidSetting
+
+_ADVICE: Final = (
+    "A handler must not commit, roll back or close its session. Call flush(), or give a unit of work "
+    "Session(session.connection(), join_transaction_mode='create_savepoint')."
+)
 
 
 class SessionWatch:
@@ -37,7 +43,7 @@ class SessionWatch:
         """Call after each handler; raises if it ended the transaction."""
         session = self._session
         if session.get_transaction() is not self._transaction:
-            raise TransactionLost
+            raise TransactionLost(_ADVICE)
         if self._read() != self._state:
             self.link.monitor.widen(Scope.TRANSACTION)
         elif session.new or session.dirty or session.deleted:
@@ -103,7 +109,7 @@ def watched(session: Session, connection: Connection) -> Generator[SessionWatch]
         link.monitor.observe(statement)
 
     link = pooled.info[_LINK_KEY] = Link(driver, evict=None if connection.dialect.is_async else evict)
-    with _commit_blocked(connection), ExitStack() as stack:
+    with _commit_blocked(connection), reporting_lost_writes(), ExitStack() as stack:
         if connection.dialect.driver == "asyncpg":
             link.monitor.floor = Scope.DATA
             events.listen(connection, "before_cursor_execute", observe)
@@ -128,7 +134,7 @@ def _commit_blocked(connection: Connection) -> Generator[None]:
     def refuse(refused: Connection) -> None:
         # SQLAlchemy assumes that a commit ends the transaction, and would reuse the connection without a rollback.
         refused.dialect.do_rollback(refused.connection)
-        raise TransactionLost("A handler must not commit; the inbox commits its changes together with the receipt.")
+        raise TransactionLost(_ADVICE)
 
     events.listen(connection, "commit", refuse)
     try:

@@ -15,9 +15,11 @@ from contextlib import (
     AsyncExitStack,
     asynccontextmanager,
     contextmanager,
+    nullcontext,
 )
 from dataclasses import dataclass
 from datetime import datetime
+from functools import wraps
 from typing import Any, Final, Unpack, cast
 from uuid import UUID
 
@@ -29,10 +31,12 @@ from sqlalchemy.pool import QueuePool
 from typing_extensions import override
 
 from seapost.adapters import sqlalchemy_calls as calls
+from seapost.adapters._other_sessions import reporting_lost_writes
 from seapost.adapters.session_watch import SessionWatch, watched
 from seapost.contracts.envelope import PreparedEvent
 from seapost.contracts.events import Event
 from seapost.inbox.drivers import CONCURRENCY, AsyncTransactions, Known, Transactions
+from seapost.inbox.handler import is_async
 from seapost.inbox.link import Link
 from seapost.model.errors import InvalidSetting
 from seapost.outbox.append import EventOptions, Key, Revision, batches_of, prepare
@@ -231,6 +235,10 @@ class AsyncSessionTransaction:
         return (await (await self.handed.connection()).execute(_COMMITTED_AT)).scalar_one()
 
 
+class _ContextMissing(InvalidSetting):
+    advice = "context: must be set for this scoped session: SessionTransactions(db.session, context=app.app_context)."
+
+
 class SessionTransactions(Transactions):
     """Adapter for `Inbox(..., transactions=...)` whose synchronous handlers receive a Session.
 
@@ -238,14 +246,27 @@ class SessionTransactions(Transactions):
     `session.rollback` causes the event to be retried, and `session.begin_nested` creates a savepoint.
 
     Args:
-        sessions: a Session factory, such as a `sessionmaker`, for a psycopg engine.
+        sessions: a Session factory, such as a `sessionmaker`, for a psycopg engine. A scoped session, such as
+            Flask-SQLAlchemy's `db.session`, stands for the handler's Session while the handler runs.
         threads: maximum number of concurrent transactions. The engine's pool should be at least this large.
+        context: returns a context manager to enter around each call of a handler, effect or `prepare` function, such
+            as Flask's `app.app_context`. Each call of a handler then has its own transaction. An application factory
+            can set the attribute `context` instead, before the worker starts.
     """
 
-    def __init__(self, sessions: Callable[[], Session], *, threads: int = THREADS) -> None:
+    def __init__(
+        self,
+        sessions: Callable[[], Session],
+        *,
+        threads: int = THREADS,
+        context: Callable[[], AbstractContextManager[object]] = nullcontext,
+    ) -> None:
+        if not callable(context):
+            raise InvalidSetting("context: must be a function, such as app.app_context without parentheses.")
         if threads < 1:
             raise InvalidSetting(f"threads: must be at least 1, not {threads}.")
         self.sessions = sessions
+        self.context = context
         self._threads = threads
 
     @property
@@ -265,11 +286,41 @@ class SessionTransactions(Transactions):
 
     def database_names(self) -> set[str]:
         """The databases in the URLs of the sessions' engines, without connecting."""
-        return _database_names(self.sessions())
+        with self.context():
+            return _database_names(self._session())
+
+    @override
+    def needs_transaction_per_event(self) -> bool:
+        """True with a `context`, which may cache a user or a tenant."""
+        return self.context is not nullcontext
+
+    @override
+    def wrap_effect(self, function: Callable[..., Any]) -> Callable[..., Any]:
+        """Run the function in `context`, and warn of writes that it does not commit."""
+
+        def call(*arguments: object) -> object:
+            with reporting_lost_writes(), self.context():
+                return function(*arguments)
+
+        async def call_async(*arguments: object) -> object:
+            with reporting_lost_writes(), self.context():
+                return await function(*arguments)
+
+        return wraps(function)(call_async if is_async(function) else call)
+
+    def _session(self) -> Session:
+        try:
+            return self.sessions()
+        except RuntimeError as error:
+            if isinstance(self.sessions, scoped_session) and self.context is nullcontext:
+                raise _ContextMissing(_ContextMissing.advice) from error
+            raise
 
     @contextmanager
     def _open(self) -> Generator[SessionTransaction]:
-        with self.sessions() as session:
+        with self.context(), self._session() as session:
+            if isinstance(self.sessions, scoped_session) and self.context is nullcontext:
+                session.rollback()  # an earlier function of this thread may have failed with writes in it
             with watched(session, session.connection()) as watch:
                 yield SessionTransaction(session, watch.link, watch)
             with watch.committing():

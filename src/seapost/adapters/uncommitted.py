@@ -22,7 +22,7 @@ ADVICE: Final = (
     "Append before the session.commit() that stores the change, or commit again after the append. "
     "To discard the event on purpose, call session.rollback()."
 )
-_LIBRARIES: Final = ("seapost.adapters.", "sqlalchemy.")
+_LIBRARIES: Final = ("seapost.adapters.", "sqlalchemy.", "flask_sqlalchemy.")
 
 _places: Final[WeakKeyDictionary[SessionTransaction, str]] = WeakKeyDictionary()
 _awaited_at: Final = ContextVar("seapost_awaited_at", default="an unknown line")
@@ -30,13 +30,13 @@ _awaited_at: Final = ContextVar("seapost_awaited_at", default="an unknown line")
 
 def note_await() -> None:
     """Call before `run_sync`, whose greenlet does not have the frames of the caller."""
-    _ = _awaited_at.set(_caller())
+    _ = _awaited_at.set(caller())
 
 
 def note(session: Session) -> None:
     """Remember the line of the transaction's first append."""
     if (transaction := _innermost(session)) is not None and transaction not in _places:
-        _places[transaction] = _caller()
+        _places[transaction] = caller()
 
 
 def take(session: Session) -> str | None:
@@ -49,7 +49,8 @@ def _innermost(session: Session) -> SessionTransaction | None:
     return session.get_nested_transaction() or session.get_transaction()
 
 
-def _caller() -> str:
+def caller() -> str:
+    """The application's line that has called SQLAlchemy or the adapter."""
     frame = currentframe()
     while frame is not None and frame.f_globals.get("__name__", "").startswith(_LIBRARIES):
         frame = frame.f_back

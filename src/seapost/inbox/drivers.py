@@ -91,6 +91,14 @@ class Transactions(ABC):
         """Entered in its thread around each blocking effect or `prepare` function, which runs without a transaction."""
         return nullcontext()
 
+    def wrap_effect(self, function: Callable[..., Any]) -> Callable[..., Any]:
+        """What to call in place of an effect or `prepare` function, plain or asynchronous, also in tests."""
+        return function
+
+    def needs_transaction_per_event(self) -> bool:
+        """Whether `open` sets up state that one event must not leave to the next."""
+        return False
+
     def idle(self) -> None:  # noqa: B027 - optional
         """Called in a handler thread that has run out of work; it may close the connections of that thread."""
 

@@ -11,6 +11,7 @@ import psycopg
 from psycopg_pool import PoolClosed, PoolTimeout, TooManyRequests
 
 from seapost.database.sqlstates import DatabaseReadOnly, driver_error, sqlstate_of
+from seapost.model.causes import UNHANDLED
 from seapost.model.error_text import MESSAGE_LENGTH_MAX, bounded_message
 from seapost.model.errors import Reject, Retire, Retry, SwitchUnderWay
 from seapost.model.failure import Blame, Failure, Want
@@ -50,6 +51,14 @@ class HandlerFailed(Exception):
 class TransactionLost(Exception):
     """Signal: a handler ended the transaction it was given, or swallowed the error that aborted it."""
 
+    def __init__(self, advice: str = "") -> None:
+        self.advice = advice or "the handler ended its transaction, or caught the database error that aborted it"
+        super().__init__(self.advice)
+
+
+class HandlerMissing(Reject):
+    """Signal: this process lacks the function that the event names. The delivery waits as in any rollout (SET-39)."""
+
 
 class StateChanged(Exception):
     """Signal: a function or trigger changed a parameter, and later handlers of the transaction may have seen it."""
@@ -88,6 +97,8 @@ def outcome_of(
     It has the class and place of the error, and a refusal's reason. Other text needs `log.error_details`.
     `failure` is what the caller knows. A `Reject` is never in doubt, and an overloaded database is the consumer's.
     """
+    if isinstance(error, HandlerMissing):
+        return replace(UNHANDLED, message=_message(error))
     trace = _traceback(error) if with_traceback else None
     outcome = _classified(error, reference)
     if isinstance(error, Reject):
@@ -108,8 +119,7 @@ def _message(error: BaseException) -> str | None:
     name, at = type(error).__name__, f" at {place}" if place else ""
     if not shows_details():
         return name + at if at else None
-    lost = "the handler ended its transaction, or caught the database error that aborted it"
-    text = f"{name}: {lost if isinstance(error, TransactionLost) else message_of(error)}".removesuffix(": ")
+    text = f"{name}: {message_of(error)}".removesuffix(": ")
     return f"{bounded_message(text, MESSAGE_LENGTH_MAX - len(at))}{at}"
 
 

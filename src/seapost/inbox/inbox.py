@@ -292,6 +292,8 @@ class Inbox:
         if self._unlinked:
             names = ", ".join(f"{one.old.__name__} to {one.new.__name__}" for one in self._unlinked.values())
             raise InvalidSetting(f"These upcasters of the inbox {self.name} lead to no handler: {names}.")
+        if isinstance(self.transactions, Transactions) and self.transactions.needs_transaction_per_event():
+            self.transaction_per_event = True
         self._is_closed = True
         return self
 
@@ -301,7 +303,9 @@ def _effect(
 ) -> Handler:
     ceiling = EFFECT_TASKS if is_async(function) else EFFECT_THREADS
     seconds = seconds or max(inbox.handler_timeout_seconds, EFFECT_TIMEOUT_SECONDS)
-    return Handler.of(event, function, effect=EffectLimits(seconds, concurrency or ceiling, ramps=concurrency is None))
+    found = Handler.of(event, function, effect=EffectLimits(seconds, concurrency or ceiling, ramps=concurrency is None))
+    adapter = inbox.transactions
+    return replace(found, function=adapter.wrap_effect(function)) if isinstance(adapter, Transactions) else found
 
 
 def _preparer(

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncGenerator, Callable, Generator
+from contextlib import asynccontextmanager, contextmanager
+from copy import copy
 from functools import partial
 from typing import Any, cast
 
@@ -57,6 +58,23 @@ def _join(connection: Connection, adapter: object) -> Open | None:
             raise InvalidSetting("In a rolled-back test, every bind of a handler's session must be its connection.")
         return made
 
-    if isinstance(adapter, AsyncSessionTransactions if connection.dialect.is_async else SessionTransactions):
-        return type(adapter)(partial(joined, adapter.sessions)).open
-    return None
+    if not isinstance(adapter, AsyncSessionTransactions if connection.dialect.is_async else SessionTransactions):
+        return None
+    lent, sessions = cast("Any", copy(adapter)), partial(joined, adapter.sessions)
+    if isinstance(adapter.sessions, scoped_session):
+        lent.context = partial(_bound, adapter, sessions)
+    else:
+        lent.sessions = sessions
+    return lent.open
+
+
+@contextmanager
+def _bound(adapter: Any, sessions: Callable[[], Session]) -> Generator[None]:  # noqa: ANN401 - has a scoped session
+    """The adapter's context, in which its scoped session stands for a new one of `sessions`."""
+    with adapter.context():
+        previous = adapter.sessions()
+        adapter.sessions.registry.set(sessions())
+        try:
+            yield
+        finally:
+            adapter.sessions.registry.set(previous)
