@@ -72,8 +72,8 @@ def develop(
     for file in files:
         if not file.is_file():
             raise InvalidSetting(f"APP: there is no file {file}.")
-    if reload and find_spec("watchfiles") is None:
-        raise InvalidSetting("Reloading needs watchfiles: install seapost's `reload` extra, or pass --no-reload.")
+    if reload:
+        require_reloader("pass --no-reload")
     say = _Printer(as_json=as_json)
     with suppress(KeyboardInterrupt), interruptible(), ExitStack() as stack:
         settings = _prepare_databases(dsn, config, say)
@@ -87,17 +87,36 @@ def develop(
         if not reload:
             _work(targets, dsn, config, say)
             return
-        import watchfiles  # noqa: PLC0415 - optional
+        folders = {Path.cwd(), *(file.absolute().parent for file in files)}
+        run_reloading(partial(_work, targets, dsn, config, say), folders, say)
 
-        getLogger("watchfiles").setLevel("ERROR")
-        watchfiles.run_process(
-            *{Path.cwd(), *(file.absolute().parent for file in files)},
-            target=_child,
-            args=(targets, dsn, config, say),
-            watch_filter=watchfiles.PythonFilter(extra_extensions=[".toml"]),
-            callback=lambda _: say("Reloading"),
-            ignore_permission_denied=True,
-        )
+
+def require_reloader(alternative: str) -> None:
+    """Raise InvalidSetting unless `run_reloading` can work."""
+    if find_spec("watchfiles") is None:
+        raise InvalidSetting(f"Reloading needs watchfiles: install seapost's `reload` extra, or {alternative}.")
+
+
+def run_reloading(work: Callable[[], None], paths: set[Path], say: Callable[[str], None]) -> None:
+    """Run `work` in a child process, and again whenever code, settings or a template under `paths` change."""
+    import watchfiles  # noqa: PLC0415 - optional
+
+    def matters(change: watchfiles.Change, path: str) -> bool:
+        below = {
+            part for root in paths if Path(path).is_relative_to(root) for part in Path(path).relative_to(root).parts
+        }
+        return is_code(change, path) or ("templates" in below and is_source(change, path))
+
+    is_code, is_source = watchfiles.PythonFilter(extra_extensions=[".toml"]), watchfiles.DefaultFilter()
+    getLogger("watchfiles").setLevel("ERROR")
+    watchfiles.run_process(
+        *paths,
+        target=_child,
+        args=(work, say),
+        watch_filter=matters,
+        callback=lambda _: say("Reloading"),
+        ignore_permission_denied=True,
+    )
 
 
 def _prepare_databases(dsn: str | None, config: Path | None, say: _Printer) -> Settings:
@@ -126,12 +145,12 @@ def _create_data_directory() -> None:
         DEV_DIRECTORY.symlink_to(tempfile.mkdtemp(prefix="seapost-dev-"))
 
 
-def _child(targets: Sequence[str], dsn: str | None, config: Path | None, say: _Printer) -> None:
+def _child(work: Callable[[], None], say: Callable[[str], None]) -> None:
     Thread(target=_stop_with_parent, daemon=True).start()
     sys.dont_write_bytecode = True  # cached bytecode would hide a second edit within one second
     try:
         with suppress(KeyboardInterrupt):
-            _work(targets, dsn, config, say)
+            work()
     except Exception as error:  # noqa: BLE001 - the next edit may fix it
         if isinstance(error, SeapostError):
             write_stderr(f"seapost: {error}")

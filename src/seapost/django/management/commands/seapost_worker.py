@@ -4,14 +4,26 @@
 
 from __future__ import annotations
 
+import os
+import sys
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
 from typing import Any
 
+from django.apps import apps
+from django.conf import settings as django_settings
+from django.core.management import execute_from_command_line
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from seapost import runtime
 from seapost.django import project
 from seapost.django.deploy import command_errors
+from seapost.runtime import development
 from seapost.runtime.cli.exit_codes import ExitCode
+from seapost.runtime.signals import interruptible
+from seapost.telemetry import adopt_library_logs, logging
 
 
 class Command(BaseCommand):
@@ -20,8 +32,9 @@ class Command(BaseCommand):
     help = "Deliver events to the project's inboxes and configured destinations until SIGTERM or SIGINT."
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """Add `--destination`."""
+        """Add `--destination` and `--reload`."""
         parser.add_argument("--destination", action="append", default=[], help="Deliver only here; may be repeated.")
+        parser.add_argument("--reload", action="store_true", help="Restart when the code changes; for development.")
 
     def handle(self, *_: str, **options: Any) -> str:
         """Run until a signal arrives; Django prints the returned summary."""
@@ -29,8 +42,28 @@ class Command(BaseCommand):
         inboxes = [inbox for inbox in found.inboxes if not chosen or inbox.destination in chosen]
         with command_errors():
             settings = project.settings()
-            runtime.configure_logging(settings.log.level, output=settings.log.output)
+            if options.get("reload"):
+                _reload(chosen, settings.file, skip_checks=options["skip_checks"])
+                return ""
+            log = settings.log
+            if django_settings.DEBUG and "error_details" not in log.model_fields_set:
+                settings = replace(settings, log=log.model_copy(update={"error_details": True}))
+            is_text = django_settings.DEBUG and settings.log.error_details and "output" not in log.model_fields_set
+            logging.configure(log.level, readable=is_text)
+            adopt_library_logs()
             report = runtime.Worker(*found.applications, *inboxes, settings=settings, destinations=chosen).run()
         if not report["drained"]:
             raise CommandError(report["summary"], returncode=ExitCode.NOT_DRAINED)
         return str(report["summary"])
+
+
+def _reload(destinations: list[str], config: Path | None, *, skip_checks: bool) -> None:
+    development.require_reloader("leave out --reload")
+    folders = {Path(sys.argv[0]).parent, *(Path(app.path) for app in apps.get_app_configs() if app.label != "seapost")}
+    own = {one.resolve() for one in folders if not {"site-packages", "dist-packages"} & set(one.parts)}
+    own |= {Path(one).resolve() for one in (getattr(django_settings, "BASE_DIR", None), config) if one}
+    os.environ["SEAPOST_DISPATCHER_DRAIN_SECONDS"] = str(development.DRAIN_SECONDS)
+    flags = [f"--destination={name}" for name in destinations] + ["--skip-checks"] * skip_checks
+    work = partial(execute_from_command_line, [sys.argv[0], "seapost_worker", *flags])
+    with suppress(KeyboardInterrupt), interruptible():
+        development.run_reloading(work, own, partial(print, flush=True))
