@@ -127,10 +127,18 @@ async def opened_inboxes(
                     open_sync_pool(dsn, part="inbox-threads", size_min=kept, size_max=size, **handling)
                 )
             receiving = Receiving(inbox, pool, threads, concurrency=concurrency, check=check, owner_pool=shared)
-            receivings.append(await stack.enter_async_context(receiving))
+            receivings.append(receiving)
+        stack.push_async_callback(_close_together, receivings)
         follower_pool = partial(open_sync_pool, dsn, part="follow", size_max=1, **session)
         await stack.enter_async_context(following(inboxes, follower_pool))
         yield receivings
+
+
+async def _close_together(receivings: Sequence[Receiving]) -> None:
+    """Each busy inbox takes a second to close, and little of the grace period is left."""
+    for error in await asyncio.gather(*(one.aclose() for one in receivings), return_exceptions=True):
+        if error is not None:
+            raise error
 
 
 def warn_of_remote_limits(inboxes: Sequence[Inbox]) -> None:
@@ -171,7 +179,7 @@ def chosen_destinations(
             check_lookup_settings(name, entry.address, has_inbox=name in local)
         elif name not in local and entry.address.url is None:
             raise InvalidSetting(
-                f"destinations.{name}.url: must be set, unless Worker(...) or --app gets the inbox for {name}, or the "
+                f"destinations.{name}.url: must be set, unless this worker has the inbox for {name}, or the "
                 "application with its EndpointLookup."
             )
         if name in local and entry.address.is_webhook:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Literal
 
 from seapost.telemetry import logging
-from seapost.telemetry.libraries import adopt_library_logs
+from seapost.telemetry.libraries import adopt_library_logs, adopt_own_connections
 
 
 def configure_logging(level: str = "info", *, output: Literal["json", "python"] = "json") -> None:
@@ -24,5 +24,6 @@ def configure_logging(level: str = "info", *, output: Literal["json", "python"] 
 
 def follow_log_output(output: str) -> None:
     """Apply `log.output` inside an application's own process, whose log level stays as it is."""
+    adopt_own_connections()
     if output == "python":
         logging.use_python_logging()

@@ -17,24 +17,27 @@ from typing import Final
 _DRIVERS: Final = {"anyio", "asgiref", "asyncpg", "django", "greenlet", "psycopg", "psycopg_pool", "sqlalchemy"}
 _LIBRARIES: Final = sys.stdlib_module_names | _DRIVERS | {"seapost"}
 """What calls a handler, or fails without one."""
-_BLOCKS: Final[list[None]] = []  # one entry for each open `showing_details` block, in any thread
+_BLOCKS: Final[list[bool]] = []  # one entry for each open `showing_details` block, in any thread
 
 
 def shows_details() -> bool:
     """Whether the setting is on."""
+    return any(_BLOCKS)
+
+
+def follows_setting() -> bool:
+    """Whether this process has the setting at all, which Orbit and OceanWay do not."""
     return bool(_BLOCKS)
 
 
 @contextmanager
 def showing_details(*, enabled: bool = True) -> Generator[None]:
     """Turn the setting on until the block ends. Without `enabled`, leave it as it is."""
-    if enabled:
-        _BLOCKS.append(None)
+    _BLOCKS.append(enabled)
     try:
         yield
     finally:
-        if enabled:
-            _BLOCKS.pop()
+        _BLOCKS.remove(enabled)
 
 
 def application_traceback(error: BaseException) -> TracebackType | None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
@@ -16,6 +16,7 @@ from seapost.telemetry.catalog import LogEvent
 FAILURES: Final = frozenset(
     {
         LogEvent.APPEND_NOT_COMMITTED,
+        LogEvent.WRITES_NOT_COMMITTED,
         LogEvent.HANDLER_ABANDONED,
         LogEvent.HANDLER_FAILED,
         LogEvent.HANDLER_REJECTED,
@@ -33,8 +34,11 @@ _KIND: Final = ("consumer", "event_type", "code")
 _NOT_IN_MESSAGE: Final = frozenset({"at", "level", "event", "logger", "error", "error_messages", *_KIND})
 
 
-def forward(level: int, line: Mapping[str, Any], error: BaseException | None) -> bool:
+def forward(level: int, line: Mapping[str, Any], error: BaseException | None, *, is_printed: bool = False) -> bool:
     """Log a record with its fields in the attribute `seapost`, and `error` attached. Never raises.
+
+    Args:
+        is_printed: Seapost prints the record itself, so the application's console handlers skip it.
 
     Returns:
         False if the application has no handler for it, or a handler raised.
@@ -54,11 +58,25 @@ def forward(level: int, line: Mapping[str, Any], error: BaseException | None) ->
             rest.append(f"message={described['message']}")
     template = _one_line(kind).replace("%", "%%") + "%s"
     exc_info = None if error is None else (type(error), error, error.__traceback__)
-    log = partial(logger.log, level, template, _one_line(["", *rest]), exc_info=exc_info, extra={"seapost": dict(line)})
+    handlers = list(_handlers(logger))
+    for handler in handlers:
+        if is_printed and is_console(getattr(handler, "stream", None)):
+            handler.addFilter(_is_not_printed)
+    extra = {"seapost": dict(line), "_seapost_printed": is_printed}
+    log = partial(logger.log, level, template, _one_line(["", *rest]), exc_info=exc_info, extra=extra)
     # Sentry sends the local variables of the stack that logs, which hold the event and the withheld exception.
     # A library's record stays on its stack, where the lock of a handler may be held.
     hides_stack = "sentry_sdk" in sys.modules and error is None and "library" not in line
-    return _succeeds(log, in_thread=hides_stack and logger.isEnabledFor(level)) and _has_handler(logger)
+    return _succeeds(log, in_thread=hides_stack and logger.isEnabledFor(level)) and bool(handlers)
+
+
+def is_console(stream: object) -> bool:
+    """Whether it is standard output or standard error, which terminals and log collectors merge."""
+    return stream is not None and stream in (sys.stdout, sys.stderr, sys.__stdout__, sys.__stderr__)
+
+
+def _is_not_printed(record: logging.LogRecord) -> bool:
+    return not getattr(record, "_seapost_printed", False)
 
 
 def _succeeds(log: Callable[[], None], *, in_thread: bool) -> bool:
@@ -82,10 +100,8 @@ def _one_line(parts: list[str]) -> str:
     return "".join(one if one.isprintable() else ascii(one)[1:-1] for one in " ".join(parts))
 
 
-def _has_handler(logger: logging.Logger) -> bool:
+def _handlers(logger: logging.Logger) -> Iterator[logging.Handler]:
     current: logging.Logger | None = None if logger.disabled else logger
     while current is not None:
-        if any(not isinstance(handler, logging.NullHandler) for handler in current.handlers):
-            return True
+        yield from (handler for handler in current.handlers if not isinstance(handler, logging.NullHandler))
         current = current.parent if current.propagate else None
-    return False

@@ -63,6 +63,24 @@ class _LastResort(logging.Handler):
             self.handleError(record)
 
 
+_OWN: Final = _LibraryHandler()
+
+
+def _is_foreign(record: logging.LogRecord) -> bool:
+    """Takes over a warning that names one of Seapost's pools or connections."""
+    names = (one if isinstance(one, str) else type(one).__module__ for one in record.args or ())
+    if record.levelno < logging.WARNING or not any(name.startswith(("seapost-", "seapost.")) for name in names):
+        return True
+    _ = _OWN.handle(record)
+    return False
+
+
+def adopt_own_connections() -> None:
+    """Like `adopt_library_logs`, in an application's process: records about its own connections stay as they are."""
+    for name in LIBRARIES:
+        logging.getLogger(name).addFilter(_is_foreign)
+
+
 def adopt_library_logs() -> None:
     """Log warnings and errors of the database driver and its pool in Seapost's format; for worker processes only."""
     logging.lastResort = _LastResort(logging.WARNING)

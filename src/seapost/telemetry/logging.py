@@ -27,8 +27,8 @@ import structlog
 from structlog.typing import FilteringBoundLogger, WrappedLogger
 
 from seapost.telemetry.catalog import LogEvent
-from seapost.telemetry.error_details import application_traceback, shows_details
-from seapost.telemetry.forwarding import FAILURES, forward
+from seapost.telemetry.error_details import application_traceback, follows_setting, shows_details
+from seapost.telemetry.forwarding import FAILURES, forward, is_console
 from seapost.telemetry.sink import SINK
 
 LEVELS: Final = {"debug": 10, "info": 20, "warning": 30, "error": 40}
@@ -38,7 +38,8 @@ FRAMES_MAX: Final = 20
 CAUSES_MAX: Final = 5
 DEPTH_MAX: Final = 4
 WITHHELD: Final = "(withheld)"
-MESSAGES_HINT: Final = "withheld; to see them, use --log-level debug, or log.error_details in a Seapost worker"
+MESSAGES_HINT: Final = "withheld; to see them, use --log-level debug"
+_DETAILS_HINT: Final = "withheld; to see them, set SEAPOST_LOG_ERROR_DETAILS=true"
 GROUP_DEPTH_MAX: Final = 2
 
 _CREDENTIALS: Final = re.compile(r"(?i)(://[^\s:/@]*:)[^\s/]+(?=@)|(password\s*=\s*|bearer\s+)(?:'[^']*'?|\S+)")
@@ -234,13 +235,16 @@ def _compose(_logger: WrappedLogger, method: str, record: MutableMapping[str, An
         messages = shows_messages() or shows_details()
         line["error"] = _describe(error, 0, messages=messages, database_messages=database_messages)
         if not messages:
-            line["error_messages"] = MESSAGES_HINT
+            line["error_messages"] = _DETAILS_HINT if follows_setting() else MESSAGES_HINT
+            if type(error).__module__.startswith("seapost.") and (advice := getattr(error, "advice", None)):
+                line["advice"] = advice  # a constant, so it holds no application data
     for name, value in list(record.items())[:FIELDS_MAX]:
         line.setdefault(name, WITHHELD if name.lower() in _SECRET_FIELDS else _safe(value, 0))
     if event in FAILURES or _OUTPUT.sink.to_python:
         # Other exceptions are never attached: their messages and local variables may hold a connection string.
         attached = error if event in FAILURES and shows_details() else None
-        if forward(LEVELS[line["level"]], line, attached) and _OUTPUT.sink.to_python:
+        is_printed = not _OUTPUT.sink.to_python and is_console(_OUTPUT.sink.stream or sys.stderr)
+        if forward(LEVELS[line["level"]], line, attached, is_printed=is_printed) and _OUTPUT.sink.to_python:
             raise structlog.DropEvent
     if is_shown and _OUTPUT.sink.stream is not None:
         SINK.write(sys.stderr, _as_text(line, error))
