@@ -182,6 +182,9 @@ orbit-kills: venv ##verify SIGKILL Orbit's inbox example 200 times on SQLite and
 orbit-stress: venv ##verify Stress one Orbit namespace, then check its invariants (SECONDS=n)
 	@ORBIT_STRESS_SECONDS=$(or $(SECONDS),60) $(BIN)/python -m pytest -n 0 tests/orbit/race/test_subscription_stress.py
 
+orbit-week: venv ##verify Run 200 slow Orbit tasks through deployments, an outage of 90 s and cancellations; about 5 min (SEED=n)
+	@$(BIN)/python -m tests.orbit.fault.week --seed $(SEED)
+
 # Benchmarks ------------------------------------------------------------------------------------------
 
 bench-all: ##bench Benchmark Seapost and other PostgreSQL queues; 25 min (SECTIONS="handlers large", BENCH_PYTHON=..., BENCH_DSN=...)
@@ -214,6 +217,9 @@ bench-retention: venv ##bench Measure append latency while a partition is purged
 bench-orbit: venv ##bench Benchmark Orbit's result stream and deliveries into build/bench/orbit.md; about 9 min (BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.orbit
 
+bench-orbit-clients: venv ##bench Measure 200 and 1,000 idle Orbit consumers, and their reconnection; about 3 min
+	@$(BIN)/python -m benchmarks.orbit.clients
+
 bench-oceanway: venv ##bench Benchmark OceanWay (RUNS=n)
 	@$(BIN)/python -c 'from oceanway.cli.main import main; main()' bench --runs $(RUNS)
 
@@ -238,5 +244,4 @@ manifest: venv # Generate each sql/manifest.json, the expected schemas for `doct
 	@$(BIN)/python -m tests.kit.manifest
 
 orbit-docs: venv # Generate Orbit's OpenAPI, AsyncAPI, JSON Schema and reference pages
-	@$(BIN)/python -m orbit.server.http.publish docs
-	@$(BIN)/python -m orbit.wire.publish docs
+	@PYTHONPATH=docs/.hooks $(BIN)/python -m orbit_documents docs
