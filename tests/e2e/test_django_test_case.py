@@ -44,8 +44,19 @@ async def count(event):
 def relay(event):
     Invoice.objects.create(order_id="bad", cents=-1) if event.word == "bad" else say(event.word)
 """
+URLS = """
+from django.db.transaction import atomic
+from django.http import HttpResponse, StreamingHttpResponse
+from django.urls import path
+from words.inbox import say
+
+view, stream = lambda request: HttpResponse(say("a")), lambda request: StreamingHttpResponse(map(say, "a"))
+urlpatterns = [path("bare", view), path("atomic", atomic(view)), path("streaming", atomic(stream))]
+"""
 TESTS = """
+from functools import partial
 from unittest.mock import patch
+from asgiref.sync import sync_to_async
 from django.db import connection, transaction
 from django.test import TestCase
 from seapost.django.testing import run_until_idle
@@ -71,21 +82,38 @@ class Words(TestCase):
         self.assertEqual(seen, [(1, 1)])
 
     def test_the_blocks_of_a_test_do_not_count(self):
-        with self.assertRaisesRegex(AppendOutsideTransaction, "TestCase does not count"):
-            say("refused")
+        with self.assertWarnsRegex(UserWarning, "words.inbox.say has only") as warned:
+            say("directly")
+        self.assertTrue(warned.filename.endswith("words/inbox.py"))
+        with self.assertRaises(AppendOutsideTransaction), self.captureOnCommitCallbacks(execute=True):
+            transaction.on_commit(partial(say, "after the commit"))
         with transaction.atomic():
             say("in a block")
         with patch.dict(connection.settings_dict, ATOMIC_REQUESTS=True):
             say("as in a view")
             append(Relayed(word="from an effect"))
             self.assertEqual(run_until_idle().waiting, 1)
-        self.assertEqual(seen, ["in a block", "as in a view"])
+        self.assertEqual(seen, ["directly", "in a block", "as in a view"])
+
+    def test_a_request_needs_its_own_block(self):
+        for url in ("/bare", "/streaming"):
+            with self.assertRaisesRegex(AppendOutsideTransaction, "TestCase does not count"):
+                self.client.get(url).getvalue()
+        self.assertEqual(self.client.get("/atomic").status_code, 200)
+
+    async def test_so_does_an_asynchronous_one(self):
+        with self.assertRaises(AppendOutsideTransaction):
+            await self.async_client.get("/bare")
+        self.assertEqual((await self.async_client.get("/atomic")).status_code, 200)
+        with self.assertWarns(UserWarning):
+            await sync_to_async(say)("directly")
 """
 
 
 def test_a_test_case_runs_handlers_and_tells_the_truth(empty_database, manage, tmp_path):
     """With commit callbacks, follow-up events, failures, ticks and the async ORM."""
     (tmp_path / "words").mkdir()
-    for name, text in {"__init__": "", "inbox": INBOX, "tests": TESTS}.items():
+    for name, text in {"__init__": "", "inbox": INBOX, "urls": URLS, "tests": TESTS}.items():
         (tmp_path / "words" / f"{name}.py").write_text(text)
-    assert "Ran 3 tests" in manage(empty_database.dsn, "test", "words", settings="INSTALLED_APPS += ['words']")
+    settings = "INSTALLED_APPS += ['words']; ROOT_URLCONF = 'words.urls'; MIDDLEWARE = []"
+    assert "Ran 5 tests" in manage(empty_database.dsn, "test", "words", settings=settings)
