@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 Dsn: TypeAlias = "str | PostgresDsn | AnyUrl | SecretStr"
 
 FALLBACK_VARIABLE: Final = "DATABASE_URL"
+UNREADABLE_FALLBACK: Final = "DATABASE_URL is set but cannot be used: it must start with postgresql://, without quotes."
 
 _URL: Final = re.compile(
     r"\s*(?P<scheme>(?:postgres|postgresql|postgis|pgsql)(?:\+\w+)?)://(?P<rest>.*?)\s*", re.DOTALL

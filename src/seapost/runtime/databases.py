@@ -6,6 +6,7 @@ Processes share an embedded server, and the last one to exit stops it.
 
 from __future__ import annotations
 
+import os
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from pathlib import Path
@@ -24,7 +25,7 @@ from seapost.database.pool import (
     redact_dsn,
 )
 from seapost.database.sessions import PREPARE_THRESHOLD, SessionOptions, connect_async
-from seapost.database.urls import Dsn, to_url
+from seapost.database.urls import FALLBACK_VARIABLE, UNREADABLE_FALLBACK, Dsn, fallback_dsn, to_url
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.privileges import require_roles
 from seapost.runtime.settings import DatabaseSettings, Settings, resolve_settings
@@ -56,8 +57,10 @@ def dsn_of(database: DatabaseSettings, section: str = "database") -> str:
     if database.dsn is None:
         variable = f"SEAPOST_{section.upper()}_DSN"
         flag = "--dsn, " if section == "database" else ""
-        django = " In Django, run `python manage.py seapost COMMAND`." if Path("manage.py").is_file() else ""
-        raise InvalidSetting(f"{section}.dsn: must be set; use {flag}{variable}, seapost.toml or DATABASE_URL.{django}")
+        advice = " In Django, run `python manage.py seapost COMMAND`." if Path("manage.py").is_file() else ""
+        if os.environ.get(FALLBACK_VARIABLE, "").strip() and not fallback_dsn(os.environ):
+            advice = f" {UNREADABLE_FALLBACK}{advice}"
+        raise InvalidSetting(f"{section}.dsn: must be set; use {flag}{variable}, seapost.toml or DATABASE_URL.{advice}")
     return check_dsn(database.dsn.get_secret_value())
 
 

@@ -26,6 +26,7 @@ LogLevelOption = Annotated[
     LogLevel | None,
     typer.Option(
         "--log-level",
+        case_sensitive=False,
         help="Minimum log level; by default info. debug adds exception messages, which may contain application data.",
     ),
 ]

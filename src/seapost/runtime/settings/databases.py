@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
 from seapost.database.pool import redact_dsn
-from seapost.database.urls import FALLBACK_VARIABLE, dsn_text, fallback_dsn
+from seapost.database.urls import FALLBACK_VARIABLE, UNREADABLE_FALLBACK, dsn_text, fallback_dsn
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.settings.layers import Given, Layer
 
@@ -31,6 +32,8 @@ def _default_databases(layer: Layer, variables: Mapping[str, str], dev_directory
             layer["database", "dsn"] = Given(dsn, FALLBACK_VARIABLE)
         elif dev_directory.exists() and not has_database("database"):
             layer["database", "embedded"] = Given(dev_directory.resolve(), "seapost dev")
+            if variables.get(FALLBACK_VARIABLE, "").strip():
+                logging.getLogger("seapost").warning("%s Using the database of `seapost dev`.", UNREADABLE_FALLBACK)
     if not has_database("consumer"):
         for name in ("dsn", "direct_dsn", "embedded", "name", "behind_pooler"):
             if given := layer.get(("database", name)):

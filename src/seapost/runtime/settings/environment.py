@@ -26,7 +26,9 @@ def settings_in(
     """
     prefix = known[0].prefix
     given: dict[str, str] = {
-        name: text for name, text in environment.items() if name.startswith(prefix) and not _is_link(name, text)
+        name: text.removesuffix("\r")
+        for name, text in environment.items()
+        if name.startswith(prefix) and not _is_link(name, text)
     }
     sections = {f"{prefix}{field.place[0].upper()}_": field.place[0] for field in known}
     fields = [field for field in known if MANY not in field.place]

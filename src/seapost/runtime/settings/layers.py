@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum
+from inspect import cleandoc
 from typing import Any, Final, cast, get_type_hints
 
 from pydantic import BaseModel
@@ -84,9 +85,9 @@ def fields_of(section: Place, model: type[Any]) -> Iterator[SettingField]:
 
 def attribute_descriptions(model: type[Any]) -> dict[str, str]:
     """The sentences under `Attributes:` in a docstring, by name; one sentence may describe several names."""
-    _, _, block = (model.__doc__ or "").partition("Attributes:")
+    _, _, block = cleandoc(model.__doc__ or "").partition("Attributes:")
     found: dict[str, str] = {}
-    for match in re.finditer(r"^ {8}(?P<names>\w+(?:, \w+)*): (?P<text>.*(?:\n {12,}.*)*)", block, re.MULTILINE):
+    for match in re.finditer(r"^ {4}(?P<names>\w+(?:, \w+)*): (?P<text>.*(?:\n {8,}.*)*)", block, re.MULTILINE):
         text = " ".join(match["text"].split())
         found.update(dict.fromkeys(match["names"].split(", "), text))
     return found

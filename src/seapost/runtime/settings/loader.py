@@ -9,7 +9,7 @@ import tomllib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import Any, Final, TypeVar, cast
 
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
@@ -22,6 +22,8 @@ __all__ = ["find_file", "load_model"]
 
 SectionT = TypeVar("SectionT")
 ModelT = TypeVar("ModelT", bound=BaseModel)
+
+_NEVER_EMPTY: Final = ("integer", "number", "true or false", "one of ")
 
 
 def load_model(model: type[ModelT], *, prefix: str, file: Path | None, environment: Mapping[str, str]) -> ModelT:
@@ -44,7 +46,7 @@ def load_model(model: type[ModelT], *, prefix: str, file: Path | None, environme
 
 def find_file(given: Path | None, variable: str | None, default: Path) -> Path | None:
     """The settings file. A named file must exist; the default may be absent."""
-    if named := given or variable:
+    if named := given or (variable or "").removesuffix("\r"):
         return Path(named)
     return default if default.exists() else None
 
@@ -85,7 +87,7 @@ def merged(*layers: Layer) -> Layer:
 def file_layer(path: Path, known: Sequence[SettingField]) -> Layer:
     """The settings of a TOML file. Relative paths start at its directory."""
     try:
-        document = tomllib.loads(path.read_bytes().decode())
+        document = tomllib.loads(path.read_bytes().decode("utf-8-sig"))
     except OSError as error:
         raise InvalidSetting(f"{path} cannot be read: {error.strerror}.") from None
     except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
@@ -94,15 +96,15 @@ def file_layer(path: Path, known: Sequence[SettingField]) -> Layer:
 
 
 def _document_layer(document: Mapping[str, object], known: Sequence[SettingField], source: str, folder: Path) -> Layer:
-    shapes = {field.place: field.shape for field in known}
-    tables = {place[:depth] for place in shapes for depth in range(1, len(place))}
+    fields = {field.place: field for field in known}
+    tables = {place[:depth] for place in fields for depth in range(1, len(place))}
 
     def walk(node: Mapping[str, object], parent: Place, pattern: Place) -> Iterator[tuple[Place, Given]]:
         for name, value in node.items():
             place = (*parent, name)
             here = (*pattern, MANY if (*pattern, MANY) in tables else name)
-            if here in shapes:
-                yield place, Given(_under(folder, value, shapes[here]), source)
+            if here in fields:
+                yield place, Given(_under(folder, _keyword(value, fields[here]), fields[here].shape), source)
             elif here not in tables:
                 dotted = ".".join(place)
                 close = hint(dotted, [".".join(field.named(place[:2][-1]).place) for field in known])
@@ -119,10 +121,18 @@ def environment_layer(environment: Mapping[str, str], known: Sequence[SettingFie
     """The settings in environment variables; `names` are the destinations and streams known otherwise."""
     layer: Layer = {}
     for field, text in settings_in(environment, known, names):
+        if not text.strip() and field.kind.removeprefix("list of ").startswith(_NEVER_EMPTY):
+            continue  # a template left it empty
         is_list = field.shape in {Shape.LIST, Shape.PATHS}
-        value = [part.strip() for part in text.split(",") if part.strip()] if is_list else text
+        value = [part.strip() for part in text.split(",") if part.strip()] if is_list else _keyword(text, field)
         layer[field.place] = Given(_under(Path(), value, field.shape), field.variable)
     return layer
+
+
+def _keyword(value: object, field: SettingField) -> object:
+    """The choice that the value spells in any case; other values stay."""
+    choices = field.kind.partition("one of ")[2].replace(",", "").split()
+    return next((one for one in choices if one.lower() == str(value).strip().lower()), value)
 
 
 def _under(folder: Path, value: object, shape: Shape) -> object:
