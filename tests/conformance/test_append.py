@@ -196,6 +196,16 @@ def test_many_at_once(producer: Producer, shop: Shop) -> None:
     assert shop.numbers() == list(range(1000))
 
 
+def test_plain_and_prepared_events_mix(producer: Producer, shop: Shop) -> None:
+    """Equal plain events are separate events, as with `append`."""
+    if not producer.kind.translates:
+        pytest.skip("plain SQL takes envelopes")
+    with producer.transaction():
+        assert producer.append_many(iter([Counted(n=1), counted(2), Counted(n=1)])) == 3
+
+    assert shop.numbers() == [1, 1, 2]
+
+
 @pytest.mark.req("F04")
 def test_a_large_import_is_split_and_stays_atomic(producer: Producer, shop: Shop, monkeypatch) -> None:
     """An invalid event in the last part leaves nothing stored, and the transaction usable."""

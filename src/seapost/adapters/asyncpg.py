@@ -53,8 +53,8 @@ async def append_async(
     return prepared.event_id
 
 
-async def append_many_async(connection: AsyncpgConnection, events: Iterable[PreparedEvent]) -> int:
-    """Append prepared events, 10,000 to a round trip; return how many were new. See `append_async`."""
+async def append_many_async(connection: AsyncpgConnection, events: Iterable[Event | PreparedEvent]) -> int:
+    """Append plain or prepared events, 10,000 to a round trip; return how many were new. See `append_async`."""
     stored = 0
     for batch in batches_of(events):
         with appending(batch.envelopes):

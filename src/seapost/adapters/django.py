@@ -24,7 +24,7 @@ from seapost.adapters._django.lending import Lender
 from seapost.contracts.envelope import PreparedEvent
 from seapost.contracts.events import Event
 from seapost.database.sqlstates import translated_cause
-from seapost.database.statement_monitor import Scope, StatementMonitor
+from seapost.database.statement_monitor import Scope, StatementMonitor, text_of
 from seapost.inbox.drivers import CLEAN_UPS, CONCURRENCY, Known, Transactions
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
@@ -67,8 +67,8 @@ def append(
     return prepared.event_id
 
 
-def append_many(events: Iterable[PreparedEvent], *, using: str | None = None) -> int:
-    """Append prepared events, 10,000 to a round trip; return how many were new. See `append` for errors."""
+def append_many(events: Iterable[Event | PreparedEvent], *, using: str | None = None) -> int:
+    """Append plain or prepared events, 10,000 to a round trip; return how many were new. See `append` for errors."""
     stored = 0
     for batch in batches_of(events):
         with appending(batch.envelopes):
@@ -283,7 +283,7 @@ def _other_connection(connection: Any, link: Link) -> Generator[None]:  # noqa: 
     monitor = StatementMonitor()
 
     def observe(execute: Callable[..., object], statement: object, *arguments: object) -> object:
-        monitor.observe(str(statement))
+        monitor.observe(text_of(statement))
         link.monitor.widen(Scope.TRANSACTION)
         return execute(statement, *arguments)
 

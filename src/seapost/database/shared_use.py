@@ -7,11 +7,18 @@ started twice or stopped just after another process found it running. No lock fi
 
 from __future__ import annotations
 
-import fcntl
 import os
+import sys
 from collections.abc import Generator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+
+from seapost.model.extras import NOT_ON_WINDOWS
+
+if sys.platform == "win32":  # workers and test databases import this module before any other that needs POSIX
+    raise ImportError(NOT_ON_WINDOWS)
+
+import fcntl
 
 
 class SharedUse:

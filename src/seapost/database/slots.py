@@ -27,8 +27,9 @@ _SCOPES: Final = {"role": ("host", "port", "user"), "database": ("host", "port",
 
 _LOCK: Final = RLock()
 _POOLS: Final[WeakSet[Slots]] = WeakSet()
-os.register_at_fork(before=_LOCK.acquire, after_in_parent=_LOCK.release, after_in_child=_LOCK.release)
-os.register_at_fork(after_in_child=_POOLS.clear)  # the sockets belong to the parent
+if hasattr(os, "fork"):
+    os.register_at_fork(before=_LOCK.acquire, after_in_parent=_LOCK.release, after_in_child=_LOCK.release)
+    os.register_at_fork(after_in_child=_POOLS.clear)  # the sockets belong to the parent
 
 
 class ConnectionLimitReached(psycopg.OperationalError):

@@ -11,10 +11,11 @@ import re
 from collections.abc import Generator
 from contextlib import contextmanager
 from enum import IntEnum
-from functools import cache, lru_cache
+from functools import lru_cache
 from typing import Any, Final
 
 from psycopg import AsyncConnection, AsyncCursor, Connection, sql
+from psycopg.abc import AdaptContext
 from psycopg.pq import TransactionStatus
 
 CACHED_LENGTH_MAX: Final = 8_192
@@ -184,13 +185,28 @@ def announce(connection: Connection[Any] | AsyncConnection[Any], query: object) 
     """Report a statement that is about to be sent to the connection's monitor, if it has one."""
     monitor: StatementMonitor | None = getattr(connection, _ATTRIBUTE, None)
     if monitor is not None:
-        if isinstance(query, str):
-            monitor.observe(query)
-        elif isinstance(query, bytes):
-            monitor.observe(query.decode(errors="replace"))
-        elif isinstance(query, sql.Composable):
-            monitor.observe(query.as_string(connection))
+        monitor.observe(text_of(query, connection))
     return monitor
+
+
+def text_of(query: Any, context: AdaptContext | None = None) -> str:  # noqa: ANN401 - `Template` needs Python 3.14
+    """The text of any query that psycopg takes. A template string gets placeholders, so no data is cached or parsed."""
+    if isinstance(query, str):
+        return query
+    if isinstance(query, bytes):
+        return query.decode(errors="replace")
+    if isinstance(query, sql.Composable):
+        return query.as_string(context)
+    if not hasattr(query, "interpolations"):
+        return str(query)
+    text = query.strings[0]
+    for field, following in zip(query.interpolations, query.strings[1:], strict=True):
+        if field.format_spec in {"i", "l"}:  # identifiers and literals
+            text += sql.as_string(query.__class__(field), context)
+        else:
+            text += text_of(field.value, context) if field.format_spec == "q" else "%s"
+        text += following
+    return text
 
 
 @contextmanager
@@ -204,7 +220,7 @@ def _announced_many(connection: Connection[Any] | AsyncConnection[Any], query: o
         monitor.announced = 0
 
 
-@cache
+@lru_cache(maxsize=32)  # OpenTelemetry makes a cursor class for each connection
 def _announcing(base: Any) -> type:  # noqa: ANN401 - any psycopg cursor class
     """A subclass of the connection's cursor class that announces its statements."""
 

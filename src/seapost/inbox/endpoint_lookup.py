@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Callable
 from dataclasses import KW_ONLY, dataclass
 from typing import Any, Final
 
 from seapost.inbox.drivers import AsyncTransactions, Transactions
 from seapost.inbox.handler import count_arguments, is_async
+from seapost.inbox.signatures import signature_of
 from seapost.model.errors import InvalidSetting
 from seapost.transport.webhook_endpoint import WebhookEndpoint
 
@@ -49,7 +49,7 @@ class EndpointLookup:
             raise InvalidSetting(f"find: {rule}.") from None
         if self.on_gone is not None:
             try:
-                _ = inspect.signature(self.on_gone).bind(None, None)
+                _ = signature_of(self.on_gone).bind(None, None)
             except TypeError:
                 raise InvalidSetting("on_gone: must be a function of (transaction, endpoint).") from None
             if is_async(self.on_gone) != is_async(self.find):

@@ -12,7 +12,7 @@ from typing import Any, Final, Protocol, cast
 from seapost.contracts.envelope import open_envelope
 from seapost.contracts.events import Event
 from seapost.inbox.metadata import Received
-from seapost.inbox.signatures import check_event_position
+from seapost.inbox.signatures import check_event_position, signature_of
 from seapost.model.errors import InvalidSetting, Reject, Retry
 
 ARGUMENTS_MIN: Final = 2
@@ -178,7 +178,7 @@ def is_async(function: Callable[..., object]) -> bool:
 def count_arguments(function: Callable[..., object], *, is_effect: bool = False, is_prepared: bool = False) -> int:
     """How many of transaction, event and metadata the function takes, as if an effect got a transaction too."""
     kinds = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
-    parameters = list(inspect.signature(function).parameters.values())
+    parameters = list(signature_of(function).parameters.values())
     taken = [parameter for parameter in parameters if parameter.kind in kinds]
     required = [parameter for parameter in parameters if parameter.default is inspect.Parameter.empty]
     unexpected = [parameter for parameter in required if parameter.kind is inspect.Parameter.KEYWORD_ONLY]

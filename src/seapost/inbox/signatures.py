@@ -5,12 +5,22 @@ from __future__ import annotations
 import dis
 import inspect
 import re
+import sys
 import warnings
 from collections.abc import Callable
 
 from seapost.contracts.events import Event
 from seapost.inbox.metadata import Received
 from seapost.model.errors import InvalidSetting
+
+
+def signature_of(function: Callable[..., object]) -> inspect.Signature:
+    """The signature, even if its deferred annotations name types that do not exist at run time."""
+    if sys.version_info >= (3, 14):
+        from annotationlib import Format  # noqa: PLC0415 - new in that version
+
+        return inspect.signature(function, annotation_format=Format.FORWARDREF)
+    return inspect.signature(function)
 
 
 def require_event_class(given: object) -> None:
@@ -27,7 +37,7 @@ def check_event_position(event: type[Event], function: Callable[..., object], *,
     """
     if not inspect.isfunction(function) or hasattr(function, "__wrapped__"):  # a decorator may pass other arguments
         return
-    parameters = [one for one in inspect.signature(function).parameters.values() if one.default is one.empty][:2]
+    parameters = [one for one in signature_of(function).parameters.values() if one.default is one.empty][:2]
     expecting = [one.name for one in parameters if one.name == "event" or one.annotation in (event, event.__name__)]
     if not parameters[1:] or expecting != [name := parameters[is_effect].name]:
         return

@@ -1,4 +1,4 @@
-"""The optional dependencies, and the one message that asks for them."""
+"""The optional dependencies, and the messages for what an environment lacks."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ from importlib.util import find_spec
 from typing import Final
 
 from seapost.model.errors import InvalidSetting
+
+NOT_ON_WINDOWS: Final = "Seapost's commands and workers run on Linux and macOS; on Windows, run them in WSL."
 
 MODULES: Final = {
     "server": ("fastapi", "starlette", "uvicorn", "websockets"),

@@ -25,7 +25,7 @@ from seapost.contracts.envelope import (
     open_envelope,
 )
 from seapost.contracts.envelope_writer import write_from_template
-from seapost.contracts.events import DEFAULT_PRODUCERS, reader_of
+from seapost.contracts.events import DEFAULT_PRODUCERS, Event, reader_of
 from seapost.contracts.identifiers import check_identifier
 from seapost.contracts.prepared import (
     GENERATED_PRODUCER,
@@ -47,8 +47,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     import psycopg
-
-    from seapost.contracts.events import Event
 
 EVENTS_PER_CALL_MAX: Final = 10_000
 KEY_BITS_MAX: Final = 512
@@ -233,10 +231,10 @@ async def append_async(
     return prepared.event_id
 
 
-def append_many(connection: psycopg.Connection[Any], events: Iterable[PreparedEvent]) -> int:
-    """Append prepared events atomically, in one round trip for each 10,000; return how many were new.
+def append_many(connection: psycopg.Connection[Any], events: Iterable[Event | PreparedEvent]) -> int:
+    """Append events atomically, in one round trip for each 10,000; return how many were new.
 
-    Raises the same errors as `append`.
+    To give an event a key or options, pass the result of `prepare`. Raises the same errors as `append`.
     """
     stored = 0
     for batch in batches_of(events):
@@ -248,7 +246,7 @@ def append_many(connection: psycopg.Connection[Any], events: Iterable[PreparedEv
     return stored
 
 
-async def append_many_async(connection: psycopg.AsyncConnection[Any], events: Iterable[PreparedEvent]) -> int:
+async def append_many_async(connection: psycopg.AsyncConnection[Any], events: Iterable[Event | PreparedEvent]) -> int:
     """The same as `append_many`, on an async connection."""
     stored = 0
     for batch in batches_of(events):
@@ -260,10 +258,10 @@ async def append_many_async(connection: psycopg.AsyncConnection[Any], events: It
     return stored
 
 
-def batches_of(events: Iterable[PreparedEvent]) -> list[Batch]:
+def batches_of(events: Iterable[Event | PreparedEvent]) -> list[Batch]:
     """One or more calls. All are built before the first is sent, so that an invalid event leaves nothing stored."""
-    events, size = list(events), EVENTS_PER_CALL_MAX
-    return [batch_of(events[start : start + size]) for start in range(0, len(events) or 1, size)]
+    prepared, size = [prepare(one) if isinstance(one, Event) else one for one in events], EVENTS_PER_CALL_MAX
+    return [batch_of(prepared[start : start + size]) for start in range(0, len(prepared) or 1, size)]
 
 
 def batch_of(events: Iterable[PreparedEvent]) -> Batch:
@@ -305,7 +303,7 @@ def envelopes_of(events: Iterable[PreparedEvent]) -> list[bytes]:
 
 def _validated(event: PreparedEvent) -> bytes:
     if not isinstance(getattr(event, "envelope", None), (bytes, bytearray, memoryview)):
-        raise InvalidEnvelope(f"{type(event).__name__}.envelope must be bytes; pass the result of seapost.prepare")
+        raise InvalidEnvelope(f"{type(event).__name__}.envelope must be bytes; pass an event or the result of prepare")
     try:
         opened = open_envelope(bytes(event.envelope))
     except ContractError as error:

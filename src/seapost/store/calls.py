@@ -75,7 +75,8 @@ async def call_often(
     is_alone = exchange and lent.autocommit and lent.pgconn.transaction_status == _IDLE
     if exchange is None or not (commit or exchange.begins or is_alone):
         return await call_async(connection, query, arguments)
-    wait: Any = type(connection).wait  # not a statement monitor's replacement, which is for the handler's statements
+    # Not a statement monitor's replacement, which is for the handler's statements. `type` would see a tracer's proxy.
+    wait: Any = connection.__class__.wait
     with translated():
         if isinstance(lent, Connection):
             with lent.lock:

@@ -115,4 +115,5 @@ def _send(stream: TextIO, data: bytes) -> int:
 
 SINK: Final = Sink()
 _ = atexit.register(SINK.flush)
-os.register_at_fork(after_in_child=SINK.reset)
+if hasattr(os, "fork"):
+    os.register_at_fork(after_in_child=SINK.reset)

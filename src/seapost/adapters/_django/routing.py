@@ -11,7 +11,8 @@ from typing import Final
 from django.apps import apps
 from django.conf import settings
 from django.db import DEFAULT_DB_ALIAS, connections, router
-from psycopg import sql
+
+from seapost.database.statement_monitor import text_of
 
 _QUOTED: Final = re.compile(r"""--[^\n]*|/\*.*?\*/|'[^']*'|"[^"]*"|`[^`]*`""", re.DOTALL)
 _WRITE: Final = re.compile(
@@ -28,15 +29,13 @@ def is_write(statement: object) -> bool:
 
 def keywords_of(statement: object) -> str:
     """The text of a statement in lower case, without comments, strings and quoted names."""
-    text = statement.as_string(None) if isinstance(statement, sql.Composable) else statement
-    text = text.decode(errors="replace") if isinstance(text, bytes) else str(text)
-    return _QUOTED.sub(" ", text).lower()
+    return _QUOTED.sub(" ", text_of(statement)).lower()
 
 
 def routed_models() -> Iterator[tuple[str, str | None]]:
-    """Each model that is not Django's own, and the alias that it is written to; None if a router cannot tell yet."""
+    """Each model of the project, and the alias that it is written to; None if a router cannot tell yet."""
     for model in apps.get_models():
-        if not model.__module__.startswith("django."):
+        if not model.__module__.startswith(("django.", "seapost.")):
             try:
                 alias = router.db_for_write(model)
             except Exception:  # noqa: BLE001 - a router may need a request or an instance

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, NoReturn
 import typer
 from typer.main import get_command
 
+from seapost.model.extras import NOT_ON_WINDOWS
 from seapost.runtime.cli.output import StdoutClosed, to_json, write_stderr, write_stdout
 from seapost.telemetry.version import release
 
@@ -30,6 +31,8 @@ INTERRUPTED: Final = 130
 
 def new_program(name: str, summary: str, epilog: str) -> typer.Typer:
     """Return a program with `--help` and `--version`, to which the caller adds its commands."""
+    if sys.platform == "win32":
+        sys.exit(f"{name}: {NOT_ON_WINDOWS}")
     app = typer.Typer(
         name=name,
         help=summary,
