@@ -94,7 +94,7 @@ SELECT: dict[str, set[str]] = {
 
 EXECUTE: dict[str, set[str]] = {
     "producer": {
-        "schedule_tick_v1",
+        *("schedule_tick_v1", "schedule_tick_v2"),
         "canonical_json_v1",
         "delivery_set_expect_v1",
         "outbox_ingest_v1",

@@ -155,6 +155,7 @@ class Application:
         timezone: str = "UTC",
         missed: Literal["all", "latest"] = "all",
         tenant: Tenant | str | None = None,
+        overlap: bool = True,
     ) -> None:
         """Append an event at each tick of a cron expression, once, while a `Worker` has this application (PER-01).
 
@@ -167,6 +168,8 @@ class Application:
             missed: which of the ticks that passed while no worker ran are appended. With `all`, the ticks are
                 consecutive revisions of one key, so an ordered destination gets them in order.
             tenant: as in `append`.
+            overlap: each inbox runs the ticks one at a time, but by default a tick that has run for a whole period no
+                longer holds the next. With False it does, and `missed="latest"` then skips the ticks in between.
 
         Raises:
             ContractError: an argument is invalid, or the name is taken.
@@ -174,7 +177,7 @@ class Application:
         from seapost.outbox.cron import Cron  # noqa: PLC0415 - most applications have no schedule
         from seapost.outbox.periodic import Schedule  # noqa: PLC0415
 
-        schedule = Schedule(self.name, name, Cron(cron, timezone), event, missed, tenant, self.events)
+        schedule = Schedule(self.name, name, Cron(cron, timezone), event, missed, tenant, self.events, overlap)
         if self._schedules.setdefault(name, schedule) is not schedule:
             raise ContractError(f"{self.name} already has a schedule named {name}", pointer="/name", rule="duplicate")
 

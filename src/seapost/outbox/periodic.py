@@ -45,12 +45,15 @@ class Schedule:
     missed: Missed
     tenant: Tenant | str | None
     events: EventRegistry
+    overlap: bool = True
 
     def __post_init__(self) -> None:
         """Reject what could never be appended."""
         _ = check_name(self.name, "/name")
         if self.missed not in ("all", "latest"):
             raise ContractError('missed must be "all" or "latest"', pointer="/missed", rule="missed")
+        if self.overlap not in (True, False):
+            raise ContractError("overlap must be True or False", pointer="/overlap", rule="wrong_type")
         if isinstance(self.event, Event):
             _ = self._prepare(self.event, datetime.now(UTC), new_event_id(), None)
         elif not callable(self.event) or isinstance(self.event, type) or inspect.iscoroutinefunction(self.event):
@@ -80,7 +83,7 @@ class Schedule:
     async def declare(self, connection: Connection, occasion: store.Occasion) -> store.Stored:
         """Record it, and return what the database has."""
         cron = self.cron
-        first = cron.after(await store.now(connection))
+        first = cron.after(await store.appended_until(connection, self.identity))
         return await store.declare(
             connection, self.identity, cron=cron.expression, timezone=cron.timezone, next_at=first, occasion=occasion
         )
@@ -109,11 +112,12 @@ class Schedule:
     async def append(self, connection: Connection, stored: store.Stored, event: Event) -> None:
         """Append the tick that is due, unless another process has. The connection must be in autocommit mode."""
         tick, following = self.due(stored)
+        rules = {"overlap": bool(self.overlap), "replaces": not self.overlap and self.missed == "latest"}
 
         async def send(event_id: UUID) -> None:
             envelope, generated = self._prepare(event, tick, event_id, stored if self.missed == "all" else None)
             times = {"due_at": stored.next_at, "tick_at": tick, "next_at": following}
-            _ = await store.tick(connection, self.identity, **times, envelope=envelope, generated=generated)
+            _ = await store.tick(connection, self.identity, **times, envelope=envelope, generated=generated, **rules)
 
         try:
             await send(_event_id(stored.seed, tick))

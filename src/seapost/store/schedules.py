@@ -19,7 +19,7 @@ Identity = tuple[str, str]
 
 _DECLARE: Final = "select * from seapost.schedule_declare_v1(%s, %s, %s, %s, %s, %s)"
 _REMOVE: Final = "select seapost.schedule_remove_v1(%s, %s::text[], %s, %s)"
-_TICK: Final = "select seapost.schedule_tick_v1(%s, %s, %s, %s, %s, %s, %s::int)"
+_TICK: Final = "select seapost.schedule_tick_v2(%s, %s, %s, %s, %s, %s, %s::int, %s, %s)"
 
 
 class Stored(NamedTuple):
@@ -39,9 +39,13 @@ class Stored(NamedTuple):
         return self.next_at.timestamp() - self.now.timestamp()  # subtracting local times would ignore a clock change
 
 
-async def now(connection: Connection) -> datetime:
-    """The database's time, by which ticks are due."""
-    [(moment,)] = await call_async(connection, "select seapost.clock_now()")
+async def appended_until(connection: Connection, identity: Identity) -> datetime:
+    """The database's time, or the second before the first tick that is due."""
+    query = (
+        "select least(seapost.clock_now(), min(next_at) - interval '1 second') from seapost.schedules"
+        " where application = %s and name = %s"
+    )
+    [(moment,)] = await call_async(connection, query, identity)
     return moment
 
 
@@ -67,9 +71,12 @@ async def tick(
     next_at: datetime,
     envelope: bytes,
     generated: int,
+    overlap: bool,
+    replaces: bool,
 ) -> bool:
     """Append a tick and move the schedule on; False if another process has."""
-    [(is_own,)] = await call_async(connection, _TICK, (*identity, due_at, tick_at, next_at, envelope, generated))
+    arguments = (*identity, due_at, tick_at, next_at, envelope, generated, overlap, replaces)
+    [(is_own,)] = await call_async(connection, _TICK, arguments)
     return is_own
 
 

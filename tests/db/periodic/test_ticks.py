@@ -106,14 +106,30 @@ async def test_status_names_a_tick_that_no_worker_runs(database, clock, tmp_path
 
 
 async def test_a_new_expression_starts_after_the_ticks_that_were_due(database, clock):
-    """Without an apply. It adds no ticks to the past, and an old worker follows it."""
+    """Without an apply. It adds no ticks to the past, and old code that returns catches up by its own expression."""
     database.route(shop())
     clock.advance(2 * HOUR)
     await run(database, shop("*/30 * * * *"), until=lambda one: one.cron != "0 * * * *")
     assert appended(database) == [1, 2]
     clock.advance(HOUR)
-    await run(database, shop(), until=lambda one: one.cron == "0 * * * *")
-    assert appended(database) == [1, 2, 2.5, 3]
+    await run(database, shop(), until=lambda one: one.cron == "0 * * * *" and one.overdue_seconds == 0)
+    assert appended(database) == [1, 2, 3]
+
+
+async def test_an_old_worker_appends_no_tick_of_the_new_expression(database, clock):
+    """If no new worker does either, it goes on with its own, and the new code catches up once it runs alone."""
+    [old], [new] = shop("@monthly").schedules, shop("*/15 * * * *").schedules
+    connection = await database.connect_async(autocommit=True)
+    database.route(shop("@monthly"))
+    await new.declare(connection, "apply")
+    clock.advance(900)
+    for occasion in ("run", "start"):
+        assert (await old.declare(connection, occasion)).seconds > 0
+    clock.advance(61)
+    assert (await old.declare(connection, "run")).next_at == datetime(2026, 4, 1, tzinfo=UTC)
+    clock.advance(61)
+    await run(database, shop("*/15 * * * *"), until=lambda one: one.last_at)
+    assert appended(database) == [0.25]
 
 
 async def test_a_running_old_worker_keeps_off_the_new_expression_while_that_is_in_use(database, clock):
@@ -149,7 +165,8 @@ async def test_a_rollback_after_a_tick_of_the_new_expression_adds_none(database,
     database.route(shop("30 12 * * *"))
     await new.declare(connection, "apply")
     clock.advance(HOUR + 1)
-    await old.append(connection, await old.declare(connection, "run"), Due())
+    await new.append(connection, await new.declare(connection, "start"), Due())
+    clock.advance(61)
     assert (await old.declare(connection, "run")).next_at == START + timedelta(days=1, minutes=30)
     assert appended(database) == [0.75]
 
@@ -295,6 +312,7 @@ def test_bad_declarations_name_their_argument():
         "event": [Due, later, "due"],
         "timezone": ["CEST", "../etc", "Europe", None],
         "missed": ["none"],
+        "overlap": ["no", None],
     }
     for field, values in bad.items():
         for value in values:

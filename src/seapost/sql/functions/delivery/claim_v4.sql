@@ -12,7 +12,7 @@
 -- probe for an open circuit breaker (CLM-01..03, CLM-04, KEY-08, F23, F29, AMB-48).
 -- Locks: the advisory lock "destination", shared; those of delivery_prepare_claim; for suspects, the advisory lock
 -- "suspects" of the destination; up to p_limit delivery_ready rows, SKIP LOCKED; with `tenant_concurrency`, those of
--- tenant_enqueue, tenant_choose and tenant_pass_turn.
+-- tenant_enqueue, tenant_choose and tenant_pass_turn; with ticks, those of schedule_release and schedule_admit.
 -- Errors: SP012 wrong isolation level (suspects, ordered destinations, `tenant_concurrency`), SP013 invalid argument.
 create or replace function seapost.delivery_claim_v4(
     p_destination text, p_limit int, p_owner text, p_lease interval,
@@ -59,6 +59,8 @@ begin
         raise exception using errcode = 'SP013', message = v_problem;
     elsif v_setting.paused_at is not null or v_setting.ordered and v_setting.receipts_lost_at is not null then
         return;
+    elsif v_setting.tick_members is not null then
+        p_low := seapost.schedule_release(p_destination, p_low, v_now);
     end if;
     p_low := seapost.delivery_prepare_claim(p_destination, v_setting.ordered, p_low, v_now);
     v_low := coalesce(p_low[1], '-infinity');
@@ -92,6 +94,9 @@ begin
             order by r.available_at, r.created_at, r.event_id
             limit v_limit
             for update skip locked);
+    end if;
+    if v_setting.tick_members is not null then
+        v_row_ids := seapost.schedule_admit(v_setting, v_row_ids, v_now);
     end if;
     if cardinality(v_row_ids) = 0 then
         return;

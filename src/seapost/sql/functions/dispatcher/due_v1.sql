@@ -1,5 +1,6 @@
 -- Purpose: returns those of the destinations for which a claim may find work: a due delivery whose tenant is not known
--- to be at its limit, or a signalled key. It lets a dispatcher poll for all its idle destinations at once (F72).
+-- to be at its limit, a tick whose turn has come, or a signalled key. It lets a dispatcher poll for all its idle
+-- destinations at once (F72).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.dispatcher_due_v1(p_destinations text[])
@@ -33,6 +34,7 @@ begin
            or s.tenant_concurrency is not null and exists (
                select from (values (false), (true)) as k (suspect)
                cross join lateral seapost.tenant_waiting(d.destination, s.tenant_concurrency, k.suspect, '', 1))
+           or s.tick_members is not null and seapost.schedule_next(d.destination, v_now) <> '{}'
            or s.ordered and exists (select from seapost.ordering_signal as g
                                     where g.destination = d.destination offset 0));
 end $$;
