@@ -179,7 +179,7 @@ def test_post_migrations_wait_to_be_asked(empty_database: TestDatabase, sql_file
 
 @pytest.mark.req("F62")
 def test_a_newer_schema_is_refused(empty_database: TestDatabase, sql_files: SqlFiles) -> None:
-    """An older release neither migrates a newer database nor starts on it, and says why."""
+    """An older release neither migrates a database that a newer one installed nor starts on it, and says why."""
     sql_files.write("migrations/0002_more.pre.sql", "alter table fake.thing add column more int;\n")
     migrate(empty_database.dsn, tree=sql_files.tree)
     sql_files.remove("migrations/0002_more.pre.sql")

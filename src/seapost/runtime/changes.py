@@ -7,7 +7,9 @@ from seapost.outbox.routes import RoutePlan
 
 
 def schema_changes(report: MigrationReport) -> list[str]:
-    """A line if the schema was changed."""
+    """A line if the schema was changed, or is newer."""
+    if report.plan.is_newer:
+        return [f"Seapost: {report.to_text().strip()}"]
     roles = "in single-role mode" if report.plan.is_single_role else "with the roles seapost_*"
     return [f"Seapost: migrated the schema to {report.number_after:04d} {roles}"] if report.changed else []
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 DryRunOption = Annotated[bool, typer.Option("--dry-run", help="Show the SQL and its locks without running it.")]
 PostOption = Annotated[
     bool,
-    typer.Option("--post", help="Also drop objects that only the previous release needs. Stop its processes first."),
+    typer.Option("--post", help="Also drop what only earlier releases need. Stop them first; they cannot restart."),
 ]
 GuardsOption = Annotated[
     GuardLevel | None,

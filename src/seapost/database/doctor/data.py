@@ -96,6 +96,30 @@ join lateral (values
      'has large tables without planner statistics; run ANALYZE')) as f (applies, problem) on f.applies
 order by 1, 2, 3"""
 
+# The states `s` and `r` follow the initial copy. A partitioned table can be subscribed to by its partitions.
+_UNCOPIED: Final = """
+with copy as (
+    select t.relname, bool_and(r.srsubstate in ('s', 'r')) as is_done
+    from pg_class as c
+    join pg_namespace as n on n.oid = c.relnamespace and n.nspname = %s
+    join pg_class as t on t.oid = coalesce(pg_partition_root(c.oid), c.oid) and t.relpersistence = 'p'
+    left join pg_subscription_rel as r on r.srrelid = c.oid
+    where c.relkind in ('r', 'p') group by t.relname)
+select c.is_done is not null, string_agg(c.relname, ', ' order by c.relname) from copy as c
+where c.is_done is not true and exists (select from copy as o where o.is_done is not null) group by 1 order by 1"""
+
+
+async def uncopied_findings(connection: AsyncConnection, schema: str) -> list[Finding]:
+    """In the target of a logical replication, the tables that it has not copied. Leaving some out can be intended."""
+    found: list[Finding] = []
+    for is_subscribed, tables in await (await connection.execute(_UNCOPIED, (schema,))).fetchall():
+        kind, advice = FindingKind.WARNING, "To move the database, publish them too and refresh the subscription"
+        if is_subscribed:
+            kind, advice = FindingKind.DEFECT, "If that lasts, see the server's log: a table must be empty to be copied"
+        text = f"logical replication has not copied these tables of {schema}: {tables}. {advice}"
+        found.append(Finding(kind, "replication", text))
+    return found
+
 
 async def data_checks(connection: AsyncConnection, schema: str, rows: Mapping[str, int]) -> list[tuple[str, str]]:
     """The subject and query of each check. `rows` is the number of rows that migrations insert, by table."""

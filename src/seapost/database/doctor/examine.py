@@ -9,9 +9,10 @@ from psycopg import sql
 
 from seapost.database.doctor.activity import SNAPSHOT_SECONDS, activity_findings
 from seapost.database.doctor.compare import compare, partition_findings
-from seapost.database.doctor.data import data_findings
+from seapost.database.doctor.data import data_findings, uncopied_findings
 from seapost.database.doctor.finding import NOT_THERE, Examination, Finding, FindingKind, drift
 from seapost.database.doctor.health import (
+    NEWER,
     default_partition_findings,
     history_findings,
     login_findings,
@@ -79,9 +80,13 @@ async def examine(
         if mode is RoleMode.SINGLE:
             wanted, snapshot = for_single_role(wanted, snapshot, bundle, owner)
         level, expected, differences = _closest(wanted, snapshot, [recorded] if recorded else list(GuardLevel))
-        findings += await _with_obsolete_as_warnings(connection, bundle, differences, post_command)
+        if any(one.subject == NEWER for one in findings):
+            expected = {}
+        else:
+            findings += await _with_obsolete_as_warnings(connection, bundle, differences, post_command)
+            findings += [one async for one in view_findings(connection, bundle.tree, bundle.objects)]
         findings += partition_findings(snapshot.partitions)
-        findings += [one async for one in view_findings(connection, bundle.tree, bundle.objects)]
+        findings += await uncopied_findings(connection, schema)
         findings += about_mode
         if mode is RoleMode.SEPARATE:
             findings += await login_findings(connection, bundle)

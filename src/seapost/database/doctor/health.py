@@ -12,13 +12,14 @@ from seapost.database.doctor.finding import Finding, FindingKind, drift
 from seapost.database.doctor.snapshot import Partition, parameters_of
 from seapost.database.installer.check import read_history_async
 from seapost.database.installer.migrations import Phase
-from seapost.database.installer.plan import refuse_changed, refuse_newer
+from seapost.database.installer.plan import refuse_changed, refuse_newer, without_rows
 from seapost.database.installer.server import SERVER_VERSION_MIN
 from seapost.database.installer.tree import SchemaBundle
 
 if TYPE_CHECKING:
     from psycopg import AsyncConnection
 
+NEWER: Final = "newer schema"
 LOCK_TABLE_SHARE_MAX: Final = 0.5
 """The share of the lock table that settling may use; the rest is reserved for other sessions."""
 
@@ -70,6 +71,15 @@ async def history_findings(connection: AsyncConnection, bundle: SchemaBundle, po
         return [Finding(FindingKind.UNSEEN, "migrations", "this role cannot read the migration history")]
     refuse_newer(bundle, state)
     refuse_changed(bundle, state)
+    if state.is_fresh and bundle.migrations:
+        return [Finding(FindingKind.DEFECT, "migrations", without_rows(bundle))]
+    if state.served and state.serves_as_newer(bundle):
+        text = (
+            f"the schema {bundle.tree.schema} is of the newer release {state.release}. It serves releases from "
+            f"{state.served.oldest}, including this one, until the newer one runs `{post_command}`. Only that "
+            "release's doctor can check it for drift"
+        )
+        return [Finding(FindingKind.WARNING, NEWER, text)]
     found: list[Finding] = []
     advice = "; run `seapost migrate`" if bundle.tree.schema == "seapost" else ""
     for one in bundle.migrations:

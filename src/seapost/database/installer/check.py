@@ -9,9 +9,10 @@ from typing import Final
 from psycopg import AsyncConnection, Connection, sql
 
 from seapost.database.advice import schema_missing
+from seapost.database.installer import _releases
 from seapost.database.installer.migrations import MigrationKey, Phase
 from seapost.database.installer.objects import ObjectKind
-from seapost.database.installer.plan import refuse_changed, refuse_gap, refuse_newer
+from seapost.database.installer.plan import refuse_changed, refuse_gap, refuse_newer, without_rows
 from seapost.database.installer.state import AppliedMigration, SchemaState
 from seapost.database.installer.tree import SchemaBundle, SqlTree, packaged_tree, read_tree
 from seapost.model.errors import SchemaMissing
@@ -50,7 +51,7 @@ def check_schema(connection: Connection, *, tree: SqlTree | SchemaBundle | None 
 
     Raises:
         SchemaMissing: the schema, a `pre` migration or a function of this release is missing.
-        SchemaNewer: a newer release has migrated the database.
+        SchemaNewer: a newer release has migrated the database, and it no longer serves this one.
         MigrationChanged: the migration history differs from this release's.
     """
     bundle = _bundle(tree)
@@ -59,8 +60,9 @@ def check_schema(connection: Connection, *, tree: SqlTree | SchemaBundle | None 
     if row is None or not row[0]:
         raise SchemaMissing(schema_missing())
     versions = connection.execute(_versions(bundle.tree)).fetchall()
+    state = _history(versions, connection.execute(_releases.READ, (schema,)).fetchone())
     functions = connection.execute(_FUNCTIONS, (schema,)).fetchall()
-    _validate(bundle, versions, (str(one[0]) for one in functions))
+    _validate(bundle, state, (str(one[0]) for one in functions))
 
 
 async def check_schema_async(connection: AsyncConnection, *, tree: SqlTree | SchemaBundle | None = None) -> None:
@@ -70,28 +72,30 @@ async def check_schema_async(connection: AsyncConnection, *, tree: SqlTree | Sch
     row = await (await connection.execute(_VIEW_EXISTS, (schema,))).fetchone()
     if row is None or not row[0]:
         raise SchemaMissing(schema_missing())
-    versions = await (await connection.execute(_versions(bundle.tree))).fetchall()
+    state = await read_history_async(connection, bundle.tree)
     functions = await (await connection.execute(_FUNCTIONS, (schema,))).fetchall()
-    _validate(bundle, versions, (str(one[0]) for one in functions))
+    _validate(bundle, state, (str(one[0]) for one in functions))
 
 
 async def read_history_async(connection: AsyncConnection, tree: SqlTree) -> SchemaState:
     """Read the applied migrations through the view that every Seapost role can read."""
-    return _history(await (await connection.execute(_versions(tree))).fetchall())
+    versions = await (await connection.execute(_versions(tree))).fetchall()
+    return _history(versions, await (await connection.execute(_releases.READ, (tree.schema,))).fetchone())
 
 
-def _history(rows: Iterable[tuple[int, str, str, str, str, bool]]) -> SchemaState:
+def _history(
+    rows: Iterable[tuple[int, str, str, str, str, bool]], served: tuple[str | None, ...] | None
+) -> SchemaState:
     migrations: dict[MigrationKey, AppliedMigration] = {}
     for number, phase, name, checksum, release, dirty in rows:
         key = MigrationKey(number, 0 if phase == Phase.PRE else 1)
         migrations[key] = AppliedMigration(key, name, checksum, release, dirty)
-    return SchemaState(missing_roles=frozenset(), migrations=migrations)
+    return SchemaState(missing_roles=frozenset(), migrations=migrations, served=_releases.parse(served))
 
 
-def _validate(
-    bundle: SchemaBundle, rows: Iterable[tuple[int, str, str, str, str, bool]], functions: Iterable[str]
-) -> None:
-    state = _history(rows)
+def _validate(bundle: SchemaBundle, state: SchemaState, functions: Iterable[str]) -> None:
+    if state.is_fresh and bundle.migrations:
+        raise SchemaMissing(without_rows(bundle))
     refuse_newer(bundle, state)
     refuse_changed(bundle, state)
     refuse_gap(bundle, state)

@@ -17,8 +17,9 @@ from typing import Final, TypeVar
 import psycopg
 from psycopg import Connection, sql
 
-from seapost.database.installer import obsolete
+from seapost.database.installer import _releases, obsolete
 from seapost.database.installer import state as records
+from seapost.database.installer._releases import Release, Served
 from seapost.database.installer.blockers import BlockerWatch, describe
 from seapost.database.installer.lock import installer_lock
 from seapost.database.installer.migrations import Migration
@@ -66,11 +67,14 @@ def migrate(
 ) -> MigrationReport:
     """Migrate a database to this release, and repair owners and privileges that a restore left out. Idempotent.
 
+    The schema of a newer release is left unchanged if it still serves this one.
+
     Args:
         dsn: a direct connection, as a user that can create schemas.
         tree: the SQL files to install. Defaults to Seapost's own.
         dry_run: only plan, in a read-only session.
         post: also run post-deployment migrations, and drop the functions and views that only earlier releases use.
+            Those releases can then no longer start.
         guards: the guard level, `lean` or `strict`. None keeps the current level.
         on_dirty: how to handle a partially applied migration: `refuse`, `again` or `done`.
         lock_timeout_seconds: maximum wait for each lock. Other queries can be blocked for this long.
@@ -150,10 +154,12 @@ class _Installation:
         self._bundle = plan.bundle
         self._tree = plan.bundle.tree
         self._lock_timeout_seconds = lock_timeout_seconds
+        self._served: Served | None = None
 
     def run(self, state: SchemaState) -> list[obsolete.Installed]:
         """Apply the plan in as few transactions as the migrations allow, and return the superseded overloads."""
         superseded: list[obsolete.Installed] = []
+        self._served = state.served
         if not self._plan.is_single_role and (self._plan.roles or state.missing_roles):
             ensure_roles(self._connection, self._bundle.roles, state.missing_roles)
         segments = _segments(self._plan.before, apart=self._tree.stepwise)
@@ -173,6 +179,7 @@ class _Installation:
                 self._migrate(segment, self._plan.objects.dropped_views if is_last else ())
                 if is_last:
                     superseded = self._replace_objects(state)
+                    self._serve(self._bundle.release, alone=False)
         self._run_post(self._plan.with_superseded(superseded))
         return superseded
 
@@ -180,9 +187,21 @@ class _Installation:
         """Migrations come first, because they remove the triggers and defaults that use obsolete functions."""
         for migration in plan.after:
             self._run_after(migration)
-        if plan.dropped:
+        if plan.dropped is not None:
             with self._transaction():
                 obsolete.drop_marked(self._connection, self._tree.schema, self._bundle.object_keys)
+                self._serve(self._bundle.release, alone=True)
+
+    def _record(self, migration: Migration, *, finished: bool) -> None:
+        records.record_migration(self._connection, self._tree, migration, finished=finished)
+        if self._served:  # a transactional step that has only started can still be reverted
+            alone = migration.ends_rollback and (finished or not migration.transactional)
+            self._serve(Release(self._bundle.number, self._served.newest.version), alone=alone)
+
+    def _serve(self, newest: Release, *, alone: bool) -> None:
+        """Record the served releases in the transaction that changes them, so that a failed upgrade can be undone."""
+        self._served = Served(self._bundle.release if alone or self._served is None else self._served.oldest, newest)
+        _releases.record(self._connection, self._tree.schema, self._served)
 
     @contextmanager
     def _transaction(self, repairs: Sequence[str] = ()) -> Generator[None]:
@@ -218,7 +237,7 @@ class _Installation:
         if self._plan.roles or self._plan.is_single_role:
             records.record_roles(self._connection, self._tree, self._bundle.roles.checksum)
         for migration in self._plan.marked_done:
-            records.record_migration(self._connection, self._tree, migration, finished=True)
+            self._record(migration, finished=True)
         for one in self._plan.first_functions:
             execute_text(self._connection, one.text, one.label)
         records.record_objects(self._connection, self._tree, self._plan.first_functions)
@@ -229,7 +248,7 @@ class _Installation:
         lock_tables(self._connection, self._tree.schema, texts, views, self._lock_timeout_seconds)
         for migration in migrations:
             execute_text(self._connection, migration.text, migration.label)
-            records.record_migration(self._connection, self._tree, migration, finished=True)
+            self._record(migration, finished=True)
 
     def _run_after(self, migration: Migration) -> None:
         if not migration.transactional:
@@ -243,14 +262,14 @@ class _Installation:
     def _run_step(self, migration: Migration) -> None:
         """Commit the dirty marker, then run the file and clear the marker in a second transaction."""
         with self._transaction():
-            records.record_migration(self._connection, self._tree, migration, finished=False)
+            self._record(migration, finished=False)
         with self._transaction():
             self._migrate((migration,))
 
     def _run_outside(self, migration: Migration) -> None:
         """Run each statement separately, with the lock timeout, under a dirty marker."""
         with self._transaction():
-            records.record_migration(self._connection, self._tree, migration, finished=False)
+            self._record(migration, finished=False)
         owner = sql.Identifier(self._plan.owner)
         set_lock_timeout(self._connection, self._lock_timeout_seconds, is_local=False)
         self._connection.execute(sql.SQL("set role {}").format(owner))
@@ -269,7 +288,7 @@ class _Installation:
                 self._connection.execute("reset role")
                 self._connection.execute("set lock_timeout = 0")
         with self._transaction():
-            records.record_migration(self._connection, self._tree, migration, finished=True)
+            self._record(migration, finished=True)
 
     def _replace_objects(self, initial: SchemaState) -> list[obsolete.Installed]:
         """Reapply changed files and mark obsolete objects. Compares again, because migrations may have dropped some."""

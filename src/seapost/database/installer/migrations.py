@@ -5,6 +5,7 @@ previous release needed, and runs on request. Header lines control how a file ru
 
     -- transaction: off     statement by statement, outside a transaction (for a concurrent index)
     -- repeat: safe         the file can run again after an interruption
+    -- rollback: off        earlier releases can no longer start, as after a `post` migration
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from importlib.resources.abc import Traversable
 from typing import Final
 
 _FILE_NAME: Final = re.compile(r"(?P<number>\d{4})_(?P<name>[a-z][a-z0-9_]*)\.(?P<phase>pre|post)\.sql")
-_HEADER: Final = re.compile(r"--\s*(transaction|repeat):\s*(\w+)")
+_HEADER: Final = re.compile(r"--\s*(transaction|repeat|rollback):\s*(\w+)")
 
 
 class Phase(StrEnum):
@@ -48,6 +49,7 @@ class Migration:
         checksum: SHA-256 (hex) of the text with LF line endings.
         transactional: False runs it outside a transaction, under a dirty marker.
         repeatable: it can run again after an interruption; applies only when not transactional.
+        ends_rollback: the schema no longer serves earlier releases.
     """
 
     number: int
@@ -57,6 +59,7 @@ class Migration:
     checksum: str
     transactional: bool
     repeatable: bool
+    ends_rollback: bool = False
 
     @property
     def key(self) -> MigrationKey:
@@ -118,4 +121,5 @@ def _read_migration(file: Traversable) -> Migration:
         checksum=checksum_of(text),
         transactional=headers.get("transaction") != "off",
         repeatable=headers.get("repeat") == "safe",
+        ends_rollback=headers.get("rollback") == "off" or match["phase"] == Phase.POST,
     )

@@ -9,8 +9,9 @@ from typing import Final
 
 from psycopg import sql
 
+from seapost.database.installer._releases import Served
 from seapost.database.installer.migrations import Migration, Phase
-from seapost.database.installer.objects import ObjectChanges, ObjectKind, SqlObject, changes
+from seapost.database.installer.objects import ObjectChanges, ObjectKey, ObjectKind, SqlObject, changes
 from seapost.database.installer.obsolete import MARK, Installed, created_by_installer, marked
 from seapost.database.installer.ownership import Ownership, RoleMode, without_roles
 from seapost.database.installer.state import SchemaState, bootstrap_checksum, bootstrap_text
@@ -59,6 +60,9 @@ class Plan:
         ownership: the role mode, the owner and repairs; None means the tree's owner role and no repairs.
         obsolete: the objects of deleted files, which this run marks.
         dropped: the obsolete objects that it drops last; None without `post`.
+        served: the releases that the schema serves afterwards.
+        records_served: whether that differs from the database's record.
+        is_newer: a newer release has migrated the schema, so this run leaves it alone.
     """
 
     shipment: SchemaBundle
@@ -75,6 +79,9 @@ class Plan:
     ownership: Ownership | None = None
     obsolete: tuple[Installed, ...] = ()
     dropped: tuple[Installed, ...] | None = None
+    served: Served | None = None
+    records_served: bool = False
+    is_newer: bool = False
 
     def with_superseded(self, overloads: Sequence[Installed]) -> Plan:
         """Add the old overloads of functions whose arguments changed. Only running their files reveals them."""
@@ -98,6 +105,11 @@ class Plan:
         return self.ownership is not None and self.ownership.mode is RoleMode.SINGLE
 
     @property
+    def allows_rollback(self) -> bool:
+        """Whether the schema serves more than one release afterwards."""
+        return self.served is not None and self.served.oldest.precedes(self.served.newest)
+
+    @property
     def repairs(self) -> tuple[str, ...]:
         """The statements that transfer the schema's objects to `owner`."""
         return self.ownership.repairs if self.ownership else ()
@@ -114,6 +126,7 @@ class Plan:
             or self.guards
             or self.obsolete
             or self.dropped
+            or self.records_served
             or not self.objects.is_empty
         )
 
@@ -171,6 +184,8 @@ class Plan:
             parts.extend(f"--   lock: {one.lock}: {_headline(one.text)}\n" for one in step.statements)
             parts.append(step.text.strip() + "\n\n" if step.text else "\n")
         parts.extend(f"-- left for `seapost migrate --post`: {label}\n" for label in self.post_pending)
+        if self.served and self.records_served:
+            parts.append(f"-- the oldest release that can start afterwards is {self.served.oldest}\n")
         return "".join(parts)
 
 
@@ -186,13 +201,17 @@ def make_plan(
     """Compare a release with a database.
 
     Raises:
-        SchemaNewer: a newer release migrated the database.
+        SchemaNewer: a newer release migrated the database, and it no longer serves this one.
         MigrationChanged: the database's migration history differs from this release's.
         MigrationDirty: a migration was interrupted and is not safe to repeat.
     """
     refuse_newer(bundle, state)
     refuse_changed(bundle, state)
     refuse_gap(bundle, state)
+    if state.serves_as_newer(bundle):
+        return _leave_newer(bundle, state, guards, ownership)
+    if state.is_fresh and not state.recorded and ObjectKey(ObjectKind.VIEW, "schema_versions") in state.existing:
+        raise MigrationChanged(without_rows(bundle))
     if ownership and ownership.mode is RoleMode.SINGLE:
         bundle = without_roles(bundle)
     if ownership and ownership.needs_repair:  # run every file that grants or revokes again
@@ -208,6 +227,9 @@ def make_plan(
     objects = changes(bundle.objects, recorded=state.recorded, existing=state.existing, schema=bundle.tree.schema)
     obsolete = tuple(created_by_installer(state.installed, state.recorded.keys() - bundle.object_keys))
     to_drop = (*marked(state.installed, bundle.object_keys), *obsolete)
+    ends_rollback = post or any(one.ends_rollback for one in (*wanted, *done))
+    served = Served(bundle.release if ends_rollback or state.served is None else state.served.oldest, bundle.release)
+    recorded = state.served and (state.served.oldest, state.served.newest.version)
     return Plan(
         shipment=bundle,
         number=state.number,
@@ -223,16 +245,53 @@ def make_plan(
         ownership=ownership,
         obsolete=obsolete,
         dropped=to_drop if post else None,
+        served=served,
+        records_served=recorded != (served.oldest, served.newest.version),
+    )
+
+
+def _leave_newer(
+    bundle: SchemaBundle, state: SchemaState, guards: GuardLevel | None, ownership: Ownership | None
+) -> Plan:
+    """An empty plan: this release's functions and grants would break the processes of the newer one."""
+    if guards not in {None, state.guard_level} or (ownership and ownership.needs_repair):
+        raise SchemaNewer(
+            f"The database schema is of the newer release {state.release}. Use that release to change its guards or "
+            "roles, or to repair its privileges after a restore."
+        )
+    return Plan(
+        bundle,
+        state.number,
+        roles=False,
+        bootstrap=False,
+        first_functions=(),
+        before=(),
+        objects=changes((), recorded={}, existing=frozenset(), schema=bundle.tree.schema),
+        after=(),
+        marked_done=(),
+        guards=None,
+        post_pending=(),
+        ownership=ownership,
+        served=state.served,
+        is_newer=True,
+    )
+
+
+def without_rows(bundle: SchemaBundle) -> str:
+    """The remedy for a schema whose tables exist, but whose migration history is empty."""
+    schema = bundle.tree.schema
+    return (
+        f"The schema {schema} has its tables but no migration history, as after a schema-only copy. Restore its data "
+        f"too, or let replication finish. To start empty instead, run `drop schema {schema} cascade` and migrate again."
     )
 
 
 def refuse_newer(bundle: SchemaBundle, state: SchemaState) -> None:
-    """Raise SchemaNewer if the database has a migration newer than this release."""
-    newer = [one for key, one in sorted(state.migrations.items()) if key.number > bundle.number]
-    if newer:
+    """Raise SchemaNewer if a newer release has migrated the database, and it no longer serves this one."""
+    if bundle.release.precedes(state.release) and not state.serves_as_newer(bundle):
         raise SchemaNewer(
-            f"The database schema is at {newer[-1].label} of release {newer[-1].release}; this release knows "
-            f"migrations up to {bundle.number:04d}. Use the newer release."
+            f"The database schema is at {state.release} and no longer serves this release, {bundle.release}. "
+            "Use the newer release."
         )
 
 
@@ -241,7 +300,7 @@ def refuse_changed(bundle: SchemaBundle, state: SchemaState) -> None:
     shipped = {one.key: one for one in bundle.migrations}
     for key, applied in sorted(state.migrations.items()):
         ours = shipped.get(key)
-        if applied.dirty:
+        if applied.dirty or key.number > bundle.number:  # `refuse_newer` decides about those
             continue
         if ours is None:
             raise MigrationChanged(f"Migration {applied.label} was applied here, but this release does not ship it.")

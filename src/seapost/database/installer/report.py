@@ -36,6 +36,8 @@ class MigrationReport:
 
     def to_text(self) -> str:
         """Return the plan of a dry run, or the applied steps; many are only counted."""
+        if self.plan.is_newer:
+            return f"{'-- ' * self.dry_run}schema is of a newer release and still serves this one; left unchanged\n"
         if self.dry_run:
             return self.plan.to_text()
         if self.plan.is_empty:
@@ -45,6 +47,8 @@ class MigrationReport:
         if len(titles) > STEPS_LISTED_MAX:
             lines = [f"applied {len(titles)} steps\n"]
         lines.extend(f"left for `seapost migrate --post`: {label}\n" for label in self.plan.post_pending)
+        if self.plan.served and self.number_before:
+            lines.append(f"the oldest release that can start is {self.plan.served.oldest}\n")
         if self.plan.is_single_role:
             lines.append(f"single-role mode: connect every process as {self.plan.owner}\n")
         return "".join(lines) + f"schema is at {self.number_after:04d}\n"
@@ -57,6 +61,7 @@ class MigrationReport:
             "waited": self.waited,
             "numberBefore": self.number_before,
             "numberAfter": self.number_after,
+            "newer": self.plan.is_newer,
             "guardLevel": self.guard_level,
             "roleMode": "single" if self.plan.is_single_role else "separate",
             "steps": [

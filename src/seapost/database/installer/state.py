@@ -9,17 +9,18 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import cache
-from importlib import metadata, resources
+from importlib import resources
 from typing import TYPE_CHECKING, Final, LiteralString, cast
 
 import psycopg
 from psycopg import Connection, sql
 
+from seapost.database.installer import _releases
+from seapost.database.installer._releases import Release, Served, release_name
 from seapost.database.installer.migrations import Migration, MigrationKey, checksum_of, read_sql
 from seapost.database.installer.objects import ObjectKey, ObjectKind, SqlObject
 from seapost.database.installer.obsolete import Installed, read_installed
-from seapost.database.installer.tree import SqlTree
+from seapost.database.installer.tree import SchemaBundle, SqlTree
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -91,6 +92,7 @@ class SchemaState:
         guard_level: as recorded in the database, None where the schema has no guard levels.
         missing_roles: roles of the roles file that this server does not have.
         installed: the views and each overload of the functions, unless another role owns them.
+        served: the releases that can run on the schema, None if that was not recorded.
     """
 
     missing_roles: frozenset[str]
@@ -101,6 +103,7 @@ class SchemaState:
     existing: frozenset[ObjectKey] = frozenset()
     guard_level: str | None = None
     installed: tuple[Installed, ...] = ()
+    served: Served | None = None
 
     @property
     def is_fresh(self) -> bool:
@@ -111,6 +114,18 @@ class SchemaState:
     def number(self) -> int:
         """Number of the newest started migration; 0 if none."""
         return max((key.number for key in self.migrations), default=0)
+
+    @property
+    def release(self) -> Release:
+        """The newest started migration, and the version that installed the functions."""
+        return Release(self.number, self.served.newest.version if self.served else "")
+
+    def serves_as_newer(self, bundle: SchemaBundle) -> bool:
+        """Whether a newer release has migrated the schema, and this one can still run on it."""
+        if self.served is None or (bundle.tree.stepwise and any(one.dirty for one in self.migrations.values())):
+            return False
+        is_recorded = self.number <= self.served.newest.number
+        return is_recorded and bundle.release.precedes(self.release) and not bundle.release.precedes(self.served.oldest)
 
 
 def bootstrap_text(tree: SqlTree, *, single_role: bool = False) -> str:
@@ -127,15 +142,6 @@ def bootstrap_text(tree: SqlTree, *, single_role: bool = False) -> str:
 def bootstrap_checksum(tree: SqlTree) -> str:
     """Checksum of `bootstrap_text`."""
     return checksum_of(bootstrap_text(tree))
-
-
-@cache
-def release_name() -> str:
-    """Version of the installed package, recorded with everything it applies."""
-    try:
-        return metadata.version("seapost")
-    except metadata.PackageNotFoundError:
-        return "unknown"
 
 
 def read_state(connection: Connection, tree: SqlTree, roles: Iterable[str]) -> SchemaState:
@@ -164,6 +170,7 @@ def read_state(connection: Connection, tree: SqlTree, roles: Iterable[str]) -> S
         existing=existing,
         guard_level=_guard_level(connection, tree),
         installed=read_installed(connection, tree.schema),
+        served=_releases.parse(connection.execute(_releases.READ, (tree.schema,)).fetchone()),
     )
 
 

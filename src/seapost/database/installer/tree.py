@@ -8,6 +8,7 @@ from importlib.resources import files
 from importlib.resources.abc import Traversable
 from typing import Final
 
+from seapost.database.installer._releases import Release, release_name
 from seapost.database.installer.migrations import Migration, checksum_of, discover_migrations, read_sql
 from seapost.database.installer.objects import ObjectKey, SqlObject, discover_objects
 
@@ -31,6 +32,7 @@ class SqlTree:
         shared_root: a second directory with the same layout, for files that several trees install.
         shared_files: the paths below `shared_root` that this tree installs, such as `views/schema_versions.sql`.
             `THIS_SCHEMA` in their text is replaced with `schema`. Migrations cannot be shared.
+        version: that of the package with these files, such as `1.2.0`. It orders releases with the same migrations.
     """
 
     root: Traversable
@@ -40,6 +42,7 @@ class SqlTree:
     allows_single_role: bool = False
     shared_root: Traversable | None = None
     shared_files: tuple[str, ...] = ()
+    version: str = ""
 
     def __post_init__(self) -> None:
         for name in (self.schema, self.owner):
@@ -76,6 +79,11 @@ class SchemaBundle:
         return max((one.number for one in self.migrations), default=0)
 
     @property
+    def release(self) -> Release:
+        """What a database records about these files."""
+        return Release(self.number, self.tree.version)
+
+    @property
     def object_keys(self) -> frozenset[ObjectKey]:
         """The keys of the replaceable objects."""
         return frozenset(one.key for one in self.objects)
@@ -83,7 +91,7 @@ class SchemaBundle:
 
 def packaged_tree() -> SqlTree:
     """Return the SQL tree that ships with Seapost."""
-    return SqlTree(files("seapost").joinpath("sql"), allows_single_role=True)
+    return SqlTree(files("seapost").joinpath("sql"), allows_single_role=True, version=release_name())
 
 
 def read_tree(tree: SqlTree) -> SchemaBundle:
