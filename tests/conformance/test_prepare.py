@@ -12,7 +12,6 @@ import pytest
 
 from seapost import Inbox, Reject, Retry
 from seapost.inbox.receive import Receiving
-from seapost.inbox.scheduling import ramp
 from seapost.model.errors import InvalidSetting
 from tests.conformance.inbox_rig import PLAIN_KINDS, Handle, ids, in_style_of, rig_of
 from tests.kit.consumer import NAME, Ordered, claim, request_of
@@ -96,11 +95,12 @@ async def test_a_rerun_gets_the_result_again_without_a_second_call(library, data
 
 @pytest.mark.req("F81")
 @pytest.mark.parametrize("is_async", [False, True])
-async def test_hundreds_wait_at_once_without_a_connection(database, is_async, monkeypatch):
+async def test_hundreds_wait_at_once_without_a_connection(database, is_async):
     """A quick event does not wait for them, and a concurrent redelivery joins their calls."""
-    monkeypatch.setattr(ramp, "QUIET_SECONDS", 0.01)
-    monkeypatch.setattr(ramp, "STEP_SECONDS", 0.01)
-    async with rig_of("psycopg-async", database) as rig, quoting(rig, is_async=is_async) as shop:
+    async with (
+        rig_of("psycopg-async", database) as rig,
+        quoting(rig, is_async=is_async, prepare_concurrency=201) as shop,
+    ):
         claims, quick, stats = [claim(do="wait") for _ in range(200)], claim(), rig.pools[0].get_stats
         calls = asyncio.gather(shop.deliver([*claims, quick]), shop.deliver(claims))
         await eventually_async(lambda: len(shop.asked) == 201 and rig.receipts([quick]))

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 from itertools import islice
@@ -20,51 +20,105 @@ from uuid import UUID
 from seapost.database.pool import AsyncPool
 from seapost.inbox.drivers import Transactions
 from seapost.inbox.failures import HandlerTimedOut
-from seapost.inbox.handler import EffectLimits
+from seapost.inbox.handler import EffectLimits, Handler
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import require_committed
 from seapost.inbox.ownership import Ownership
 from seapost.inbox.scheduling.answers import DEFERRED, Answers
 from seapost.inbox.scheduling.backlog import Pending, State, tenant_of
 from seapost.inbox.scheduling.pacing import EVENTS_MAX
-from seapost.inbox.scheduling.ramp import Ramp, Start
+from seapost.inbox.scheduling.ramp import Ramp
 from seapost.inbox.scheduling.scheduler import Scheduler
+from seapost.inbox.scheduling.starvation import Starvation, Usage
 from seapost.inbox.scheduling.workers import Ended, Workers, error_of
 from seapost.inbox.transaction import new_receipt, span
 from seapost.model.causes import NO_RESULTS
+from seapost.model.errors import Reject
 from seapost.model.turns import Turns
 from seapost.store import handler_transaction as store
 from seapost.store.inbox import KnownReceipt, NewReceipt
 from seapost.telemetry import metrics
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
 
 RECORD_AGAIN_SECONDS: Final = 1.0
 PUMP_SECONDS: Final = 0.1
+SAMPLE_SECONDS: Final = 1.0
+FULL_SAMPLES: Final = 60
+WARN_AGAIN_SECONDS: Final = 3_600.0
+
+_ADVICE: Final = {
+    LogEvent.LOOP_STARVED: "The function computes or blocks so much that the worker cannot do its other work. Unless "
+    "`{}` is set, fewer calls run at once, down to one. Block only in a plain `def`, and compute in a subprocess.",
+    LogEvent.FUNCTION_AT_LIMIT: "The function has been at its limit for a minute, so its other events wait. Add "
+    "workers, or set a higher `{}`.",
+}
 
 
 @dataclass(slots=True, eq=False)
 class _Run:
-    """One call of a function."""
+    """One call of a function, which started as one of `calls` in a `round` of its ramp."""
 
     event: Pending
-    start: Start | None
+    calls: int
+    round: int
     result: object = None
+    usage: Usage | None = None
     timeout: asyncio.TimerHandle | None = None
 
 
-@dataclass(slots=True)
 class _Queue:
     """The calls of one function. One that has timed out no longer counts as running."""
 
-    limits: EffectLimits
-    ramp: Ramp | None
-    is_prepare: bool
-    waiting: Turns[Pending] = field(default_factory=Turns[Pending])
-    running: dict[Ended, _Run] = field(default_factory=dict[Ended, _Run])
+    def __init__(self, consumer: str, handler: Handler, limits: EffectLimits) -> None:
+        self.handler, self.limits = handler, limits
+        self.ramp, self.starvation = Ramp(limits.concurrency), Starvation()
+        self.waiting = Turns[Pending]()
+        self.running: dict[Ended, _Run] = {}
+        self.sampling: asyncio.TimerHandle | None = None
+        self._consumer = consumer
+        self._quiet_until = dict.fromkeys(_ADVICE, 0.0)
 
-    def is_full(self, now: float) -> bool:
+    @property
+    def limit(self) -> int:
+        """How many calls may run now."""
+        return self.ramp.limit if self.limits.ramps else self.limits.concurrency
+
+    @property
+    def is_full(self) -> bool:
         """Whether the function is at its limit."""
-        running = len(self.running)
-        return running >= self.limits.concurrency or not (self.ramp is None or self.ramp.allows(running, now))
+        return len(self.running) >= self.limit
+
+    def sample(self, score: int = 0) -> None:
+        """Warn after a minute at the limit. A place that is free only until the next claim does not end that time."""
+        self.sampling, score = None, score + (1 if self.is_full else -2)
+        if score > FULL_SAMPLES:
+            self._warn(LogEvent.FUNCTION_AT_LIMIT)
+        elif score > 0:
+            self.sampling = asyncio.get_running_loop().call_later(SAMPLE_SECONDS, self.sample, score)
+
+    def measure(self, run: _Run, error: BaseException | None, now: float) -> None:
+        """Let a call that has ended adjust the limit. A rejection says nothing about the service's capacity."""
+        calls, seconds = max(run.calls, len(self.running) + 1), now - run.event.started_at
+        is_throttled = self.limits.ramps and self.ramp.limit == 1
+        if run.usage and self.starvation.observe(run.usage, calls, now, is_throttled=is_throttled):
+            self.ramp.starved(run.round)
+            self._warn(LogEvent.LOOP_STARVED)
+        elif error is None:
+            self.ramp.succeeded(run.round, seconds, calls, now)
+        elif not isinstance(error, Reject):
+            self.ramp.failed(run.round, seconds, now)
+
+    def _warn(self, what: LogEvent) -> None:
+        if monotonic() >= self._quiet_until[what]:
+            self._quiet_until[what] = monotonic() + WARN_AGAIN_SECONDS
+            function = (self.handler.prepare or self.handler).function
+            function = getattr(function, "func", function)  # of a `partial`
+            name = f"{function.__module__}.{getattr(function, '__qualname__', type(function).__name__)}"
+            reason = _ADVICE[what].format("prepare_concurrency" if self.handler.prepare else "concurrency")
+            get_logger("seapost.inbox").warning(
+                what, consumer=self._consumer, function=name, limit=self.limit, reason=reason
+            )
 
 
 class Effects:
@@ -78,7 +132,7 @@ class Effects:
         self._workers = Workers(inbox)
         self._answers = Answers(inbox)
         self._queues = {
-            handler.event: _Queue(limits, Ramp(limits.concurrency) if limits.ramps else None, bool(handler.prepare))
+            handler.event: _Queue(inbox.name, handler, limits)
             for handler in inbox.handlers.values()
             if (limits := (handler.prepare or handler).effect) is not None
         }
@@ -152,8 +206,8 @@ class Effects:
 
     def _pump(self, queue: _Queue) -> None:
         now = monotonic()
-        is_held = self._is_closed or (queue.is_prepare and self._scheduler.is_behind)
-        while queue.waiting and not (is_held or queue.is_full(now)):
+        is_held = self._is_closed or (queue.handler.prepare and self._scheduler.is_behind)
+        while queue.waiting and not (is_held or queue.is_full):
             if (event := queue.waiting.take()).state is not State.QUEUED:
                 continue
             if event.call.is_stopping():
@@ -162,28 +216,35 @@ class Effects:
                 event.answer(self._answers.failed(event.item.delivery, HandlerTimedOut()))
             else:
                 self._start(queue, event, now)
-        if queue.waiting and self._timer is None and not self._is_closed:  # time alone can make capacity
+        if is_held and queue.waiting and self._timer is None and not self._is_closed:
             self._timer = asyncio.get_running_loop().call_later(PUMP_SECONDS, self._pump_all)
 
     def _start(self, queue: _Queue, event: Pending, now: float) -> None:
         event.start(now)
-        run = _Run(event, queue.ramp and queue.ramp.started(len(queue.running) + 1, now))
+        calls = len(queue.running) + 1
+        run = _Run(event, calls, queue.ramp.started(calls, now))
         handler = event.item.handler.prepare or event.item.handler
-        ended = self._workers.start(partial(self._perform, run), is_async=handler.is_async)
+        ended = self._workers.start(partial(self._perform, queue, run), is_async=handler.is_async)
         run.timeout = ended.get_loop().call_later(queue.limits.timeout_seconds, self._ended, queue, run, ended)
         queue.running[ended] = run
         ended.add_done_callback(partial(self._ended, queue, run))
+        if queue.sampling is None and queue.is_full:
+            queue.sample()
 
-    async def _perform(self, run: _Run) -> None:
-        item = run.event.item
+    async def _perform(self, queue: _Queue, run: _Run) -> None:
+        item, adapter, usage = run.event.item, self._inbox.transactions, Usage()
         handler = item.handler.prepare or item.handler
-        with span(self._inbox, item):
-            if handler.is_async:
-                run.result = await handler.call_async(None, item.take_event(), item)
-            else:
-                adapter = self._inbox.transactions
-                with adapter.outside() if isinstance(adapter, Transactions) else nullcontext():
-                    run.result = handler.call(None, item.take_event(), item)
+        try:
+            with span(self._inbox, item):
+                if handler.is_async:
+                    call = handler.call_async(None, item.take_event(), item)
+                    run.result = await queue.starvation.stepped(call, usage)
+                else:
+                    with adapter.outside() if isinstance(adapter, Transactions) else nullcontext():
+                        run.result = handler.call(None, item.take_event(), item)
+        finally:
+            usage.stop()
+            run.usage = usage
 
     def _ended(self, queue: _Queue, run: _Run, ended: Ended) -> None:
         """The function has ended or its time is up. After a timeout, this is called again when the function ends."""
@@ -195,17 +256,15 @@ class Effects:
             if error is None and not (self._is_closed or isinstance(ended, asyncio.Task)):  # a task was cancelled
                 self._succeeded(self._ownership.resume(event), run.result)
             return
-        seconds = now - event.started_at
-        if not queue.is_prepare:
-            metrics.apply_seconds(self._inbox.name, seconds)
-        if queue.ramp is not None and run.start is not None:
-            queue.ramp.ended(run.start, seconds, now, has_failed=error is not None)
+        if not queue.handler.prepare:
+            metrics.apply_seconds(self._inbox.name, now - event.started_at)
+        queue.measure(run, error, now)
         if error is None:
             self._succeeded(event, run.result)
         else:
             self._workers.abandon(ended, event.item.event_id)
             if event.state is State.RUNNING:
-                event.answer(self._answers.failed(event.item.delivery, error, is_effect=not queue.is_prepare))
+                event.answer(self._answers.failed(event.item.delivery, error, is_effect=not queue.handler.prepare))
         self._pump(queue)
 
     def _succeeded(self, event: Pending, result: object) -> None:

@@ -11,7 +11,6 @@ import pytest
 
 from seapost import Inbox, Reject
 from seapost.inbox import effects
-from seapost.inbox.scheduling import ramp
 from seapost.model.causes import cause_of, failure_of, is_in_doubt
 from seapost.model.errors import InvalidSetting
 from tests.kit.consumer import NAME, Ordered, claim, consumer, request_of
@@ -62,11 +61,9 @@ def mailer(request, database):
 
 
 @pytest.mark.req("DLV-14", "F81")
-async def test_hundreds_run_at_once_without_a_connection_and_only_once(mailer, monkeypatch):
+async def test_hundreds_run_at_once_without_a_connection_and_only_once(mailer):
     """Receipts come after the calls; neither a concurrent nor a later redelivery repeats one."""
-    monkeypatch.setattr(ramp, "QUIET_SECONDS", 0.01)
-    monkeypatch.setattr(ramp, "STEP_SECONDS", 0.01)
-    async with mailer() as mail:
+    async with mailer(concurrency=200) as mail:
         claims = [claim(do="wait") for _ in range(200)]
         calls = asyncio.gather(mail.deliver(claims), mail.deliver(claims))
         await eventually_async(lambda: len(mail.keys) >= 200)

@@ -1,117 +1,81 @@
-"""Finds how many calls of one function to run at once, when the application has not said so. Pure.
+"""Finds how many calls of one function to run at once, when the application has not said so (DLV-24). Pure.
 
-| Observed | Response |
-|---|---|
-| nothing yet | 8 calls |
-| calls take less than the target | more, in proportion: the service is keeping up |
-| calls take longer | fewer, down to half: they are queueing inside the service |
-| fewer calls were no quicker | the service itself has become slower, so the target follows |
-| a slow call overtakes most others | twice as many, once a second: the service keeps no queue |
-| most calls fail slowly | 8 calls, and a target of half that time: a client's timeout may expire in the queue |
-| no call ends for five seconds, or for longer than the last ones took | twice as many, once a second |
-
-The target is twice the time that a call takes without queueing, and at least two seconds.
+The limit grows after a round of calls has succeeded without slowing down, and halves when they slow down or many fail.
 """
 
 from __future__ import annotations
 
 import math
-from typing import Final, NamedTuple
+from typing import Final
 
 START: Final = 8
 """Below the 15 connections of SQLAlchemy's default pool."""
-TARGET_SECONDS_MIN: Final = 2.0
-SAMPLES: Final = 16
-STEP_SECONDS: Final = 1.0
-QUIET_SECONDS: Final = 5.0
-"""Time for a first call to get through the queue that another process keeps at the same service."""
+SLOWDOWN: Final = 1.3
+QUICK_SECONDS: Final = 1.0
 FORGET_SECONDS: Final = 60.0
-_HELPED: Final = 0.8
-
-
-class Start(NamedTuple):
-    """A call's place among all, how many were running with it, and the round that times it, if any."""
-
-    number: int
-    running: int
-    round: int | None
+TIMEOUT_KEPT_SECONDS: Final = 600.0
 
 
 class Ramp:
-    """Times a round of calls that start at the limit. Once half have succeeded, their median sets the next limit."""
+    """A round ends when `limit` calls that started in it have succeeded, or over a quarter as many have failed."""
 
     def __init__(self, ceiling: int) -> None:
-        self.limit = START
-        self._ceiling = ceiling
-        self._quiet_at = self._doubled_at = self._needed_at = -math.inf
-        self._base_seconds = math.inf
-        self._too_slow: tuple[float, int] | None = None  # the round that fewer calls should improve on
-        self._calls = self._ends = self._round = self._sampled = self._at_limit = self._slow_failures = 0
-        self._timed: list[tuple[float, int]] = []
+        self.limit, self._ceiling = START, ceiling
+        self._round = self._peak = self._failures = self._too_many = 0
+        self._logs: list[float] = []  # of the round's durations, so that a few long calls do not decide
+        self._best_seconds = self._timeout_seconds = math.inf
+        self._needed_at = self._timed_out_at = -math.inf
 
-    def allows(self, running: int, now: float) -> bool:
-        """Whether a waiting call may start."""
-        if running >= self.limit and now >= self._quiet_at:
-            self._double(now)
-        return running < self.limit
+    def started(self, running: int, now: float) -> int:
+        """A call starts, as one of `running`. Returns its round."""
+        if now - self._needed_at > FORGET_SECONDS and self.limit > max(START, 2 * running):
+            self._too_many, self._best_seconds = 0, math.inf
+            self._next_round(max(START, 2 * running))
+        self._peak = max(self._peak, running)
+        return self._round
 
-    def started(self, running: int, now: float) -> Start:
-        """A call starts, as one of `running`. Pass the result to `ended`."""
-        self._calls += 1
-        if running <= START:
-            self._quiet_at = max(self._quiet_at, now + QUIET_SECONDS)
-        if now - self._needed_at > FORGET_SECONDS:
-            self.limit = min(self.limit, max(START, 2 * running))
-        if self.limit - running >= SAMPLES:
-            return Start(self._calls, running, None)
-        self._needed_at = now
-        self._at_limit += 1
-        if self._at_limit > 2 * self.limit + SAMPLES:  # most calls of this round hang
-            self._next_round()
-        is_timed = self._sampled < SAMPLES
-        self._sampled += is_timed
-        return Start(self._calls, running, self._round if is_timed else None)
+    def succeeded(self, round_: int, seconds: float, running: int, now: float) -> None:
+        """A call has returned after `seconds`, as one of `running`."""
+        if 2 * running >= self.limit:
+            self._needed_at = now
+        if round_ == self._round:
+            self._logs.append(math.log(max(seconds, 1e-6)))
+            if len(self._logs) >= self.limit:
+                self._compare(now)
 
-    def ended(self, start: Start, seconds: float, now: float, *, has_failed: bool = False) -> None:
-        """A call has ended after `seconds`."""
-        self._quiet_at = max(self._quiet_at, now + min(max(QUIET_SECONDS, seconds / _HELPED), FORGET_SECONDS))
-        self._ends += 1
-        if has_failed:
-            self._sampled -= start.round == self._round
-            self._slow_failures += seconds >= TARGET_SECONDS_MIN
-            if self._slow_failures >= START:
-                self.limit, self._slow_failures, self._too_slow = START, START - 1, None
-                self._base_seconds = min(self._base_seconds, seconds / 4)
-                self._next_round()
-            return
-        self._slow_failures = max(0, self._slow_failures - 2)
-        if seconds >= STEP_SECONDS and 2 * (start.number - self._ends) > max(self.limit, start.running):
-            self._double(now)
-        if start.round == self._round:
-            self._timed.append((max(seconds, 1e-6), start.running))
-            if 2 * len(self._timed) >= SAMPLES:
-                self._adjust(*max(self._timed))
-                self._next_round()
+    def failed(self, round_: int, seconds: float, now: float) -> None:
+        """A call has raised or timed out."""
+        self._failures += round_ == self._round
+        if 4 * self._failures > self.limit:
+            if seconds > SLOWDOWN * self._best_seconds:  # a client's timeout may have expired in the service's queue
+                self._timeout_seconds, self._timed_out_at = seconds, now
+            self._halve()
 
-    def _double(self, now: float) -> None:
-        if now - self._doubled_at >= STEP_SECONDS:
-            self.limit, self._doubled_at = min(2 * self.limit, self._ceiling), now
+    def starved(self, round_: int) -> None:
+        """The function starves the event loop. Above the starting number, fewer calls may be enough."""
+        if round_ == self._round and self.limit > START:
+            self._halve()
+        elif round_ == self._round:
+            self._next_round(1)
 
-    def _adjust(self, seconds: float, running: int) -> None:
-        slow_seconds, slow_running = self._too_slow or (seconds, running)
-        was_futile = running <= _HELPED * _HELPED * slow_running and seconds >= _HELPED * slow_seconds
-        if self._base_seconds == math.inf:  # the first calls may already have queued behind each other
-            self._base_seconds = min(self._timed)[0]
-        elif was_futile or running < START or seconds < self._base_seconds:
-            self._base_seconds = seconds
-        fitting = int(running * max(TARGET_SECONDS_MIN, 2 * self._base_seconds) / seconds)
-        if fitting >= running:
-            self._too_slow = None
-        elif self._too_slow is None or seconds < _HELPED * slow_seconds or running > slow_running:
-            self._too_slow = seconds, running
-        self.limit = min(max(START, fitting, self.limit // 2 if fitting < running else self.limit), self._ceiling)
+    def _compare(self, now: float) -> None:
+        """Both rounds get a margin of two standard errors, so that calls of varying length do not look slower."""
+        mean = sum(self._logs) / len(self._logs)
+        margin = 2 * math.hypot(*(one - mean for one in self._logs)) / len(self._logs)
+        self._best_seconds = max(QUICK_SECONDS, min(self._best_seconds, math.exp(mean + margin)))
+        if math.exp(mean - margin) > SLOWDOWN * self._best_seconds:
+            self._best_seconds *= SLOWDOWN  # the service itself may have become slower
+            self._halve()
+        elif 2 * math.exp(mean) > self._timeout_seconds and now - self._timed_out_at < TIMEOUT_KEPT_SECONDS:
+            self._next_round(self.limit)
+        else:
+            step = self._peak // START if START <= self.limit < 1.5 * self._too_many else self._peak
+            self._next_round(min(max(self.limit, self._peak + step), self._ceiling))
 
-    def _next_round(self) -> None:
-        self._round += 1
-        self._sampled = self._at_limit = 0
-        self._timed.clear()
+    def _halve(self) -> None:
+        self._too_many = self.limit
+        self._next_round(max(self.limit // 2, min(self.limit, START)))
+
+    def _next_round(self, limit: int) -> None:
+        self.limit, self._round, self._logs = limit, self._round + 1, []
+        self._peak = self._failures = 0

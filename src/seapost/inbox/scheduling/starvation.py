@@ -1,0 +1,76 @@
+"""Tells whether a call starves the event loop, which also renews leases and writes receipts (DLV-24)."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Coroutine, Generator
+from time import monotonic, process_time, thread_time
+from types import coroutine
+from typing import Any, Final
+
+HELD_SECONDS_MIN: Final = 0.01
+LAG_SECONDS: Final = 0.02
+PAUSE_SECONDS: Final = 0.2
+STARVED_SECONDS: Final = 1.0
+
+
+class Usage:
+    """What one call takes from the process. Create and stop it in the call's thread."""
+
+    def __init__(self) -> None:
+        self.began_at = self.ended_at = monotonic()
+        self.blocked_seconds = 0.0
+        self.thread_seconds, self.process_seconds = -thread_time(), -process_time()
+
+    def stop(self) -> None:
+        """The call has ended."""
+        self.ended_at = monotonic()
+        self.thread_seconds += thread_time()
+        self.process_seconds += process_time()
+
+
+class Starvation:
+    """Observes the calls of one function."""
+
+    def __init__(self) -> None:
+        self._seconds = self._paused_until = 0.0
+
+    @coroutine
+    def stepped(self, call: Coroutine[Any, Any, object], usage: Usage) -> Generator[Any, None, object]:
+        """Await a call and time its steps. After a long step, all calls pause, so that they cannot block in a row."""
+        awaited: tuple[object, ...] = ()
+        while True:
+            error = None
+            try:
+                yield from awaited
+                while (pause := self._paused_until - monotonic()) > 0:
+                    yield from asyncio.sleep(pause).__await__()
+            except BaseException as thrown:  # noqa: BLE001 - such as a cancellation, which the call must receive
+                error = thrown
+            began = monotonic()
+            try:
+                awaited = (call.send(None) if error is None else call.throw(error),)
+            except StopIteration as stop:
+                return stop.value
+            finally:
+                usage.blocked_seconds += (seconds := monotonic() - began)
+                if seconds > 2 * PAUSE_SECONDS:
+                    self._paused_until = monotonic() + PAUSE_SECONDS
+
+    def observe(self, usage: Usage, calls: int, now: float, *, is_throttled: bool) -> bool:
+        """One of `calls` concurrent calls has ended. Returns whether the function starves the loop.
+
+        Args:
+            is_throttled: the limit has fallen to one, so a thread that computes no longer shows in the loop's lag.
+        """
+        held = usage.blocked_seconds or usage.thread_seconds
+        is_constant = 2 * held * calls > usage.ended_at - usage.began_at
+        if usage.blocked_seconds:  # steps also take long while other threads hold the interpreter lock
+            starves = is_constant and held > 3 * (usage.process_seconds - usage.thread_seconds)
+        elif is_throttled:
+            starves = is_constant
+        else:
+            starves = now - usage.ended_at > LAG_SECONDS and 3 * held * calls > usage.process_seconds
+        starves &= held > HELD_SECONDS_MIN
+        self._seconds = min(self._seconds + held, STARVED_SECONDS) if starves else 0.75 * self._seconds
+        return self._seconds >= STARVED_SECONDS
