@@ -16,7 +16,7 @@ from sqlalchemy.pool import ConnectionPoolEntry, Pool
 from seapost.adapters import sqlalchemy_calls as calls
 from seapost.adapters import uncommitted
 from seapost.adapters._other_sessions import reporting_lost_writes
-from seapost.database.statement_monitor import Scope
+from seapost.database.statement_monitor import Scope, text_of
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
 from seapost.model.errors import InvalidSetting
@@ -106,7 +106,7 @@ def watched(session: Session, connection: Connection) -> Generator[SessionWatch]
         pooled.detach()
 
     def observe(_connection: object, _cursor: object, statement: str, *_arguments: object) -> None:
-        link.monitor.observe(statement)
+        link.monitor.observe(text_of(statement))
 
     link = pooled.info[_LINK_KEY] = Link(driver, evict=None if connection.dialect.is_async else evict)
     with _commit_blocked(connection), reporting_lost_writes(), ExitStack() as stack:

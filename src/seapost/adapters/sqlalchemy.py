@@ -96,8 +96,8 @@ async def append_async(
     return prepared.event_id
 
 
-def append_many(target: AppendTarget, events: Iterable[PreparedEvent]) -> int:
-    """Append prepared events, 10,000 to a round trip; return how many were new. See `append` for errors."""
+def append_many(target: AppendTarget, events: Iterable[Event | PreparedEvent]) -> int:
+    """Append plain or prepared events, 10,000 to a round trip; return how many were new. See `append` for errors."""
     stored = 0
     for batch in batches_of(events):
         with appending(batch.envelopes):
@@ -105,7 +105,7 @@ def append_many(target: AppendTarget, events: Iterable[PreparedEvent]) -> int:
     return stored
 
 
-async def append_many_async(target: AsyncAppendTarget, events: Iterable[PreparedEvent]) -> int:
+async def append_many_async(target: AsyncAppendTarget, events: Iterable[Event | PreparedEvent]) -> int:
     """The same as `append_many`, on an AsyncSession or AsyncConnection."""
     stored = 0
     for batch in batches_of(events):

@@ -11,6 +11,7 @@ At the limit, work waits for a free connection.
 from __future__ import annotations
 
 import asyncio
+import codecs
 import random
 import ssl
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
@@ -286,6 +287,6 @@ def _signer(settings: Settings) -> TokenSigner:
 def read_file(setting: str, path: Path) -> bytes:
     """Read the file that a setting names."""
     try:
-        return path.read_bytes()
+        return path.read_bytes().removeprefix(codecs.BOM_UTF8)
     except OSError as error:
         raise InvalidSetting(f"{setting}: {path} cannot be read: {error.strerror}") from None

@@ -103,6 +103,7 @@ def configure(level: str = "info", stream: TextIO | None = None, *, readable: bo
     Raises:
         ValueError: the level is unknown.
     """
+    level = str(level).strip().lower()
     if level not in LEVELS:
         raise ValueError(f"The log level must be one of {', '.join(LEVELS)}, not {level!r}")
     SINK.flush()
@@ -236,8 +237,7 @@ def _compose(_logger: WrappedLogger, method: str, record: MutableMapping[str, An
         line["error"] = _describe(error, 0, messages=messages, database_messages=database_messages)
         if not messages:
             line["error_messages"] = _DETAILS_HINT if follows_setting() else MESSAGES_HINT
-            if type(error).__module__.startswith("seapost.") and (advice := getattr(error, "advice", None)):
-                line["advice"] = advice  # a constant, so it holds no application data
+            line |= _advice(error.__cause__) | _advice(error)
     for name, value in list(record.items())[:FIELDS_MAX]:
         line.setdefault(name, WITHHELD if name.lower() in _SECRET_FIELDS else _safe(value, 0))
     if event in FAILURES or _OUTPUT.sink.to_python:
@@ -251,6 +251,12 @@ def _compose(_logger: WrappedLogger, method: str, record: MutableMapping[str, An
     if is_text:
         return _as_text(line, error)
     return json.dumps(line, ensure_ascii=True, allow_nan=False).replace("\x7f", "\\u007f")
+
+
+def _advice(error: BaseException | None) -> dict[str, str]:
+    """The attribute `advice` of Seapost's own exceptions is a constant, so it holds no application data."""
+    advice = getattr(error, "advice", None) if type(error).__module__.startswith("seapost.") else None
+    return {"advice": advice} if advice else {}
 
 
 def _as_text(line: dict[str, Any], error: BaseException | None) -> str:

@@ -1,0 +1,162 @@
+"""Handlers and effects that use a global session, and writes that they leave in another."""
+
+from __future__ import annotations
+
+import pytest
+from flask import Flask, g
+from flask_sqlalchemy import SQLAlchemy
+from sqlalchemy import text, update
+from sqlalchemy.orm import Session, scoped_session, sessionmaker
+
+import seapost
+from seapost.adapters.sqlalchemy import SessionTransactions, append
+from seapost.runtime import Worker
+from seapost.testing import Drained, run_until_idle
+from tests.kit.eventually import eventually_async
+
+db = SQLAlchemy()
+
+
+class Credit(db.Model):
+    """A row that a repeated write would add twice."""
+
+    id = db.Column(db.Integer, primary_key=True)
+    n = db.Column(db.Integer)
+
+
+class Paid(seapost.Event, type="order.paid@1"):
+    """An event with a number."""
+
+    n: int
+
+
+@pytest.fixture
+def inbox(database):
+    """An inbox of a Flask application, with event 1 waiting and credit 0 stored."""
+    app, shop = Flask(__name__), seapost.Application("shop")
+    app.config["SQLALCHEMY_DATABASE_URI"] = database.url()
+    db.init_app(app)
+    shop.route(Paid, "credits")
+    database.route(shop)
+    with app.app_context():
+        db.create_all()
+        db.session.add(Credit(n=0))
+        append(db.session, Paid(n=1))
+        db.session.commit()
+        engine = db.engine
+        yield seapost.Inbox("credits", transactions=SessionTransactions(db.session, context=app.app_context))
+    engine.dispose()
+
+
+def _credits():
+    return sorted(db.session.scalars(db.select(Credit.n)))
+
+
+def _warnings(caplog):
+    return [one.seapost["session_used_at"] for one in caplog.records if "writes_not_committed" in one.getMessage()]
+
+
+@pytest.mark.parametrize("is_rolled_back", [False, True])
+def test_a_handlers_writes_commit_once(database, inbox, caplog, monkeypatch, is_rolled_back):
+    """Each event has a new `g`, and a failed attempt leaves nothing."""
+
+    @inbox.consumer(Paid, prepare=lambda _event: g.setdefault("n", 0))
+    def _(session, event, _prepared, received):
+        assert db.session() is session
+        db.session.add(Credit(n=g.setdefault("n", event.n)))
+        if (event.n, received.attempt_number) == (2, 1):
+            db.session.flush()
+            raise ConnectionError
+
+    for n in range(2, 30):
+        append(db.session, Paid(n=n))
+    db.session.commit()
+    with db.engine.connect() as connection, connection.begin() as transaction:
+        if is_rolled_back:
+            monkeypatch.setitem(db.engines, None, connection)
+        assert run_until_idle(db.session if is_rolled_back else database, inbox) == Drained(acknowledged=29, retried=1)
+        assert (_credits(), _warnings(caplog)) == (list(range(30)), [])
+        db.session.remove()
+        transaction.rollback()
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+@pytest.mark.parametrize("commits", [False, True])
+def test_an_effect_commits_for_itself(database, inbox, caplog, is_async, commits):
+    """It has its own context, and a forgotten commit is reported."""
+
+    def write(event):
+        db.session.add(Credit(n=event.n))
+        if commits:
+            db.session.commit()
+
+    async def write_async(event):
+        write(event)
+
+    inbox.effect(Paid)(write_async if is_async else write)
+    assert run_until_idle(database, inbox) == Drained(acknowledged=1)
+    assert (_credits(), len(_warnings(caplog))) == (([0, 1], 0) if commits else ([0], 1))
+
+
+WORK = {
+    "add": lambda other: other.add(Credit(n=1)),
+    "flush": lambda other: (other.add(Credit(n=1)), other.flush()),
+    "change": lambda other: setattr(other.get(Credit, 1), "n", 1),
+    "update": lambda other: other.execute(update(Credit).values(n=1)),
+    "text": lambda other: other.execute(text("delete from credit")),
+    "read": lambda other: other.get(Credit, 1, with_for_update=True),
+}
+
+
+@pytest.mark.parametrize("work", WORK)
+@pytest.mark.parametrize("end", ["close", "in_transaction", "commit", "rollback"])
+def test_writes_left_in_another_session_are_reported(database, inbox, caplog, work, end):
+    """With the application's line, whether that session is closed or left open."""
+    with Session(db.engine) as other:
+        inbox.consumer(Paid)(lambda _session, _event: (WORK[work](other), getattr(other, end)()))
+        assert run_until_idle(database, inbox) == Drained(acknowledged=1)
+    is_lost = work != "read" and end not in {"commit", "rollback"}
+    assert [place.rpartition(":")[0] for place in _warnings(caplog)] == [__file__] * is_lost
+
+
+@pytest.mark.parametrize("kind", ["savepoint", "joined", "autocommit"])
+def test_writes_that_another_session_keeps_are_not_reported(database, inbox, caplog, kind):
+    """The first is the unit of work that `TransactionLost` advises."""
+
+    @inbox.consumer(Paid)
+    def _(session, event):
+        bind = db.engine.execution_options(isolation_level="AUTOCOMMIT") if kind == "autocommit" else None
+        mode = "create_savepoint" if kind == "savepoint" else "conditional_savepoint"
+        with Session(bind or session.connection(), join_transaction_mode=mode) as other:
+            other.add(Credit(n=event.n))
+            (other.commit if kind == "savepoint" else other.flush)()
+        session.execute(text("update credit set n = n"))
+
+    assert run_until_idle(database, inbox) == Drained(acknowledged=1)
+    assert (_credits(), _warnings(caplog)) == ([0, 1], [])
+
+
+@pytest.mark.usefixtures("inbox")
+def test_a_failed_handler_leaves_nothing_in_its_threads_session(database):
+    """After `remove`, the thread has a new session, which the next attempt gets."""
+    current = scoped_session(sessionmaker(db.engine))
+    plain = seapost.Inbox("credits", transactions=SessionTransactions(current, threads=1))
+
+    @plain.consumer(Paid)
+    def _(_session, event, received):
+        if received.attempt_number == 1:
+            current.remove()
+        current.add(Credit(n=event.n))
+
+    assert run_until_idle(database, plain) == Drained(acknowledged=1, retried=1)
+    assert _credits() == [0, 1]
+
+
+@pytest.mark.parametrize("advice", ["create_savepoint", "context=app.app_context"])
+async def test_the_log_says_what_to_do(database, inbox, capsys, advice):
+    """For a commit in a handler and for a missing context, although messages are withheld."""
+    if advice.startswith("context"):
+        inbox = seapost.Inbox("credits", transactions=SessionTransactions(db.session))
+    inbox.consumer(Paid)(lambda _session, _event: db.session.commit())
+    async with Worker(inbox, dsn=database.dsn):
+        await eventually_async(lambda: advice in capsys.readouterr().err, what="the advice")
