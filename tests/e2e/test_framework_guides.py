@@ -1,4 +1,4 @@
-"""Follows the Django and FastAPI pages in an existing project, with a mail server that fails as they describe.
+"""Follows the Django, FastAPI and Flask pages in an existing project, with a mail server that fails as they describe.
 
 A Python block whose first line is `# PATH` is a file of that project. `# PATH, NOTE` changes the file later.
 """
@@ -69,6 +69,20 @@ class Credit(Base):
     cents: Mapped[int]
 """,
 }
+FLASK_MODELS = """
+from flask_sqlalchemy import SQLAlchemy
+db = SQLAlchemy()
+class User(db.Model):
+    id, email = db.Column(db.Integer, primary_key=True), db.Column(db.Text)
+class Credit(db.Model):
+    user_id, cents = db.Column(db.Integer, primary_key=True), db.Column(db.Integer)
+"""
+FLASK_SIGN_UP = """
+from app.main import create_app, db
+with (app := create_app()).app_context():
+    db.create_all()
+app.test_client().post("/users", json={"email": "ada@example.com"})
+"""
 ASYNC_DB = """
 import os
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
@@ -223,6 +237,8 @@ def fastapi(tmp_path, empty_database, database_server, smtp):
     """Give a project with the files of the page's main path. Its own tests use this test's server."""
     env = {"DATABASE_URL": empty_database.url(), "SEAPOST_TEST_DSN": database_server.dsn()}
     project = _project("fastapi", tmp_path, smtp, **env)
+    for name in ("sqlalchemy", "runtime"):  # these continue its project
+        project.page += _project(name, tmp_path, smtp).page
     project.add(FASTAPI_PROJECT | project.blocks())
     empty_database.connect(autocommit=True).execute("create table users (id serial primary key, email text)")
     return project
@@ -268,3 +284,19 @@ def test_the_rest_of_the_fastapi_page_runs(fastapi, smtp):
         eventually(lambda: smtp.accepted == ["ada"], what="the mail")
     fastapi.add(fastapi.blocks("continued") | {"test_sign_up.py": MORE_TESTS})
     assert "4 passed" in fastapi.run("python -m pytest")
+
+
+def test_the_flask_page_grants_a_credit_and_sends_a_mail(tmp_path, empty_database, database_server, smtp):
+    """Its test passes, and its worker commits the handler's write through `db.session`."""
+    pytest.importorskip("flask_sqlalchemy")
+    env = {"DATABASE_URL": empty_database.url(), "SEAPOST_TEST_DSN": database_server.dsn()}
+    project, mailer = _project("flask", tmp_path, smtp, **env), _project("fastapi", tmp_path, smtp).blocks()
+    project.add({"app/__init__.py": "", "app/models.py": FLASK_MODELS, "app/mailer.py": mailer["app/mailer.py"]})
+    project.add(project.blocks())
+    assert "1 passed" in project.run("python -m pytest")
+    project.run("seapost migrate --app app.jobs")
+    project.python("-c", FLASK_SIGN_UP)
+    connection = empty_database.connect(autocommit=True)
+    with project.start("-m", "flask", "--app", "app.main", "worker"):
+        eventually(lambda: smtp.accepted == ["ada"], what="the mail")
+        assert eventually(lambda: connection.execute("table credit").fetchall(), what="the credit") == [(1, 500)]
