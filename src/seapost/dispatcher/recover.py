@@ -1,18 +1,19 @@
 """Returns expired leases to the queue (CLM-07, AMB-25, F15).
 
-Only `delivery_recover_v1` compares a lease with a clock, and it uses the database's (AMB-06). Every dispatcher recovers
+Only `delivery_recover_v2` compares a lease with a clock, and it uses the database's (AMB-06). Every dispatcher recovers
 for all destinations, in bounded transactions that repeat while they are full. Errors are logged and retried.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.session import backoff_seconds
+from seapost.dispatcher.settings import DestinationSettings
 from seapost.store import delivery
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -25,8 +26,14 @@ _LOG: Final = get_logger("seapost.dispatcher")
 class Recoverer:
     """The recovery loop. It calls `on_recovered` for each destination that has due deliveries again."""
 
-    def __init__(self, context: Context, on_recovered: Callable[[str], None]) -> None:
+    def __init__(
+        self, context: Context, served: Sequence[DestinationSettings], on_recovered: Callable[[str], None]
+    ) -> None:
         self._context = context
+        self._backoff = {
+            one.name: {"base": max(one.lease_seconds, one.backoff_base_seconds), "max": one.backoff_max_seconds}
+            for one in served
+        }
         self._on_recovered = on_recovered
         self.heartbeat = LoopHeartbeat("recover", context.clock)
 
@@ -36,7 +43,7 @@ class Recoverer:
         every_seconds = self._context.settings.recover_every_seconds
         while True:
             try:
-                while sum((await self.run_once()).values()) >= self._context.settings.recover_limit:
+                while await self.run_once() >= self._context.settings.recover_limit:
                     pass
                 failures = 0
                 pause = every_seconds * self._context.rng.uniform(1.0 - PAUSE_JITTER, 1.0)
@@ -47,17 +54,22 @@ class Recoverer:
             self.heartbeat.expect(pause)
             await asyncio.sleep(pause)
 
-    async def run_once(self) -> dict[str, int]:
-        """Recover one batch; return the number of deliveries per destination."""
+    async def run_once(self) -> int:
+        """Recover one batch; return the number of deliveries."""
         settings = self._context.settings
         self.heartbeat.expect(settings.database_seconds_max)
         with self._context.watching("recover"):
             async with self._context.session() as connection:
                 recovered = await delivery.recover(
-                    connection, limit=settings.recover_limit, delay_seconds=settings.recover_delay_seconds
+                    connection,
+                    limit=settings.recover_limit,
+                    delay_seconds=settings.recover_delay_seconds,
+                    backoff=self._backoff,
                 )
-        for destination, number in recovered.items():
+        for destination, (number, lost_again) in recovered.items():
             self._context.metrics.recovered(destination, number)
             _LOG.warning(LogEvent.LEASES_RECOVERED, destination=destination, deliveries=number)
+            if lost_again:
+                _LOG.error(LogEvent.LOST_AGAIN, destination=destination, event_ids=lost_again)
             self._on_recovered(destination)
-        return recovered
+        return sum(number for number, _ in recovered.values())

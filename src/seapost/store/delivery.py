@@ -6,6 +6,7 @@ its own transaction. Settle functions return the deliveries that they rejected; 
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, LiteralString, NamedTuple
@@ -250,14 +251,20 @@ async def renew(
     return {row[0] for row in rows}
 
 
-async def recover(connection: Connection, *, limit: int, delay_seconds: float = 0.0) -> dict[str, int]:
-    """End attempts whose lease expired by the database's clock; return the number per destination (CLM-07)."""
+async def recover(
+    connection: Connection,
+    *,
+    limit: int,
+    delay_seconds: float = 0.0,
+    backoff: dict[str, dict[str, float]] | None = None,
+) -> dict[str, tuple[int, list[UUID]]]:
+    """End attempts whose lease has expired. By destination: their number, and the events lost before (CLM-07)."""
     rows = await call_async(
         connection,
-        "select * from seapost.delivery_recover_v1(%b::int, %b)",
-        (limit, timedelta(seconds=delay_seconds)),
+        "select * from seapost.delivery_recover_v2(%b::int, %b, %s::jsonb)",
+        (limit, timedelta(seconds=delay_seconds), json.dumps(backoff or {})),
     )
-    return {row[0]: row[1] for row in rows}
+    return {row[0]: (row[1], row[2]) for row in rows}
 
 
 def _fences(fences: Sequence[Fence]) -> tuple[UuidArray, Int8Array, UuidArray]:

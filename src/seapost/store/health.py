@@ -58,6 +58,14 @@ class Failure(NamedTuple):
     error_ref: str | None
 
 
+class Lost(NamedTuple):
+    """A delivery whose attempts keep ending with an expired lease."""
+
+    event_id: UUID
+    event_type: str
+    times: int
+
+
 class WaitingGroup(NamedTuple):
     """The deliveries that wait for one endpoint, as `destination_endpoints_v1` describes them."""
 
@@ -115,6 +123,12 @@ async def failure(connection: Connection, destination: str) -> Failure | None:
     """An unfinished delivery whose last attempt failed."""
     query = "select event_id, error_code, error_ref from seapost.destination_failure_v1(%s)"
     return next((Failure(*row) for row in await call_async(connection, query, (destination,))), None)
+
+
+async def lost(connection: Connection, destination: str) -> Lost | None:
+    """The unfinished delivery that has been lost most often in a row, if at least twice."""
+    query = "select * from seapost.destination_lost_v1(%s)"
+    return next((Lost(*row) for row in await call_async(connection, query, (destination,))), None)
 
 
 async def waiting_groups(connection: Connection, destination: str) -> list[WaitingGroup]:

@@ -16,7 +16,7 @@ from seapost.model.outcome import ErrorCode
 from seapost.model.streams import SubscriptionStatus
 from seapost.runtime.operator.endpoints import Endpoints
 from seapost.store.destination import BlockedKey
-from seapost.store.health import Failure
+from seapost.store.health import Failure, Lost
 from seapost.store.status import COUNT_CEILING, DestinationRecord
 
 OVERDUE: Final = timedelta(minutes=1)
@@ -61,6 +61,7 @@ class Evidence:
     running: Sequence[Running] = ()
     subscriptions: Sequence[SubscriptionStatus] = ()
     endpoints: Endpoints | None = None
+    lost: Lost | None = None
 
     @property
     def long_running(self) -> list[Running]:
@@ -127,6 +128,10 @@ def _dispatchers(seen: Evidence) -> Diagnosis | None:
 
 
 def _failures(seen: Evidence) -> Diagnosis | None:
+    if (lost := seen.lost) is not None:
+        text = f"A worker has died or stalled {lost.times} times in a row during {lost.event_type} {lost.event_id}"
+        found = _diagnosis("backing_off", "warning", text, Failure(lost.event_id, ErrorCode.LEASE_EXPIRED.value, None))
+        return replace(found, advice="The event that is lost most often may kill its worker, as by its use of memory.")
     if keys := [key for key in seen.blocked_keys if key.waiting and key.state != "scheduled"]:
         key = max(keys, key=lambda one: (one.state == "quarantined", one.waiting))
         known = (one for one in (seen.failure, seen.quarantined) if one and one.event_id == key.event_id)

@@ -22,7 +22,7 @@ grant select on seapost.delivery_set_versions, seapost.delivery_set_members, sea
 grant execute on function
     seapost.delivery_claim_v1, seapost.delivery_claim_v2, seapost.delivery_renew_v1, seapost.delivery_acknowledge_v1,
     seapost.delivery_retry_v1, seapost.delivery_quarantine_v1, seapost.delivery_recover_v1,
-    seapost.delivery_retry_v2, seapost.delivery_quarantine_v2, seapost.delivery_claim_v3,
+    seapost.delivery_retry_v2, seapost.delivery_quarantine_v2, seapost.delivery_claim_v3, seapost.delivery_recover_v2,
     seapost.delivery_retry_v3, seapost.delivery_quarantine_v3, seapost.delivery_retire_v1,
     seapost.dispatcher_sleep_v1, seapost.dispatcher_wake_v1, seapost.dispatcher_due_v1, seapost.delivery_claim_v4
     to seapost_dispatcher;

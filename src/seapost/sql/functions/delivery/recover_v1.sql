@@ -1,54 +1,11 @@
--- Purpose: atomically requeues deliveries whose lease has expired by the database clock, and finishes their attempts as
--- lease_expired_unknown. No other function recovers leases. Each ordered key goes back to its lowest revision, because
--- a run has several leases (CLM-07, KEY-08, AMB-25, SEC-04).
--- Locks: the expired delivery_lease rows, SKIP LOCKED. An acknowledgement that has locked its row wins; a later one is
--- stale. Then those of ordering_retried.
+-- Purpose: delivery_recover_v2 without backoff: every delivery is due again after `p_delay`.
+-- Locks: those of delivery_recover_v2.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.delivery_recover_v1(p_limit int, p_delay interval default interval '0')
 returns table (destination text, recovered bigint)
-language plpgsql
+language sql
 security definer
 set search_path = pg_catalog, pg_temp
-set enable_seqscan = off
-set plan_cache_mode = force_generic_plan  -- otherwise every call is replanned for its limit
-set timezone = 'UTC'  -- makes an interval of one day 24 hours in any session time zone
 as $$
-#variable_conflict use_column
-declare
-    v_now timestamptz := seapost.clock_now();
-    v_events uuid[];
-begin
-    if p_limit is null or p_limit not between 1 and 10000
-       or p_delay is null or p_delay not between interval '0' and interval '1 day' then
-        raise exception using errcode = 'SP013', message = 'p_limit must be 1 to 10000 and p_delay 0 to 1 day';
-    end if;
-    for destination, recovered, v_events in
-    with expired as materialized (
-        select l.event_id, l.destination, l.attempt_id
-        from seapost.delivery_lease as l
-        where l.expires_at <= v_now
-        order by l.expires_at, l.event_id
-        limit p_limit
-        for update skip locked),
-    moved as (  -- filters by an array of keys, then by exact pairs, so the planner has no join order to choose
-        delete from seapost.delivery_lease as l
-        where l.event_id = any (array(select x.event_id from expired as x))
-          and exists (select from expired as x where x.event_id = l.event_id and x.destination = l.destination
-                                                 and x.attempt_id = l.attempt_id)
-        returning l.*),
-    finished as (
-        insert into seapost.delivery_attempt_finish (event_id, attempt_id, finished_at, outcome, error_code)
-        select m.event_id, m.attempt_id, v_now, 4, 'lease_expired' from moved as m),
-    waiting as (
-        insert into seapost.delivery_ready (event_id, available_at, created_at, member_id, attempt_count,
-            failure_count, lost_count, event_digest, destination, lane, endpoint)
-        select m.event_id, v_now + p_delay, m.created_at, m.member_id, m.attempt_count,
-            m.failure_count + (m.company = 1)::int, m.lost_count + 1, m.event_digest, m.destination, m.lane,
-            m.endpoint
-        from moved as m)
-    select m.destination, count(*), array_agg(m.event_id) from moved as m group by m.destination order by m.destination
-    loop
-        perform seapost.ordering_retried(destination, v_events, null);
-        return next;
-    end loop;
-end $$;
+    select r.destination, r.recovered from seapost.delivery_recover_v2(p_limit, p_delay, null) as r
+$$;
