@@ -60,6 +60,7 @@ def stopping(shop, host, kind, **env):
         eventually(lambda: started(shop) == 2)
         process.signal(signal.SIGTERM)
         process.logged("dispatcher.stopping" if host == "dispatch" else "server.stopping")
+        assert process.logged("inbox.still_running")["event_type"] == "order.placed@1"
         yield process
 
 

@@ -7,6 +7,7 @@ transaction that writes their receipts. The result of `prepare` goes to the sche
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
@@ -25,7 +26,7 @@ from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import require_committed
 from seapost.inbox.ownership import Ownership
 from seapost.inbox.scheduling.answers import DEFERRED, Answers
-from seapost.inbox.scheduling.backlog import Pending, State, tenant_of
+from seapost.inbox.scheduling.backlog import Call, Pending, State
 from seapost.inbox.scheduling.pacing import EVENTS_MAX
 from seapost.inbox.scheduling.ramp import Ramp
 from seapost.inbox.scheduling.scheduler import Scheduler
@@ -34,7 +35,6 @@ from seapost.inbox.scheduling.workers import Ended, Workers, error_of
 from seapost.inbox.transaction import new_receipt, span
 from seapost.model.causes import NO_RESULTS
 from seapost.model.errors import Reject
-from seapost.model.turns import Turns
 from seapost.store import handler_transaction as store
 from seapost.store.inbox import KnownReceipt, NewReceipt
 from seapost.telemetry import metrics
@@ -73,7 +73,7 @@ class _Queue:
     def __init__(self, consumer: str, handler: Handler, limits: EffectLimits) -> None:
         self.handler, self.limits = handler, limits
         self.ramp, self.starvation = Ramp(limits.concurrency), Starvation()
-        self.waiting = Turns[Pending]()
+        self.waiting = deque[Pending]()
         self.running: dict[Ended, _Run] = {}
         self.sampling: asyncio.TimerHandle | None = None
         self._consumer = consumer
@@ -157,13 +157,13 @@ class Effects:
         self._admitting.add(task)
         task.add_done_callback(self._admitting.discard)
 
-    def prune(self) -> None:
-        """Forget the waiting events of calls that have ended."""
+    def give_back(self, call: Call) -> None:
+        """Release the events of a call that wait for a place, and forget those that have an outcome."""
         for queue in self._queues.values():
-            waiting, queue.waiting = queue.waiting, Turns()
-            while waiting:
-                if not (event := waiting.take()).is_answered:
-                    queue.waiting.add(tenant_of(event.item), event)
+            for event in queue.waiting:
+                if event.call is call:
+                    event.give_back()
+            queue.waiting = deque(event for event in queue.waiting if not event.is_answered)
 
     async def aclose(self) -> None:
         """Abandon the running functions, and receipts that are not written yet."""
@@ -189,7 +189,7 @@ class Effects:
                     if known and event.item.event_id in known:
                         event.answer(self._answers.known(event.item, known[event.item.event_id]))
                     else:
-                        self._queues[event.item.handler.event].waiting.add(tenant_of(event.item), event)
+                        self._queues[event.item.handler.event].waiting.append(event)
             except Exception as error:  # noqa: BLE001 - whatever the database raises, no effect has run
                 outcome = self._answers.unavailable(error)
                 for event in events[start:]:
@@ -208,7 +208,7 @@ class Effects:
         now = monotonic()
         is_held = self._is_closed or (queue.handler.prepare and self._scheduler.is_behind)
         while queue.waiting and not (is_held or queue.is_full):
-            if (event := queue.waiting.take()).state is not State.QUEUED:
+            if (event := queue.waiting.popleft()).state is not State.QUEUED:
                 continue
             if event.call.is_stopping():
                 event.answer(DEFERRED)

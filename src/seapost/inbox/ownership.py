@@ -106,10 +106,14 @@ class Ownership:
             _ = self._register([late])
         return late
 
+    def events(self, *states: State) -> list[Pending]:
+        """The events in these states."""
+        return [event for event in self._open.values() if event.state in states]
+
     def stop(self) -> list[Pending]:
         """Start nothing from now on, and return the events that this process has not finished."""
         self._is_stopped = True
-        for event in self._in(State.ELSEWHERE):
+        for event in self.events(State.ELSEWHERE):
             event.answer(RUNNING)
         return [event for event in self._open.values() if not event.is_answered]
 
@@ -162,9 +166,6 @@ class Ownership:
         event.on_answer = self._ended
         event.watch()
 
-    def _in(self, *states: State) -> list[Pending]:
-        return [event for event in self._open.values() if event.state in states]
-
     async def _ask(self, events: Sequence[Pending]) -> None:
         """Watch the events that have an owner, and answer those whose owner has left a failure."""
         async with self._pool.connection() as connection:
@@ -191,7 +192,7 @@ class Ownership:
             written, self._next_write = self._next_write, asyncio.Event()
             await self._write()
             written.set()
-            if watched := self._in(State.ELSEWHERE):
+            if watched := self.events(State.ELSEWHERE):
                 try:
                     async with asyncio.timeout(STATEMENT_SECONDS_MAX):
                         await self._ask(watched)
@@ -204,7 +205,7 @@ class Ownership:
     async def _write(self) -> None:
         """Make this process's rows say what it runs, if that has changed or their renewal is due."""
         now, failures = monotonic(), self._failures.copy()
-        here = self._in(State.RUNNING, State.RETURNED)
+        here = self.events(State.RUNNING, State.RETURNED)
         running = {one.item.event_id for one in here if one.call.is_closed or now - one.started_at >= SLOW_SECONDS}
         is_due = running and now - self._written_at >= LEASE_SECONDS / RENEWALS_PER_LEASE
         if not (is_due or failures or running != self._written):

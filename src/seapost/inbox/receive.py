@@ -43,6 +43,9 @@ _REQUEST: Final = Retryable(
     ErrorCode.DEPENDENCY_UNAVAILABLE, DEFINITION_REQUESTED, failure=Failure(Blame.NONE, wants=Want.DEFINITION)
 )
 CLOSE_POLL_SECONDS: Final = 0.01
+GIVE_BACK_SECONDS: Final = 1.5
+"""A call that reports its progress releases the events that have found no place for so long."""
+NAMED_MAX: Final = 100
 
 _log = get_logger("seapost.inbox")
 
@@ -102,6 +105,12 @@ class Receiving:
     def stop(self) -> None:
         """Start no more events: they are answered as `deferred`. Running handlers go on."""
         self._is_stopping = True
+
+    def log_running(self) -> None:
+        """Name what runs when a stop begins, because the process may be killed before the stop ends."""
+        self._scheduler.mark_started()
+        for event in self._ownership.events(State.RUNNING)[:NAMED_MAX]:
+            self._answers.still_running(event.item.delivery, monotonic() - event.started_at)
 
     def end_calls(self) -> None:
         """Let the waiting calls answer now, as at their deadline. Their functions go on."""
@@ -220,6 +229,9 @@ class Receiving:
 
     def _look(self, call: Call, request: DeliveryRequest) -> tuple[dict[UUID, Outcome], dict[UUID, float]]:
         """The outcomes of a call so far, and since when each of its running events has run."""
+        if monotonic() - call.began_at >= GIVE_BACK_SECONDS:
+            self._effects.give_back(call)
+            self._scheduler.give_back(call)
         ids = [delivery.event_id for delivery in request.deliveries]
         started = (one for one in call.events if one.state in (State.JOINED, State.ELSEWHERE, State.RUNNING))
         running = {one.item.event_id: one.started_at for one in started} | self._scheduler.running(call)
@@ -269,7 +281,7 @@ class Receiving:
             if call.unanswered:
                 is_busy = self._scheduler.is_saturated or self._effects.is_busy
                 self._scheduler.withdraw(call, BUSY if is_busy else DEFERRED)
-                self._effects.prune()
+                self._effects.give_back(call)
             self._ownership.release(events)
 
     def _start(self, events: Sequence[Pending]) -> None:

@@ -42,6 +42,7 @@ class Drain:
         get_logger("seapost.server").info(LogEvent.SERVER_STOPPING)
         for receiving in self._receivings:
             receiving.stop()
+            receiving.log_running()
 
     def end_calls(self) -> None:
         """Answer the requests that are open when the time is up. A broken connection would look like a crash."""

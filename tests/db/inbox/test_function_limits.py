@@ -4,12 +4,14 @@ import asyncio
 import io
 import json
 import time
+from dataclasses import replace
 
 import pytest
 
 from seapost import Inbox
 from seapost.inbox import effects
 from seapost.telemetry import logging
+from seapost.transport.deadline import BUSY
 from tests.kit.consumer import NAME, PAID, Ordered, Paid, claim, consumer, request_of
 from tests.kit.eventually import eventually_async
 from tests.kit.parcels import codes
@@ -95,3 +97,27 @@ async def test_a_function_that_computes_falls_to_one_call_and_its_neighbour_is_n
     async with consumer(database, inbox=inbox) as running:
         await deliver(running, [*(claim() for _ in range(12)), *(claim(PAID) for _ in range(16))])
     assert warned("inbox.loop_starved") == [("report", 1)]
+
+
+@pytest.mark.parametrize("is_effect", [True, False])
+async def test_events_that_find_no_place_are_given_back(database, is_effect):
+    """There are four places, and the progress report releases the other two events while the call goes on."""
+    inbox, started, released, reported = Inbox(NAME), [], asyncio.Event(), {}
+
+    async def export(event):
+        started.append(event)
+        await released.wait()
+
+    async def book(_transaction, event):
+        await export(event)
+
+    inbox.effect(Ordered, concurrency=4)(export) if is_effect else inbox.consumer(Ordered)(book)
+    async with consumer(database, inbox=inbox) as running:
+        request = replace(
+            request_of([claim() for _ in range(6)]), on_progress=lambda one: reported.update(one.finished)
+        )
+        call = asyncio.gather(running.receiving.receive(request))
+        await eventually_async(lambda: list(reported.values()) == [BUSY] * 2)
+        released.set()
+        assert sorted(codes(*await call)) == ["applied"] * 4 + ["deferred"] * 2
+    assert len(started) == 4

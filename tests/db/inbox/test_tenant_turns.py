@@ -1,6 +1,5 @@
-"""Tenants take turns at an inbox's slow handlers and effects (F23)."""
+"""An inbox keeps a destination's limit per tenant (F23)."""
 
-import asyncio
 from contextlib import aclosing
 from dataclasses import replace
 from threading import Event
@@ -22,38 +21,6 @@ def claims_of(tenant, count):
     """So many deliveries whose payload names their tenant."""
     owner = {"tenantKind": "organization", "tenantId": tenant, "workspaceId": "main"}
     return [claim(PAID, tenant, tenant=owner) for _ in range(count)]
-
-
-async def check_turns(database, inbox, started):
-    """Two events at the end of a call start before most of the 20 that another tenant has ahead of them."""
-    async with consumer(database, inbox=inbox) as running:
-        claims = [*claims_of("loud", 20), *claims_of("quiet", 2)]
-        outcomes = await InProcessTransport(running.receiving.receive).deliver(claims, timeout_seconds=60)
-    assert all(isinstance(outcome, Acknowledged) for outcome in outcomes), outcomes
-    assert (len(started), started[:10].count("quiet")) == (22, 2)
-
-
-async def test_effects(database):
-    """With one effect at a time."""
-    inbox, started = Inbox(NAME), []
-
-    @inbox.effect(Paid, concurrency=1)
-    async def post(event):
-        started.append(event.do)
-
-    await check_turns(database, inbox, started)
-
-
-async def test_handlers(database):
-    """With handlers that wait for a connection."""
-    inbox, started = Inbox(NAME, transaction_per_event=True), []
-
-    @inbox.consumer(Paid)
-    async def book(_, event):
-        started.append(event.do)
-        await asyncio.sleep(0.01)
-
-    await check_turns(database, inbox, started)
 
 
 def limited(tenant, count):

@@ -159,9 +159,8 @@ async def test_claims_stop_at_the_consumers_capacity_and_at_the_bound(database, 
         await finish(seen, 10)
 
 
-async def test_a_handler_that_turns_slow_releases_its_shared_transaction(database, tmp_path, monkeypatch):
-    """The events behind it start long before the transaction would count as stalled."""
-    monkeypatch.setattr("seapost.inbox.scheduling.running.STALL_SECONDS", 3_600)
+async def test_a_handler_that_turns_slow_releases_its_shared_transaction(database, tmp_path):
+    """The events behind it do not wait for its end."""
     async with shop(database, tmp_path, "in process", is_effect=False, timeout_seconds=3_600) as seen:
         seen.place(*map(str, range(100)))
         await eventually_async(lambda: seen.count("delivery_acknowledgement") == 100)

@@ -123,6 +123,10 @@ class Answers:
         """Log an error raised after the commit; the event stays applied."""
         _log.error(LogEvent.CALLBACK_FAILED, exc_info=error, **self._fields(delivery))
 
+    def still_running(self, delivery: IncomingDelivery, seconds: float) -> None:
+        """Name a function that a stop waits for."""
+        _log.info(LogEvent.STILL_RUNNING, seconds=round(seconds, 1), **self._fields(delivery))
+
     def abandoned(self, delivery: IncomingDelivery, seconds: float) -> None:
         """Name a function that a stop has cut off."""
         _log.error(LogEvent.HANDLER_ABANDONED, seconds=round(seconds, 1), **self._fields(delivery))

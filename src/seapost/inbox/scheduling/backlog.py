@@ -18,14 +18,8 @@ from seapost.inbox.scheduling.pacing import EVENTS_MAX, Pace
 from seapost.model.causes import failure_of
 from seapost.model.failure import Blame
 from seapost.model.outcome import Acknowledged, Outcome, Retryable
-from seapost.transport.deadline import RUN_SECONDS_MAX, UNFINISHED
+from seapost.transport.deadline import BUSY, RUN_SECONDS_MAX, UNFINISHED
 
-TURNS_FROM_SECONDS: Final = 0.002
-"""Tenants take turns at handlers that are at least this slow. Quicker ones finish a whole call in a moment."""
-SERVED_MAX: Final = 10_000
-
-_TENANT_ID: Final = 3
-"""The group in an envelope's tail."""
 _BY_ORDER: Final = attrgetter("order")
 
 
@@ -137,6 +131,11 @@ class Pending:
         """Its effect or `prepare` has succeeded, in this attempt or an earlier one."""
         self.state, self.started_at = State.RETURNED, self.started_at or monotonic()
 
+    def give_back(self) -> None:
+        """It has found no place, so another process may take it, unless it has an order to keep or may have run."""
+        if self.state is State.QUEUED and self.partition is None and not self.is_unconfirmed:
+            self.answer(BUSY)
+
     def answer(self, outcome: Outcome) -> None:
         """Give the event its outcome, unless it has one."""
         if self.state is not State.ANSWERED:
@@ -158,14 +157,10 @@ class Backlog:
 
     Calls take turns, so that a small one, such as a retry, does not wait for the large ones before it. Calls with
     partitions are served in arrival order instead, which keeps the revisions of an aggregate in order.
-    Among slow events without a partition, the tenant that was served longest ago goes first, whichever its call.
     """
 
     def __init__(self) -> None:
         self._queues: dict[Call, deque[Pending]] = {}
-        self._served: dict[bytes, int] = {}  # the number of each tenant's last transaction
-        self._tenants: dict[Call, set[bytes]] = {}  # of each call, once they were needed
-        self._transactions = 0
 
     def __bool__(self) -> bool:
         return any(self._queues.values())
@@ -178,54 +173,32 @@ class Backlog:
     def add(self, call: Call, events: Iterable[Pending]) -> None:
         """Queue events of a call."""
         self._queues.setdefault(call, deque()).extend(sorted(events, key=_BY_ORDER))
-        self._tenants.pop(call, None)
 
     def put_back(self, events: Sequence[Pending]) -> None:
         """Return the unanswered events of a transaction to the front of their queue."""
         for event in reversed(events):
             if not event.is_answered:
                 self._queues.setdefault(event.call, deque()).appendleft(event)
-                self._tenants.pop(event.call, None)
+
+    def of(self, call: Call) -> Iterable[Pending]:
+        """The queued events of a call."""
+        return self._queues.get(call, ())
 
     def prune(self, call: Call) -> None:
-        """Keep only the unanswered events of a call that has ended."""
-        self._tenants.pop(call, None)
-        if left := deque(event for event in self._queues.pop(call, ()) if not event.is_answered):
-            self._queues[call] = left
+        """Keep only the unanswered events of a call."""
+        self._queues[call] = deque(event for event in self.of(call) if not event.is_answered)
+        if not self._queues[call]:
+            del self._queues[call]
 
     def take_all(self) -> list[Pending]:
         """Empty every queue."""
         events = [event for queue in self._queues.values() for event in queue]
-        self._queues, self._tenants = {}, {}
+        self._queues = {}
         return events
 
     def first(self, busy: set[Hashable]) -> Pending | None:
         """The event whose turn it is."""
-        first = next((event for queue in self._queues.values() for event in queue if event.partition not in busy), None)
-        return self._promote(first) if first is not None and _takes_turns(first) else first
-
-    def _promote(self, first: Pending) -> Pending:
-        """Move the next event of the tenant whose turn it is to the front of its call, unless that splits a batch."""
-        served = self._served
-        chosen, chosen_at = first, served.get(tenant_of(first.item), 0)
-        if chosen_at == 0 or self._has_one_tenant():
-            return first
-        for queue in self._queues.values():
-            for event in queue:
-                if (served_at := served.get(tenant_of(event.item), 0)) < chosen_at and (
-                    event.partition is None and (event.pace is queue[0].pace or not event.item.handler.batch_max)
-                ):
-                    chosen, chosen_at = event, served_at
-        self._queues[chosen.call].remove(chosen)
-        self._queues[chosen.call].appendleft(chosen)
-        return chosen
-
-    def _has_one_tenant(self) -> bool:
-        """Spares a scan of every event for each transaction."""
-        for call, queue in self._queues.items():
-            if call not in self._tenants:
-                self._tenants[call] = {tenant_of(event.item) for event in queue}
-        return len(set[bytes]().union(*self._tenants.values())) == 1
+        return next((event for queue in self._queues.values() for event in queue if event.partition not in busy), None)
 
     def take(self, call: Call, busy: set[Hashable]) -> list[Pending]:
         """The events of the call's next transaction."""
@@ -250,23 +223,8 @@ class Backlog:
                 break
             taken.append(events.popleft())
         self.put_back(skipped)
-        if taken and _takes_turns(taken[0]):
-            if len(self._served) > SERVED_MAX:
-                self._served.clear()
-            self._transactions += 1
-            self._served.update((tenant_of(event.item), self._transactions) for event in taken)
         taken.sort(key=_BY_ORDER)
         return taken
-
-
-def tenant_of(item: Accepted) -> bytes:
-    """The ID of an event's tenant, without building its metadata if the fast path has read the envelope."""
-    tail = item.opened.tail
-    return item.received.tenant.id.encode() if tail is None else tail[_TENANT_ID]
-
-
-def _takes_turns(event: Pending) -> bool:
-    return event.partition is None and (event.pace.seconds or 0.0) >= TURNS_FROM_SECONDS
 
 
 def _can_share(one: Handler, other: Handler) -> bool:

@@ -23,7 +23,7 @@ from seapost.telemetry import metrics
 
 STALL_SECONDS: Final = 2.0
 BATCH_STALL_SECONDS: Final = 10.0
-BLOCK_SECONDS: Final = 0.5
+OWN_STATEMENT_SECONDS: Final = 20.0
 
 
 @dataclass(slots=True, eq=False)
@@ -73,19 +73,19 @@ class Running:
         """Whether the step has taken longer than a whole call may."""
         return self.step_seconds(now) > self.call.timeout_seconds
 
-    def must_roll_back(self, now: float, *, timeout_seconds: float, is_timely: bool) -> bool:
-        """Whether the step has reached its timeout, or holds up the other events of a shared transaction.
+    def is_silent(self, now: float) -> bool:
+        """Whether a statement of the inbox gets no answer. A commit and a round's hooks may run application code."""
+        one = self.transaction
+        is_own = one.link is not None and one.committed_at is None if one.is_round else one.position is None
+        return is_own and not one.is_committing and self.step_seconds(now) > OWN_STATEMENT_SECONDS
 
-        Args:
-            is_timely: False after a pause of the process, which makes every handler seem slow.
-        """
-        seconds = self.step_seconds(now)
-        if seconds > timeout_seconds or len(self.events) == 1:
-            return seconds > timeout_seconds
+    def must_roll_back(self, now: float, *, timeout_seconds: float) -> bool:
+        """Whether the step has reached its timeout, or holds up the other events of a shared transaction."""
+        if self.step_seconds(now) > timeout_seconds or self.is_silent(now):
+            return True
         if self.transaction.position is None:  # without a connection, this is the `prepare` of a deciding inbox
-            return self.transaction.link is None and self.is_overdue(now)
-        has_followers = self.current not in (None, self.events[-1]) and not self.transaction.is_round
-        return self.is_stalled(now) or (is_timely and has_followers and seconds > BLOCK_SECONDS)
+            return len(self.events) > 1 and self.transaction.link is None and self.is_overdue(now)
+        return len(self.events) > 1 and self.is_stalled(now)
 
     def mark_started(self) -> None:
         """Its events now belong to this process until it ends, whatever becomes of their call."""

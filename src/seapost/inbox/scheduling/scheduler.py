@@ -1,7 +1,7 @@
 """Runs the transactions of one inbox concurrently.
 
 A transaction that has begun outlives its call. A watchdog rolls it back only when a step exceeds the inbox's
-`handler_timeout_seconds`, or when one handler stalls a shared transaction, so that the other events go on.
+`handler_timeout_seconds`, when its connection is silent, or when one handler stalls a shared transaction.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from seapost.inbox.scheduling.backlog import Backlog, Call, Pending, State
 from seapost.inbox.scheduling.idleness import Idleness
 from seapost.inbox.scheduling.launcher import Launcher
 from seapost.inbox.scheduling.pacing import EVENTS_MAX
-from seapost.inbox.scheduling.running import BLOCK_SECONDS, Running
+from seapost.inbox.scheduling.running import Running
 from seapost.inbox.scheduling.workers import Ended, error_of
 from seapost.model.causes import NO_RESULTS
 from seapost.model.errors import SeapostError
@@ -54,7 +54,7 @@ class Scheduler:
         self._aborting: set[asyncio.Task[None]] = set()
         self._suspects: dict[int, None] = {}  # ids of events that caused a rollback, oldest first
         self._limit = launcher.concurrency
-        self._reduced_at = self._paused_at = self._settled_at = -math.inf
+        self._reduced_at = self._settled_at = -math.inf
         self._open_failures = 0
         self._timer: asyncio.TimerHandle | None = None
         self._is_pump_due = False
@@ -142,6 +142,13 @@ class Scheduler:
         for event in unstarted:
             event.answer(outcome)
 
+    def give_back(self, call: Call) -> None:
+        """Release the events of a call that wait because handlers hold every connection."""
+        if self.is_saturated:
+            for event in self._backlog.of(call):
+                event.give_back()
+            self._backlog.prune(call)
+
     def forget(self, call: Call) -> None:
         """Drop the queue of a call that has ended, except for the events that are prepared."""
         self._backlog.prune(call)
@@ -188,7 +195,7 @@ class Scheduler:
             self._running.append(running)
             ended.add_done_callback(partial(self._ended, running))
         if self._running and self._timer is None and not self._is_closed:
-            self._timer = asyncio.get_running_loop().call_later(WATCH_SECONDS, self._watch, monotonic())
+            self._timer = asyncio.get_running_loop().call_later(WATCH_SECONDS, self._watch)
         elif not self._running and self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -258,11 +265,8 @@ class Scheduler:
             for event in events:
                 event.answer(outcome)
 
-    def _watch(self, since: float) -> None:
+    def _watch(self) -> None:
         self._timer, now = None, monotonic()
-        if now - since > BLOCK_SECONDS / 2:
-            self._paused_at = now
-        is_timely = now - self._paused_at > BLOCK_SECONDS
         watched = [running for running in self._running if not running.transaction.is_aborted]
         for running in watched:
             transaction, current = running.transaction, running.current
@@ -272,7 +276,7 @@ class Scheduler:
                 running.mark_started()
                 if transaction.link is not None and transaction.link.is_committed:
                     self._release_from_callback(running)
-            if running.must_roll_back(now, timeout_seconds=self._inbox.handler_timeout_seconds, is_timely=is_timely):
+            if running.must_roll_back(now, timeout_seconds=self._inbox.handler_timeout_seconds):
                 self._abort(running)
         connected = [running for running in watched if not running.transaction.is_waiting]
         is_starved = len(connected) < len(watched) or (bool(self._backlog) and len(connected) >= self._limit)
@@ -289,7 +293,11 @@ class Scheduler:
     def _abort(self, running: Running) -> None:
         if not running.transaction.is_aborted:
             running.transaction.abort()
-            task = asyncio.create_task(self._roll_back(running, was_waiting=running.transaction.is_waiting))
+            if is_silent := running.is_silent(monotonic()):
+                _ = self._answers.unavailable(TimeoutError("a statement got no answer, so its connection is replaced"))
+            task = asyncio.create_task(
+                self._roll_back(running, was_waiting=is_silent or running.transaction.is_waiting)
+            )
             self._aborting.add(task)
             task.add_done_callback(self._aborting.discard)
 

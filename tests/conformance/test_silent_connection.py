@@ -1,0 +1,21 @@
+"""A connection that a proxy has forgotten is replaced long before the handler's timeout."""
+
+import pytest
+
+from tests.conformance.inbox_rig import KINDS, ids, rig_of
+from tests.kit.proxy import Proxy
+
+
+@pytest.mark.req("DLV-23")
+@pytest.mark.parametrize("kind", KINDS)
+async def test_the_event_runs_on_a_new_connection(database, kind, monkeypatch):
+    """It gets no failure on the way."""
+    with Proxy.before_database(database.dsn) as proxy:
+        async with rig_of(kind, database, proxy.dsn(database.dsn)) as rig, rig.started():
+            assert await rig.deliver([rig.claim()]) == ["applied"]
+            monkeypatch.setattr("seapost.inbox.scheduling.running.OWN_STATEMENT_SECONDS", 1.0)
+            proxy.vanish()
+            proxy.forget()
+            claims = [rig.claim()]
+            assert await rig.deliver(claims) == ["applied"]
+            assert rig.effects(claims) == ids(claims)
