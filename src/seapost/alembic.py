@@ -14,7 +14,6 @@ from alembic.autogenerate.api import AutogenContext
 from alembic.operations.ops import UpgradeOps
 from sqlalchemy import Connection
 
-from seapost import runtime
 from seapost.database.borrowed import SEARCH_PATH, dsn_from_parameters
 from seapost.database.installer import GuardLevel, MigrationReport, RoleMode, migrate
 from seapost.database.installer.install import LOCK_TIMEOUT_SECONDS
@@ -22,7 +21,7 @@ from seapost.database.urls import Dsn, dsn_text
 from seapost.model.errors import SeapostError, UnsupportedDatabase
 from seapost.outbox.application import Application
 from seapost.runtime.changes import route_changes, schema_changes
-from seapost.runtime.deploy import apply_after_migration, migrator_settings
+from seapost.runtime.deploy import apply_after_migration, deploy_routes, migrator_settings
 
 __all__ = ["include_name", "run_migrations", "upgrade_seapost"]
 
@@ -80,7 +79,7 @@ def upgrade_seapost(
         _say(schema_changes(report))
         settings = migrator_settings(dsn, LOCK_TIMEOUT_SECONDS)
         for application in applications:
-            _say(route_changes(runtime.apply_routes(application, settings=settings)))
+            _say(route_changes(deploy_routes(application, settings)))
     return report
 
 

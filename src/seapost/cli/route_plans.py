@@ -9,7 +9,6 @@ from dataclasses import asdict
 from seapost.contracts.delivery_set import DeliverySetMember
 from seapost.outbox import routes
 from seapost.outbox.application import Application
-from seapost.outbox.rollback import require_no_rollback
 from seapost.outbox.routes import RoutePlan
 from seapost.outbox.unseen import Readers
 from seapost.runtime.cli.output import Block, Fields, Table
@@ -30,10 +29,9 @@ def deploy_all(
         async with acting(migrator_settings(dsn, lock_timeout_seconds).database) as connection:
             if dry_run:
                 plans = [
-                    await routes.plan(connection, one, readers=readers, keep_versions=True) for one in applications
+                    await routes.plan(connection, one, readers=readers, keep_versions=True, keep_in_use=True)
+                    for one in applications
                 ]
-                for one, found in zip(applications, plans, strict=True):
-                    await require_no_rollback(connection, one, found)
                 return plans, []
             async with connection.transaction():
                 await connection.execute("set transaction isolation level read committed")
@@ -43,7 +41,7 @@ def deploy_all(
                         one,
                         source_release=f"{one.name}, seapost {release()}",
                         actor=actor_name(None),
-                        refuse_rollback=True,
+                        keep_in_use=True,
                         readers=readers,
                         keep_versions=True,
                     )
@@ -63,7 +61,7 @@ def deploy_all(
             blocks.append(summary(name, activated=found.active_version != name, activating=True))
             blocks += [f"+ route {one.event_type} to {one.destination}" for one in found.added]
             blocks += [*setting_changes(found), *removals(found), *found.warnings]
-        blocks += breaking_changes(found)
+        blocks += [*found.in_use.notes, *breaking_changes(found)]
     blocks += notices
     return [plan_document(found) for found in plans], blocks
 
@@ -87,6 +85,7 @@ def plan_document(found: RoutePlan) -> dict[str, object]:
         "eventsAdded": [list(pair) for pair in found.events_added],
         "eventsRemoved": [list(pair) for pair in found.events_removed],
         "kept": [member.to_json() for member in found.kept],
+        "inUse": [list(one) for one in found.in_use.kept],
         "warnings": found.warnings,
         "renames": [asdict(one) for one in found.renames],
         "unchecked": [list(pair) for pair in found.unchecked],
@@ -109,7 +108,8 @@ def plan_document(found: RoutePlan) -> dict[str, object]:
 def plan_blocks(found: RoutePlan) -> list[Fields | str | Table]:
     """A plan as text."""
     if not found.changes:
-        return [f"delivery set {found.active_version} matches the declared routes", *found.warnings]
+        state = "would stay active" if found.in_use.kept else "matches the declared routes"
+        return [f"delivery set {found.active_version} {state}", *found.warnings]
     rows = [("+", *_row(member)) for member in found.added] + [("-", *_row(member)) for member in found.removed]
     version, active = found.definition.delivery_set_version, found.active_version
     blocks: list[Fields | str | Table] = (

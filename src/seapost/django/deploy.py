@@ -16,6 +16,7 @@ from seapost import runtime
 from seapost.django import project
 from seapost.model.errors import SeapostError
 from seapost.runtime.changes import route_changes, schema_changes
+from seapost.runtime.deploy import deploy_routes
 
 
 @contextmanager
@@ -81,5 +82,6 @@ def _say(lines: list[str], verbosity: int, stdout: TextIO | None) -> None:
 def _apply_routes() -> list[str]:
     with command_errors():
         settings = project.settings()
-        plans = [runtime.apply_routes(one, settings=settings) for one in project.discover().applications]
+        apply = runtime.apply_routes if project.is_testing() else deploy_routes
+        plans = [apply(one, settings=settings) for one in project.discover().applications]
     return [line for plan in plans for line in route_changes(plan)]

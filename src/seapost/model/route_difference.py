@@ -6,7 +6,10 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Final, Literal
 
-DifferenceKind = Literal["unapplied", "missed", "changed", "undeclared", "unrouted", "unhandled"]
+DifferenceKind = Literal["unapplied", "missed", "changed", "undeclared", "unrouted", "unhandled", "leftover"]
+
+TYPE_ITSELF: Final = "*"
+"""Stands in place of a destination where an event type is meant, and not one of its routes."""
 
 MISSED_CASE: Final = "routes-missed"
 """The case of a printed replay. No operator has chosen its selection, so a warning in its preview refuses it."""
@@ -23,6 +26,10 @@ _WORDS: Final[dict[DifferenceKind, tuple[str, str]]] = {
     "undeclared": ("The database routes {0} to {1}, but the code does not", f"{_UNLESS}, {_APPLY}"),
     "unrouted": ("A process is ready for {0} at {1}, but no route sends them there", f"Add the route and {_APPLY}"),
     "unhandled": ("The database routes {0} to {1}, but a process has no handler", f"{_UNLESS}, deploy one"),
+    "leftover": (
+        "A deployment kept {3} for running processes, and none declares it any more",
+        "To remove it, repeat the deployment's `seapost migrate --app APP`, `manage.py migrate` or `alembic upgrade`",
+    ),
 }
 
 
@@ -57,7 +64,12 @@ class RouteDifference:
     def message(self) -> str:
         """What differs, in one sentence."""
         events = f"{self.event_type} events" if self.event_type else "events"
-        return _WORDS[self.kind][0].format(events, self.destination, self.events or "some") + "."
+        kept = (
+            f"the type of {events}"
+            if self.destination == TYPE_ITSELF
+            else f"the route of {events} to {self.destination}"
+        )
+        return _WORDS[self.kind][0].format(events, self.destination, self.events or "some", kept) + "."
 
     @property
     def replay(self) -> str | None:

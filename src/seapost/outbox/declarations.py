@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from typing import Final, TypeAlias
 
 from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember
@@ -15,6 +15,8 @@ from seapost.outbox.application import Application
 SCHEMAS_MAX: Final = 32
 PRODUCER_POINTER: Final = "/producer"
 
+_KEPT: Final = "~"
+"""Marks a kept destination among the stored ones, because earlier releases refuse an unknown field."""
 _DEFAULT_SOURCE_RELEASE: Final = re.compile(r"([a-z][a-z0-9_.-]{0,99}), seapost \S+")
 
 
@@ -25,11 +27,13 @@ class DeclaredEvent:
     Attributes:
         destinations: None once the application no longer declares the event. Its schemas stay, as its events do.
         schemas: the payload schemas that were applied, the latest last.
+        kept: the destinations that were kept for other processes, and `TYPE_ITSELF` if the event was.
     """
 
     destinations: Sequence[str] | None = None
     producer: str | None = None
     schemas: Sequence[Schema] = ()
+    kept: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -52,12 +56,23 @@ Declaration: TypeAlias = dict[Pair, DeclaredEvent]
 
 def dumps(declaration: Declaration) -> str:
     """Serialize a declaration for storage."""
-    return json.dumps([[*pair, asdict(declaration[pair])] for pair in sorted(declaration)], sort_keys=True)
+
+    def fields(event: DeclaredEvent) -> dict[str, object]:
+        names = None if event.destinations is None else [*event.destinations, *(_KEPT + one for one in event.kept)]
+        return {"destinations": names, "producer": event.producer, "schemas": event.schemas}
+
+    return json.dumps([[*pair, fields(declaration[pair])] for pair in sorted(declaration)], sort_keys=True)
 
 
 def loads(text: str) -> Declaration:
     """The inverse of `dumps`."""
-    return {(kind, version): DeclaredEvent(**fields) for kind, version, fields in json.loads(text)}
+    found: Declaration = {}
+    for kind, version, fields in json.loads(text):
+        names: list[str] | None = fields.get("destinations")
+        own = names and [one for one in names if not one.startswith(_KEPT)]
+        kept = tuple(one.removeprefix(_KEPT) for one in names or () if one.startswith(_KEPT))
+        found[kind, version] = DeclaredEvent(own, fields.get("producer"), fields.get("schemas", ()), kept)
+    return found
 
 
 def inferred(active: DeliverySetDefinition, source_release: str) -> dict[str, Declaration]:
@@ -71,7 +86,7 @@ def inferred(active: DeliverySetDefinition, source_release: str) -> dict[str, De
 
 def withdrawn(declaration: Declaration) -> Declaration:
     """The same schemas without any routes."""
-    return {pair: replace(event, destinations=None) for pair, event in declaration.items()}
+    return {pair: replace(event, destinations=None, kept=()) for pair, event in declaration.items()}
 
 
 def revised(
@@ -100,7 +115,7 @@ def revised(
             known = DeclaredEvent(producer=producer, schemas=[*earlier, *latest][-SCHEMAS_MAX:])
         elif accept_breaking:
             known = DeclaredEvent(producer=producer, schemas=latest)
-        declaration[pair] = replace(known, destinations=routed.get(pair, []))
+        declaration[pair] = replace(known, destinations=routed.get(pair, []), kept=())
     return declaration, breaking
 
 
@@ -126,7 +141,7 @@ def of_others(
             if name == application.name:
                 own.add(pair)
             else:
-                others.setdefault(pair, set()).update(event.destinations)
+                others.setdefault(pair, set()).update(event.destinations, event.kept)
     # Routes without a recorded owner were activated as one definition, so one event in common identifies them all.
     if _names(unowned) & _names(own):
         own |= unowned

@@ -21,7 +21,7 @@ from seapost.model.errors import ContractError
 from seapost.outbox import declarations, renames, schedules, tenant_limits, unseen
 from seapost.outbox.declarations import BreakingChange, Declaration
 from seapost.outbox.renames import Rename
-from seapost.outbox.rollback import require_no_rollback
+from seapost.outbox.rollback import InUse, in_use, require_no_rollback
 from seapost.store import delivery_set as store
 from seapost.store import destination as settings_store
 
@@ -52,6 +52,7 @@ class RoutePlan:
         unseen: notes on routes to a version of a projection that its readers do not see, or may not.
         tenant_concurrency: the old and new value for each destination whose limit changes; 0 is no limit.
         schedules: a line for each periodic event that is added, changed or removed.
+        in_use: what `definition` keeps for running processes.
     """
 
     definition: DeliverySetDefinition
@@ -69,6 +70,7 @@ class RoutePlan:
     unseen: tuple[str, ...] = ()
     tenant_concurrency: Mapping[str, tuple[int, int]] = field(default_factory=dict[str, tuple[int, int]])
     schedules: tuple[str, ...] = ()
+    in_use: InUse = field(default_factory=InUse)
 
     @property
     def changes(self) -> bool:
@@ -111,6 +113,7 @@ async def plan(
     exclusive: bool = False,
     readers: unseen.Readers | None = None,
     keep_versions: bool = False,
+    keep_in_use: bool = False,
 ) -> RoutePlan:
     """Compare the declared routes with the active delivery set, without changing anything (AMB-03).
 
@@ -123,9 +126,18 @@ async def plan(
         exclusive: remove the routes of all other applications instead of keeping them.
         readers: looks up the versions that readers see of projections in another database.
         keep_versions: where the routes name a version that readers do not see, keep that projection's active routes.
+        keep_in_use: keep the event types that running processes declare and, in a rollback, their newer routes.
     """
     judge = partial(unseen.judge, readers=readers, keep=keep_versions)
-    found, *_ = await _plan(connection, application, version, judge, exclusive=exclusive, accept=False)
+    found, *_ = await _plan(
+        connection,
+        application,
+        version,
+        judge,
+        exclusive=exclusive,
+        accept=False,
+        keep=None if keep_in_use else InUse(),
+    )
     return found
 
 
@@ -137,8 +149,13 @@ async def _plan(
     *,
     exclusive: bool,
     accept: bool,
+    keep: InUse | None,
 ) -> tuple[RoutePlan, dict[str, Declaration], dict[str, Declaration], unseen.Verdict]:
     """The plan, the recorded declarations, those to record with it, and the verdict on its projection versions."""
+    if keep is None:  # what to keep follows from the exact plan
+        exact = await _plan(connection, application, version, judge, exclusive=exclusive, accept=accept, keep=InUse())
+        if not (keep := await in_use(connection, application, exact[0])).kept:
+            return exact
     registered = await store.versions(connection)
     active = next((version for version in registered if version.status == "active"), None)
     usable = [version for version in registered if version.status != "retired"]
@@ -153,17 +170,14 @@ async def _plan(
     kept_events, kept = declarations.of_others(current, stored, application) if current and not exclusive else ((), ())
     replaced = [one for one in current.members if one not in kept] if current else []
     verdict = await judge(connection, alone.members, replaced)
-    members = [one for one in verdict.members if one.event_key() in own_events]
+    members = [one for one in verdict.members if one.event_key() in own_events and one not in keep.postponed]
 
     def define(name: str) -> DeliverySetDefinition:
-        return derive(name, [*members, *kept], events=[*own_events, *kept_events], receipts=None)
+        events = [*own_events, *kept_events, *keep.events]
+        return derive(name, [*members, *kept, *keep.routes], events=events, receipts=None)
 
-    if version is None:
-        definition = _same_content(define, usable) or define(
-            next_version(one.delivery_set_version for one in registered)
-        )
-    else:
-        definition = define(version)
+    definition = _same_content(define, usable) if version is None else define(version)
+    definition = definition or define(next_version(one.delivery_set_version for one in registered))
     old_members = set(current.members) if current else set[DeliverySetMember]()
     new_members = set(definition.members)
     old_events = {event.key() for event in current.applicable_events} if current else set[tuple[str, str]]()
@@ -188,9 +202,10 @@ async def _plan(
         unchecked=tuple(sorted((own_events & old_events) - declarations.comparable(own, application))),
         renames=tuple(sorted(renamed | renames.of_application(stored, application, exclusive=exclusive))),
         unseen=tuple(verdict.notes),
+        in_use=keep,
     )
     others = {name: declarations.withdrawn(one) if exclusive else one for name, one in stored.items()}
-    return found, stored, {**others, application.name: declaration}, verdict
+    return found, stored, {**others, application.name: keep.added_to(declaration)}, verdict
 
 
 async def deploy(
@@ -206,6 +221,7 @@ async def deploy(
     refuse_rollback: bool = False,
     readers: unseen.Readers | None = None,
     keep_versions: bool = False,
+    keep_in_use: bool = False,
 ) -> RoutePlan:
     """Plan, register and activate an application's routes in one transaction; return the plan that was carried out.
 
@@ -213,7 +229,7 @@ async def deploy(
     plan's `removed`, `breaking` and `warnings`.
 
     Args:
-        version, exclusive, readers, keep_versions: see `plan`.
+        version, exclusive, readers, keep_versions, keep_in_use: see `plan`.
         activate: if false, only register the delivery set.
         accept_breaking: make the current classes the baseline, so that later plans stop reporting their changes, and
             apply a rename that would be refused.
@@ -230,8 +246,9 @@ async def deploy(
             _ = await connection.execute("set transaction isolation level read committed")
         await store.lock(connection)
         judge = partial(unseen.judge, readers=readers, keep=keep_versions)
+        keep = None if keep_in_use else InUse()
         found, stored, declared, verdict = await _plan(
-            connection, application, version, judge, exclusive=exclusive, accept=accept_breaking
+            connection, application, version, judge, exclusive=exclusive, accept=accept_breaking, keep=keep
         )
         if activate:
             verdict.require_seen()
@@ -243,7 +260,7 @@ async def deploy(
             projected = _projected_kinds(found, application)
             _require_same_aggregates(found, application, projected)
             await renames.require_same_revisions(connection, stored, application, projected)
-        await register(connection, found.definition, source_release=source_release, actor=actor)
+        await register(connection, found.definition, source_release=found.in_use.source(source_release), actor=actor)
         if activate:
             for name, one in sorted(declared.items()):
                 await store.declare(connection, application=name, declaration=declarations.dumps(one), actor=actor)

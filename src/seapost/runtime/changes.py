@@ -15,9 +15,9 @@ def schema_changes(report: MigrationReport) -> list[str]:
 
 
 def route_changes(plan: RoutePlan) -> list[str]:
-    """A line for each route that was added or removed."""
+    """A line for each route that was added, removed or kept."""
     return [
         f"Seapost: {verb} the route {route.event_type} -> {route.destination}"
         for verb, routes in (("added", plan.added), ("removed", plan.removed))
         for route in routes
-    ]
+    ] + [f"Seapost: {note}" for note in plan.in_use.notes]

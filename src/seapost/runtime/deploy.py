@@ -56,19 +56,23 @@ async def apply_routes_async(
 ) -> RoutePlan:
     """Like `apply_routes`, for async code."""
     resolved = resolve_settings(dsn, settings)
-    return await _apply(application, resolved, actor, readers_of(resolved), refuse_rollback=False)
+    return await _apply(application, resolved, actor, readers_of(resolved), keep_in_use=False)
 
 
 def apply_after_migration(application: Application, dsn: str, lock_timeout_seconds: float) -> RoutePlan:
-    """Like `apply_routes`, for a step that an older release may repeat: it is refused if it would undo a route."""
-    settings = migrator_settings(dsn, lock_timeout_seconds)
-    applying = _apply(application, settings, None, readers_of(None), refuse_rollback=True)
+    """Like `deploy_routes`, in only the database that was migrated."""
+    return deploy_routes(application, migrator_settings(dsn, lock_timeout_seconds), readers_of(None))
+
+
+def deploy_routes(application: Application, settings: Settings, readers: Readers | None = None) -> RoutePlan:
+    """Like `apply_routes`, for a step that runs beside another release: it keeps what running processes need."""
+    applying = _apply(application, settings, None, readers or readers_of(settings), keep_in_use=True)
     with ThreadPoolExecutor(1) as thread:
         return thread.submit(asyncio.run, applying).result()
 
 
 async def _apply(
-    application: Application, settings: Settings, actor: str | None, readers: Readers, *, refuse_rollback: bool
+    application: Application, settings: Settings, actor: str | None, readers: Readers, *, keep_in_use: bool
 ) -> RoutePlan:
     source, actor = f"{application.name}, seapost {release()}", actor_name(actor)
 
@@ -79,14 +83,16 @@ async def _apply(
     async with acting(settings.database) as connection:
         expected = None
         if not settings.is_one_database:
-            expected = await routes.plan(connection, application, readers=readers, keep_versions=True)
+            expected = await routes.plan(
+                connection, application, readers=readers, keep_versions=True, keep_in_use=keep_in_use
+            )
             await register(expected)
         plan = await routes.deploy(
             connection,
             application,
             source_release=source,
             actor=actor,
-            refuse_rollback=refuse_rollback,
+            keep_in_use=keep_in_use,
             readers=readers,
             keep_versions=True,
         )

@@ -38,12 +38,12 @@ def migrate(
         dsn, settings: the database, as for `Worker`. `dsn` overrides a configured `direct_dsn`.
         consumer: migrate the `consumer` database instead of the outbox database.
         dry_run: report the SQL without running it.
-        post: also drop objects that only the previous release needs.
+        post: also drop objects that only earlier releases need. Those can then no longer start.
         guards: `lean` or `strict`. By default the database keeps its level.
         roles: `separate` or `single`. By default a new schema gets separate roles if the login can create them.
         on_dirty: how to treat a partially applied migration, as for `seapost migrate --on-dirty`.
         lock_timeout_seconds: how long to wait for each lock.
-        applications: then activate their routes in this database.
+        applications: then activate their routes in this database, keeping what running processes still need.
         grant: logins that get the roles of a producer, a dispatcher, a consumer and an auditor.
     """
     if isinstance(grant, str):
@@ -67,7 +67,10 @@ def migrate(
         grant_worker(address, grant, report.plan)
     if applications and not dry_run:
         from seapost.runtime.deploy import apply_after_migration  # noqa: PLC0415 - slow to import
+        from seapost.telemetry.catalog import LogEvent  # noqa: PLC0415
+        from seapost.telemetry.logging import get_logger  # noqa: PLC0415
 
         for application in applications:
-            apply_after_migration(application, address, lock_timeout_seconds)
+            for note in apply_after_migration(application, address, lock_timeout_seconds).in_use.notes:
+                get_logger(__name__).warning(LogEvent.ROUTES_DIFFER, reason=note)
     return report

@@ -14,7 +14,7 @@ from seapost.contracts.delivery_set import DeliverySetDefinition
 from seapost.database.pool import AsyncPool
 from seapost.dispatcher.session import Connection, session
 from seapost.inbox.inbox import Inbox
-from seapost.model.route_difference import DifferenceKind, RouteDifference
+from seapost.model.route_difference import TYPE_ITSELF, DifferenceKind, RouteDifference
 from seapost.outbox import declarations, tenant_limits
 from seapost.outbox.application import Application
 from seapost.outbox.route_check import EVERY_SECONDS, log_difference
@@ -59,6 +59,10 @@ class _Watch:
         async with session(self.pool, READ_SECONDS_MAX, set()) as connection:
             own = await self._differences(connection)
             routes = {one.key()[:3] for application in self.code.applications for one in application if one.mandatory}
+            events = {
+                (one.event_type, one.event_schema_version) for app in self.code.applications for one in app.events
+            }
+            routes |= {(*pair, TYPE_ITSELF) for pair in events - {route[:2] for route in routes}}
             if own or routes:
                 await route_differences.report(connection, sorted(own), routes)
             known = await route_differences.differences(connection)

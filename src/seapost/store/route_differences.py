@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING, Final
 
-from seapost.model.route_difference import RouteDifference
+from seapost.model.route_difference import TYPE_ITSELF, RouteDifference
 from seapost.store.calls import call_async
 
 if TYPE_CHECKING:
@@ -55,9 +55,9 @@ async def report(
 
 
 async def declared(connection: Connection) -> set[tuple[str, str, str]]:
-    """The event type, schema version and destination of the routes in the code of running processes."""
+    """The event type, schema version and destination that running processes declare, each also with `TYPE_ITSELF`."""
     rows = await call_async(connection, "select * from seapost.delivery_set_declared_v1()")
-    return {(row[0], row[1], row[2]) for row in rows}
+    return {(row[0], row[1], name) for row in rows for name in (row[2], TYPE_ITSELF)}
 
 
 async def differences(connection: Connection) -> list[RouteDifference]:

@@ -1,4 +1,4 @@
-"""The printed replay recovers every event that a route missed, and an older release cannot undo a route in use."""
+"""The printed replay recovers every event that a route missed."""
 
 import asyncio
 import re
@@ -150,28 +150,6 @@ async def test_a_type_that_could_not_be_appended_gets_no_replay(database):
     await compare(database, Code((), [shop("stock", paid=["stock"])], ["stock"]))
     one = await notice(database)
     assert (one.kind, one.event_type, one.replay) == ("unapplied", PAID, None)
-
-
-async def test_an_older_release_cannot_migrate_a_route_away(database, tmp_path):
-    """While a process declares it. A deliberate rollback works, as does one after the process has stopped."""
-    clock = Clock(database.connect(autocommit=True))
-    apply(database, OLD, NEW)
-    await compare(database, Code((), [NEW], ["stock"]))
-    (tmp_path / "old.py").write_text(
-        "import seapost\nfrom tests.kit.consumer import Ordered\n"
-        "shop = seapost.Application('shop')\nshop.route(Ordered, 'stock')\n"
-    )
-    refused = await run(database, tmp_path, f"migrate --app {tmp_path / 'old.py'}")
-    assert refused.code != 0
-    assert "seapost routes apply" in refused.stderr
-    with pytest.raises(seapost.ContractError, match=f"{ORDERED} to billing"):
-        runtime.migrate(database.dsn, applications=[OLD])
-    assert not runtime.apply_routes(NEW, database.dsn).changes
-    assert runtime.apply_routes(OLD, database.dsn).removed
-    apply(database, NEW)
-    clock.set(datetime.now(UTC) + timedelta(seconds=61))
-    runtime.migrate(database.dsn, applications=[OLD])
-    assert not runtime.apply_routes(OLD, database.dsn).changes
 
 
 async def test_a_newer_release_removes_a_route_that_the_older_one_declares(database):

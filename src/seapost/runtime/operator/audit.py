@@ -5,8 +5,8 @@ from __future__ import annotations
 import psycopg
 
 from seapost.database.doctor import Finding, FindingKind
+from seapost.outbox import rollback
 from seapost.runtime.databases import Session
-from seapost.store import route_differences
 from seapost.store import status as store
 
 DEFECTS_SHOWN = 100
@@ -15,7 +15,7 @@ DEFECTS_SHOWN = 100
 async def route_findings(connection: Session) -> list[Finding]:
     """Warnings, since a rollout causes them too. A damaged schema or a role that may not inspect is reported anyway."""
     try:
-        found = await route_differences.differences(connection)
+        found = await rollback.differences(connection)
     except (psycopg.ProgrammingError, psycopg.errors.InvalidFunctionDefinition):
         return []
     return [

@@ -10,12 +10,13 @@ from typing import Final
 from seapost.database.doctor.activity import SNAPSHOT_SECONDS
 from seapost.model.health import Diagnosis
 from seapost.model.streams import SubscriptionStatus
+from seapost.outbox import rollback
 from seapost.runtime.databases import Session
 from seapost.runtime.operator.diagnosis import Evidence, diagnose
 from seapost.runtime.operator.endpoints import read_endpoints
 from seapost.runtime.operator.growth import overdue_notices
 from seapost.runtime.operator.results import Status
-from seapost.store import health, inspection, quarantine, route_differences, schedules, status, streams
+from seapost.store import health, inspection, quarantine, schedules, status, streams
 from seapost.store.destination import blocked_keys
 from seapost.store.status import DestinationRecord
 from seapost.telemetry.error_details import class_and_place
@@ -32,7 +33,7 @@ async def read_status(connection: Session, destinations: Sequence[str], *, audit
     queues = await status.destinations(connection, destinations)
     subscriptions = await streams.subscriptions(connection)
     evidence = await read_evidence(connection, queues, subscriptions)
-    differences = await route_differences.differences(connection)
+    differences = await rollback.differences(connection)
     info = connection.info
     return Status(
         database=f"{info.dbname} at {info.host or 'a local socket'}:{info.port}",

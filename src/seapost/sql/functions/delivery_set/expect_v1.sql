@@ -4,7 +4,8 @@
 -- Left out are a type that cannot be appended, an application that was applied here without routes, and one that was
 -- never applied here and may be at the other end of a stream. It runs in the application's transaction, so it only
 -- inserts, under a key of its own. Under SERIALIZABLE it does not look for other reports and answers null, because
--- reading what other appends write would make their commits fail.
+-- reading what other appends write would make their commits fail. Under READ COMMITTED it also records the
+-- routes as declared, unless another process just has, and deletes such records that have expired.
 -- Locks: none that another transaction waits for.
 -- Errors: none.
 create or replace function seapost.delivery_set_expect_v1(p_routes text)
@@ -14,6 +15,31 @@ security definer
 set search_path = pg_catalog, pg_temp
 set jit = off
 as $$
+    with active as materialized (
+        select distinct r ->> 1 as destination, r ->> 2 as event_type, r ->> 3 as schema_version, v.definition_id
+        from jsonb_array_elements(p_routes::jsonb) as r
+        join seapost.delivery_set_version as v on v.status = 'active'
+        join seapost.delivery_set_event as e
+            on (e.definition_id, e.event_type, e.schema_version) = (v.definition_id, r ->> 2, r ->> 3)
+        where current_setting('transaction_isolation') = 'read committed'
+    ), expired as (
+        delete from seapost.route_difference as d where exists (table active) and d.ctid = any (array(
+            select o.ctid from seapost.route_difference as o
+            where o.kind = 'declared' and o.reporter <> 0 and o.seen_at < seapost.clock_now() - interval '1 minute'
+            for update of o skip locked))
+    )
+    insert into seapost.route_difference (kind, destination, event_type, schema_version, reporter, definition_id,
+        first_seen_at, seen_at)
+    select 'declared', a.destination, a.event_type, a.schema_version, pg_current_xact_id()::text::bigint,
+        a.definition_id, seapost.clock_now(), seapost.clock_now()
+    from active as a
+    where current_setting('transaction_isolation') = 'read committed' and not exists (
+        select from seapost.route_difference as d
+        where (d.kind, d.destination, d.event_type, d.schema_version)
+                = ('declared', a.destination, a.event_type, a.schema_version)
+          and d.seen_at > seapost.clock_now() - interval '20 seconds')
+    on conflict do nothing;
+
     with lacking as materialized (
         select distinct r ->> 1 as destination, r ->> 2 as event_type, r ->> 3 as schema_version, v.definition_id,
             current_setting('transaction_isolation') <> 'serializable' as may_read

@@ -35,7 +35,7 @@ begin
             select a.ctid from (
                 select a.ctid, lag(true) over w and lead(true) over w as is_between
                 from seapost.route_difference as a where a.reporter <> 0
-                window w as (partition by a.destination, a.event_type, a.schema_version, a.definition_id
+                window w as (partition by a.kind, a.destination, a.event_type, a.schema_version, a.definition_id
                              order by a.seen_at)) as a
             where a.is_between)
         limit 1000 for update of o skip locked));
