@@ -12,7 +12,7 @@ NAME: Final = r"^[a-z][a-z0-9_.-]{0,99}$"
 
 State = Literal[
     "start_unknown", "gap", "forked", "late", "rejected", "version_not_routed", "stopped", "paused", "blocked",
-    "silent", "restored", "unordered", "unserved", "missed", "upstream", "ok",
+    "silent", "restored", "unordered", "unserved", "missed", "upstream", "disagreement", "ok",
 ]  # fmt: skip
 
 _DISMISS: Final = "`seapost stream dismiss {stream} %s --case ID`"
@@ -54,6 +54,9 @@ _ADVICE: Final[dict[State, str]] = {
     "the code has renamed it since.",
     "missed": f"Give up what you do not want, or what is beyond a horizon, with {_DISMISS % 'missed'}.",
     "upstream": "A relay's subscription to {upstream} is not ok; run `seapost stream status` there.",
+    "disagreement": "Settings disagree, and intake takes what any of them asks for: {disputed}. A rollout ends this by "
+    "itself. Separate services need their own names in subscriptions.{stream}.subscriber. If the stopped settings will "
+    f"not return, run {_DISMISS % 'disagreement'}.",
     "ok": "",
 }
 
@@ -109,6 +112,7 @@ class SubscriptionStatus:
         upstream: the streams that a producer relays, and whose subscriptions are not `ok` there.
         blocked_by: the other streams of this database that hold earlier events of this one's keys.
         unserved: the destinations where its events wait without a dispatcher, each with whether it still has a route.
+        disputed: the settings that differ although they may be those of one service.
     """
 
     stream: str
@@ -136,12 +140,14 @@ class SubscriptionStatus:
     upstream: Sequence[str] = ()
     blocked_by: Sequence[str] = ()
     unserved: Mapping[str, bool] = field(default_factory=dict[str, bool], hash=False)
+    disputed: Sequence[str] = ()
 
     @property
     def advice(self) -> str:
         """What the state means and what to do, and any warning; empty for `ok` without one."""
         since = f" --since {_text(self.republish_since)}" if self.republish_since else ""
         values = {"stream": self.stream, "subscriber": self.subscriber, "since": since}
+        values["disputed"] = "; ".join(self.disputed)
         values |= {"upstream": ", ".join(self.upstream), "blocked_by": ", ".join(self.blocked_by)}
         parts = [] if self.state in {"missed", "unserved"} else [_ADVICE[self.state].format(**values)]
         for name, is_routed in () if self.is_stopped else self.unserved.items():

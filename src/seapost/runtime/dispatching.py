@@ -195,7 +195,7 @@ async def opened_dispatcher(
                 port = stack.enter_context(monitoring(host, settings.monitor.port, dispatcher.progress, obstacles))
                 if work.on_started is None:  # a supervisor logs its own address
                     logging.get_logger("seapost.monitor").info(LogEvent.SERVER_STARTED, address=base_url(host, port))
-        await start_intake(stack, settings)
+        await start_intake(stack, settings, tuple(work.destinations))
         if work.maintain or settings.maintenance.delete_after_days is not None:
             from seapost.runtime.maintenance import maintaining  # noqa: PLC0415 - loads archives and projections
 

@@ -35,8 +35,8 @@ async def publisher_opener(
     return open_publisher
 
 
-async def start_intake(stack: AsyncExitStack, settings: Settings) -> None:
-    """Run every subscription until `stack` is closed."""
+async def start_intake(stack: AsyncExitStack, settings: Settings, serves: tuple[str, ...] = ()) -> None:
+    """Run every subscription until `stack` is closed, in a process that serves these destinations."""
     for stream, given in settings.subscriptions.items():
         section = f"subscriptions.{stream}"
         keys = trusted_keys(f"{section}.public_key", given.public_key_files, given.public_keys)
@@ -50,6 +50,7 @@ async def start_intake(stack: AsyncExitStack, settings: Settings) -> None:
             batch_size=given.batch_size,
             backlog_max=given.backlog_max,
             gap_seconds=given.gap_seconds,
+            serves=serves,
         )
         pool = await _pool(stack, settings, given.role or settings.database.role, size=1)
         broker = open_broker(stream, given.url, given, ca_file=given.ca_file, section=section)

@@ -16,6 +16,7 @@ from seapost.store.arrays import ByteaArray, TextArray, TimestampArray, UuidArra
 from seapost.store.calls import call_async, records_async
 
 Connection = AsyncConnection[Any]
+Occasion = Literal["start", "run", "stop"]
 Progress = Literal["idle", "more", "full", "moved"]
 """`moved`: nothing was stored, and `resume` comes first."""
 
@@ -135,6 +136,14 @@ async def configure(
     return ambiguous
 
 
+async def report(
+    connection: Connection, stream: str, subscriber: str, lists: Sequence[Sequence[str]], occasion: Occasion
+) -> None:
+    """Record the destinations that a process serves, and its `event_types`, `destinations` and `producers`."""
+    arguments = (stream, subscriber, *map(TextArray, lists), occasion)
+    _ = await call_async(connection, "select seapost.stream_report_v1(%s, %s, %b, %b, %b, %b, %s)", arguments)
+
+
 async def resume(
     connection: Connection, stream: str, acknowledged: Mapping[str, int], *, is_reread: bool, anchor: str | None
 ) -> tuple[dict[str, int], str | None] | None:
@@ -216,10 +225,11 @@ async def dismiss(connection: Connection, stream: str, what: str, *, case: str, 
 async def subscriptions(connection: Connection) -> list[SubscriptionStatus]:
     """The state of every subscription of this database."""
     query = """
-        select stream, subscriber, exact_state as state, start_at, checked_at, lag, producers, silent_producers,
+        select stream, subscriber, start_at, checked_at, lag, producers, silent_producers,
             missing_events, missing_manifests, awaited, held, unlisted, unrouted_versions, rejected, republish_since,
             late, forked_keys, unheard_producers, ambiguous_types, is_stopped, missed, upstream, blocked_by,
-            unserved
+            unserved, disputed,
+            case when exact_state = 'ok' and disputed <> '{}' then 'disagreement' else exact_state end as state
         from seapost.stream_subscriptions order by stream"""
     return await records_async(connection, SubscriptionStatus, query)
 

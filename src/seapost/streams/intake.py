@@ -21,7 +21,7 @@ from seapost.model.streams import ambiguity, unknown_start
 from seapost.store import streams as store
 from seapost.store.streams import Batch, Progress
 from seapost.streams.messages import KIND, Reader
-from seapost.streams.session import Runner
+from seapost.streams.session import CALL_SECONDS, STOP_SECONDS, Runner
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.brokers.interface import Broker, BrokerUnavailable, Message, Received, Subscription
@@ -51,6 +51,8 @@ class IntakeOptions:
     batch_size: int
     backlog_max: int
     gap_seconds: float
+    serves: tuple[str, ...] = ()
+    """The destinations of this process."""
 
 
 class Intake:
@@ -76,6 +78,9 @@ class Intake:
             finally:
                 self._is_stopping = True
                 await self._runner.stop(task)
+                if self._is_registered:
+                    with suppress(Exception):  # its settings then count as running for a little longer
+                        await self._report("stop", STOP_SECONDS)
         finally:
             if self._subscription is not None:
                 await self._subscription.close()
@@ -98,6 +103,7 @@ class Intake:
     async def _step(self, subscription: Subscription, progress: Progress) -> Progress:
         if self._lag is None or time.monotonic() >= self._lag_due_at:
             self._lag, self._lag_due_at = await subscription.lag(), time.monotonic() + LAG_SECONDS
+            await self._report("run")
         if progress == "moved":
             return await self._resume(subscription)
         if progress != "idle":
@@ -156,8 +162,7 @@ class Intake:
             at = "beginning" if start is None else start - CLOCK_SKEW
             self._subscription = await self._broker.subscribe(self._options.subscriber, at)
         if not self._is_registered:
-            _ = await self._start(is_joined=True)
-            await self._configure()
+            await self._configure(await self._start(is_joined=True))
             if await self._take(Batch()) == "moved":
                 _ = await self._resume(self._subscription)
             await self._verify_again()
@@ -184,8 +189,18 @@ class Intake:
                 connection, given.stream, given.subscriber, given.start, given.gap_seconds, is_joined=is_joined
             )
 
-    async def _configure(self) -> None:
+    async def _report(self, occasion: store.Occasion, seconds_max: float = CALL_SECONDS) -> None:
         given = self._options
+        lists = [sorted(one) for one in (given.serves, given.event_types, given.destinations, given.producers)]
+        async with self._runner.session(seconds_max) as connection:
+            await store.report(connection, given.stream, given.subscriber, lists, occasion)
+
+    async def _configure(self, start: datetime | None) -> None:
+        given, asked = self._options, self._options.start
+        if start and asked != "now" and (asked == "beginning" or datetime.fromisoformat(asked) < start):
+            reason = f"start has no effect: this database takes the stream from {start.isoformat()}, its first start."
+            _LOG.warning(LogEvent.SUBSCRIPTION_AMBIGUOUS, stream=given.stream, reason=reason)
+        await self._report("start")
         async with self._runner.session() as connection:
             types = await store.configure(
                 connection, given.stream, given.event_types, given.destinations, given.producers

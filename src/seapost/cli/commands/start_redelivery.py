@@ -222,9 +222,7 @@ def _execute(jobs: Redelivery, kind: JobKind, selection: Selection, request: _Re
     for line in "".join(map(rendered, _describe(preview))).splitlines():
         output.note(line)
     if not request.is_confirmed:
-        output.note("Continue? [y/N]")
-        if sys.stdin.readline().strip().lower() not in {"y", "yes"}:
-            raise SeapostError("Not confirmed, so nothing was changed. In a script, pass --yes.")
+        confirm(output)
     key = f"{kind}-{uuid4().hex[:12]}" if request.key is None else request.key
     output.note(f"If this is interrupted: seapost redelivery resume {shlex.quote(key)}")
     with output.progress(kind, total=preview.total) as advance:
@@ -239,6 +237,13 @@ def _execute(jobs: Redelivery, kind: JobKind, selection: Selection, request: _Re
             )
         )
     return report(output, jobs, job)
+
+
+def confirm(output: Output, effect: str = "") -> None:
+    """Raise unless the operator agrees."""
+    output.note(f"{effect} Continue? [y/N]".lstrip())
+    if sys.stdin.readline().strip().lower() not in {"y", "yes"}:
+        raise SeapostError("Not confirmed, so nothing was changed. In a script, pass --yes.")
 
 
 def _describe(preview: RedeliveryPreview) -> list[str | Table]:

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 from enum import StrEnum
 from typing import Annotated, Final
 
 import typer
 
 from seapost.cli.commands.redelivery import AuthorizationOption
-from seapost.cli.commands.start_redelivery import CaseOption, DryRunOption, SinceOption, UntilOption, YesOption
-from seapost.model.errors import InvalidArgument, SeapostError, UnknownDelivery
+from seapost.cli.commands.start_redelivery import CaseOption, DryRunOption, SinceOption, UntilOption, YesOption, confirm
+from seapost.model.errors import InvalidArgument, UnknownDelivery
 from seapost.model.streams import SubscriptionStatus
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import (
@@ -45,6 +44,7 @@ class Problem(StrEnum):
     RESTORED = "restored"
     SILENT = "silent"
     STOPPED = "stopped"
+    DISAGREEMENT = "disagreement"
 
 
 @app.command()
@@ -163,7 +163,7 @@ def republish(
 
     if not (yes or dry_run):
         audience = subscriber or "every subscriber, because --subscriber names none"
-        _confirm(output, f"Up to {asyncio.run(run(None)).events} events will be published again for {audience}.")
+        confirm(output, f"Up to {asyncio.run(run(None)).events} events will be published again for {audience}.")
     with output.progress("republishing"):
         done = asyncio.run(run(None if dry_run else case))
     document = {"events": done.events, "manifests": done.manifests, "leftOut": dict(done.left_out)}
@@ -202,7 +202,8 @@ def dismiss(
     delivers them out of order. forked lets a restored producer's keys continue. rejected deletes the rejected messages.
     missed lets new routes go without their history. start goes on from now although the first start was earlier.
     restored accepts that a restore of both sides may have lost events. silent stops expecting heartbeats from producers
-    that are gone. stopped removes a subscription that has ended, with the events that it holds.
+    that are gone. stopped removes a subscription that has ended, with the events that it holds. disagreement forgets
+    those of the disagreeing settings that no process runs.
     """
     settings, output = load_settings(file=config, flags={("database", "dsn"): dsn}), Output(as_json=as_json)
 
@@ -213,13 +214,7 @@ def dismiss(
     if not yes:
         verb, state = ("delivers", "late") if what is Problem.ORDER else ("dismisses", what.value)
         also = " It drops the events that the subscription holds." if what is Problem.STOPPED else ""
-        _confirm(output, f"This {verb} all that `seapost stream status {stream}` reports as {state}.{also}")
+        confirm(output, f"This {verb} all that `seapost stream status {stream}` reports as {state}.{also}")
     count = asyncio.run(run())
     output.emit({"stream": stream, "what": what.value, "dismissed": count}, f"{count} dismissed.")
     return ExitCode.DONE
-
-
-def _confirm(output: Output, effect: str) -> None:
-    output.note(f"{effect} Continue? [y/N]")
-    if sys.stdin.readline().strip().lower() not in {"y", "yes"}:
-        raise SeapostError("Not confirmed, so nothing was changed. In a script, pass --yes.")

@@ -11,7 +11,11 @@ select s.stream, s.subscriber,
        array(select distinct k.name from seapost.stream_kinds as k
              where s.event_types is null and s.destinations is null and k.destinations && x.own
                and not k.destinations <@ x.own order by 1) as ambiguous_types,
-       z.state as exact_state, n.is_stopped, h.missed, x.upstream, b.blocked_by, u.unserved
+       z.state as exact_state, n.is_stopped, h.missed, x.upstream, b.blocked_by, u.unserved,
+       array(select distinct format('%s (%s) has event_types = %s and destinations = %s', w.subscriber,
+                 case when w.is_running then 'running' else 'stopped' end, to_json(w.event_types),
+                 to_json(w.destinations)) collate "default"
+             from seapost.stream_subscribers as w where w.stream = s.stream and w.is_disputed order by 1) as disputed
 from seapost.stream_subscription as s
 cross join lateral (
     select t.overdue, s.checked_at - s.grace as late, greatest(s.checked_at, s.paused_at) < t.overdue as is_stopped
@@ -43,7 +47,9 @@ cross join lateral (
            count(*) filter (where exists (select from seapost.stream_key as k where k.key_hash = f.key_hash)) as keys
     from seapost.stream_fork as f where f.stream = s.stream) as f
 cross join lateral (
-    select array(select unnest(s.producers) except select unnest(c.names) from seapost.stream_source as c
+    select array(select unnest(s.producers) union select unnest(w.producers) from seapost.stream_subscribers as w
+                 where w.stream = s.stream and w.is_running
+                 except select unnest(c.names) from seapost.stream_source as c
                  where c.stream = s.stream and c.heard_at is not null order by 1) as unheard,
            array(select distinct u.path ->> 0
                  from seapost.stream_source as c cross join jsonb_array_elements(c.upstream) as u (path)

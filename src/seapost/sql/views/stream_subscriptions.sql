@@ -3,11 +3,12 @@
 -- repair begins at the last linked one. `ambiguous_types` are taken from the stream only because this database both
 -- publishes them there and handles them. `state` has only the values of release 0.3.0, whose processes fail on others;
 -- it is `gap` where `exact_state` is a newer one. `unserved` has the destinations where events wait without a
--- dispatcher, each with whether it still has a route.
+-- dispatcher, each with whether it still has a route. `disputed` describes the subscribers' settings that disagree.
 create view seapost.stream_subscriptions as
 select * from seapost.stream_states_v1() as s (
     stream text collate "C", subscriber text collate "C", state text, start_at timestamptz, checked_at timestamptz,
     lag bigint, producers bigint, silent_producers bigint, missing_events bigint, missing_manifests bigint,
     awaited bigint, held bigint, unlisted bigint, unrouted_versions bigint, rejected bigint,
     republish_since timestamptz, late bigint, forked_keys bigint, unheard_producers text[], ambiguous_types text[],
-    exact_state text, is_stopped boolean, missed jsonb, upstream text[], blocked_by text[], unserved jsonb);
+    exact_state text, is_stopped boolean, missed jsonb, upstream text[], blocked_by text[], unserved jsonb,
+    disputed text[]);

@@ -5,6 +5,7 @@
 -- events, and `order` releases them. `forked` lets the keys of a restored producer go on with its new events. `missed`
 -- lets the present routes go without their history. `start` accepts the stored start in place of an unknown one.
 -- `restored` accepts that events may be lost which only the time since this database's backup knew of.
+-- `disagreement` forgets the disputed settings that no process runs.
 -- Locks: the advisory lock "intake"; the stream_subscription rows.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.stream_dismiss_v1(p_stream text, p_what text, p_case_id text, p_actor text)
@@ -25,9 +26,9 @@ begin
         raise exception using errcode = 'SP013', message = format('this database has no subscription to %s', p_stream);
     elsif (length(p_case_id) between 1 and 200
         and p_what in ('gaps', 'late', 'order', 'forked', 'rejected', 'missed', 'start', 'silent', 'stopped',
-            'restored')) is not true then
+            'restored', 'disagreement')) is not true then
         raise exception using errcode = 'SP013', message = 'the case must have 1 to 200 characters, and p_what must be '
-            'gaps, late, order, forked, rejected, missed, start, restored, silent or stopped';
+            'gaps, late, order, forked, rejected, missed, start, restored, disagreement, silent or stopped';
     end if;
     v_late := v_subscription.checked_at - v_subscription.grace;
     update seapost.stream_subscription as s set routes_digest = null;  -- every stream's blocked keys may go on
@@ -42,6 +43,11 @@ begin
         perform seapost.stream_settle(p_stream);
         delete from seapost.stream_skip as s where s.stream = p_stream and s.kind in (
             select m.kind from seapost.stream_missed as m where m.stream = p_stream and m.definition_id is null);
+    elsif p_what = 'disagreement' then
+        delete from seapost.stream_subscriber as w where w.stream = p_stream and (w.subscriber, w.serves, w.digest) in (
+            select d.subscriber, d.serves, d.digest from seapost.stream_subscribers as d
+            where d.stream = p_stream and d.is_disputed and not d.is_running);
+        get diagnostics v_count = row_count;
     elsif p_what = 'start' then
         update seapost.stream_start as b set is_unknown = false where b.stream = p_stream and b.is_unknown;
         get diagnostics v_count = row_count;

@@ -18,6 +18,7 @@ declare
     v_stream constant text := p_subscription.stream;
     v_link seapost.stream_link;
     v_for text;
+    v_is_own boolean;
     v_is_first boolean;
     v_needs_order boolean;
 begin
@@ -27,6 +28,7 @@ begin
         return false;
     end if;
     v_for := v_link.document ->> 'for';
+    v_is_own := v_for is null or v_for = any (seapost.stream_addressees(p_subscription));
     v_is_first := v_link.document @> '{"replayed": false}';  -- in the query, each event would decompress the document
     with listed as (
         insert into seapost.stream_event as e (
@@ -35,7 +37,7 @@ begin
             n.key_hash, v_link.chain_id, v_is_first
         from (select distinct on (1) (u.entry ->> 0)::uuid, concat(u.entry ->> 1, ' ', u.entry ->> 2), u.entry ->> 3
               from jsonb_array_elements(v_link.document -> 'events') as u (entry)
-              where v_for is null or v_for in ('*', p_subscription.subscriber)
+              where v_is_own
               order by 1) as n (event_id, kind, key_hash)
         where n.event_id >= p_first and seapost.stream_is_wanted(n.kind, p_names, p_ignored)
           and not seapost.outbox_is_known(n.event_id)
@@ -51,7 +53,7 @@ begin
     perform seapost.stream_pass_over(v_stream, v_link.chain_id, n.kind, v_link.recorded_at, v_link.recorded_at)
     from jsonb_array_elements(v_link.document -> 'events') as u (entry)
     cross join concat(u.entry ->> 1, ' ', u.entry ->> 2) as n (kind)
-    where coalesce(v_for, '*') in ('*', p_subscription.subscriber)
+    where v_is_own
       and not seapost.stream_is_wanted(n.kind, p_names, p_ignored) and (u.entry ->> 0)::uuid >= p_first
     group by n.kind;
     update seapost.stream_source as c set is_unordered = not c.is_unordered

@@ -21,7 +21,7 @@ declare
     v_own seapost.stream_link;
     v_before text;
 begin
-    if p_document ->> 'resentFor' <> p_subscription.subscriber then
+    if p_document ? 'resentFor' and p_document ->> 'resentFor' <> all (seapost.stream_addressees(p_subscription)) then
         return;
     end if;
     perform seapost.stream_confirm(p_subscription, p_document);

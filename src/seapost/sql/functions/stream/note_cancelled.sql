@@ -29,7 +29,7 @@ begin
     join seapost.delivery_set_member as m
       on m.event_type = l.type and m.mandatory and m.expected_receipt_type = 'PublishReceipt'
     join seapost.delivery_set_version as v on v.definition_id = m.definition_id and v.status = 'active'
-    join seapost.stream_subscription as s on s.stream = p_stream
+    join seapost.stream_filters as s on s.stream = p_stream
     where coalesce(m.destination = any (s.destinations), true)
       and coalesce(split_part(l.type, '@', 1) = any (s.event_types), true)
       and not exists (select from seapost.stream_chain as c where c.destination = m.destination and c.stream = p_stream)

@@ -1,7 +1,8 @@
 -- Purpose: appends stored events to the outbox, in the order of their places. An ordered event stays while an earlier
 -- one of its key is missing, has no route, or waits in another stream, and if stream_hold takes it. Returns `full` if a
 -- destination's backlog stopped it, `more` if another call would append more, and otherwise `idle`. An event that the
--- outbox refuses becomes a rejection. The destinations in `p_withheld` get none of the events.
+-- outbox refuses becomes a rejection. The destinations in `p_withheld` get none of the events. Unless it is
+-- null, stream_routes may withhold further ones from single types.
 -- Locks: those of stream_positions and outbox_append_prepared_v1; the caller holds the advisory lock "intake".
 -- Errors: SP001 no active delivery set.
 create or replace function seapost.stream_release(
@@ -30,6 +31,7 @@ declare
     v_capacity int;
     v_envelopes bytea[];
     v_new uuid[];
+    v_withheld jsonb;  -- by kind
 begin
     select array_agg(c.event_id order by c.place) filter (where not c.is_blocked and c.bytes <= 33554432),
         array_agg(c.event_id) filter (where c.is_blocked), array_agg(distinct c.kind),
@@ -64,7 +66,8 @@ begin
     v_ids := v_ids[:v_capacity];
     perform seapost.stream_refuse_cancelled(p_stream, v_ids);
     if v_kinds && p_ordered then
-        v_positions := (select jsonb_agg(p) from seapost.stream_positions(p_stream, v_ids, p_withheld) as p);
+        v_positions := (select jsonb_agg(p)
+                        from seapost.stream_positions(p_stream, v_ids, coalesce(p_withheld, '{}')) as p);
         perform seapost.stream_hold(p_stream, v_positions, p_horizon);
     end if;
     select array_agg(e.event_id order by e.place) filter (where e.place is not null),
@@ -79,7 +82,10 @@ begin
       and e.kind = any (array(select k.kind from seapost.stream_kinds as k where k.is_published))
       and not seapost.outbox_is_known(e.event_id)
     on conflict do nothing;
-    if p_withheld <> '{}' then
+    if p_withheld is not null then
+        select jsonb_object_agg(w.kind, w.names::text) into v_withheld
+        from (select r.kind, array_agg(r.destination order by r.destination) as names from seapost.stream_routes as r
+              where r.stream = p_stream and r.is_withheld group by r.kind) as w;
         v_new := array(select u.id from unnest(v_ids) as u (id) where not seapost.outbox_is_known(u.id));
     end if;
     begin
@@ -101,7 +107,9 @@ begin
         end loop;
     end;
     if v_new <> '{}' then
-        perform seapost.stream_withhold(p_stream, p_withheld, v_new);
+        perform seapost.stream_withhold(p_stream, (v_withheld ->> e.kind)::text[], array_agg(e.event_id))
+        from seapost.stream_event as e
+        where e.event_id = any (v_new) and e.stream || '' = p_stream and v_withheld ? e.kind group by e.kind;
     end if;
     with taken as (
         delete from seapost.stream_event as e where e.event_id = any (v_ids) and e.stream || '' = p_stream
@@ -110,7 +118,7 @@ begin
     select seapost.retention_moment(min(n.event_id::text collate "C")::uuid),
         seapost.retention_moment(max(n.event_id::text collate "C")::uuid), seapost.clock_now(),
         (select v.definition_id from seapost.delivery_set_version as v where v.status = 'active'), p_stream, n.kind,
-        p_withheld
+        coalesce(v_withheld ->> n.kind, '{}')::text[]
     from taken as n where n.event_id <> all (coalesce(v_refused, '{}')) group by n.kind
     on conflict (stream, kind, definition_id, withheld) do update
     set first_at = least(t.first_at, excluded.first_at), last_at = greatest(t.last_at, excluded.last_at),

@@ -15,10 +15,11 @@ declare
     v_chain constant uuid := p_document ->> 'chain';
     v_at constant timestamptz := p_document ->> 'at';
     v_after constant timestamptz := coalesce(p_document ->> 'previousAt', '-infinity');
+    v_names constant text[] := seapost.stream_addressees(p_subscription);
     v_period tstzmultirange;
     v_kinds text[];
 begin
-    if (v_after < v_at) is not true or p_document ->> 'resentFor' <> p_subscription.subscriber or exists (
+    if (v_after < v_at) is not true or p_document ->> 'resentFor' <> all (v_names) or exists (
         select from seapost.stream_link as l
         where l.manifest_id = (p_document ->> 'id')::uuid and l.stream || '' = v_stream and l.state <> 'linked') then
         return;
@@ -38,7 +39,7 @@ begin
     select n.event_id, v_at, seapost.clock_now(), v_stream, n.kind
     from jsonb_array_elements(p_document -> 'events') as u (entry)
     cross join lateral (select (u.entry ->> 0)::uuid, concat(u.entry ->> 1, ' ', u.entry ->> 2)) as n (event_id, kind)
-    where coalesce(p_document ->> 'for', '*') in ('*', p_subscription.subscriber)
+    where coalesce(p_document ->> 'for', '*') = any (v_names)
       and n.kind = any (v_kinds) and n.event_id >= p_first and not seapost.outbox_is_known(n.event_id)
       and not exists (select from seapost.stream_mark as m
                       where m.event_id = n.event_id and m.stream = v_stream and m.mark = 'skipped')

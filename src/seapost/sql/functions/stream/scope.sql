@@ -39,5 +39,6 @@ begin
         raise exception using errcode = 'SP013',
             message = format('subscriptions.%s.%s', p_subscription.stream, v_problem);
     end if;
-    return v_names;
+    return array(select distinct r.name from seapost.stream_routes as r where r.stream = p_subscription.stream
+                 order by 1);
 end $$;

@@ -22,7 +22,7 @@ declare
     v_horizon uuid;
     v_routes bytea;
     v_kinds record;
-    v_withheld text[] := '{}';
+    v_withheld text[];  -- from every type; null if no route is withheld
     v_manifest bytea;
     v_document jsonb;
     v_links int := 0;
@@ -52,9 +52,10 @@ begin
     elsif v_subscription.event_types is not null or v_subscription.destinations is not null then
         v_kinds.names := seapost.stream_scope(v_subscription);
     end if;
-    if v_subscription.destinations is not null then
-        v_withheld := array(select distinct r.destination from seapost.stream_routes as r
-                            where r.stream = p_stream and r.is_withheld order by 1);
+    if (v_subscription.event_types is not null or v_subscription.destinations is not null)
+       and exists (select from seapost.stream_routes as r where r.stream = p_stream and r.is_withheld) then
+        v_withheld := array(select r.destination from seapost.stream_routes as r where r.stream = p_stream
+                            group by 1 having bool_and(r.is_withheld) order by 1);
         v_kinds.ordered := array(
             select k.kind from seapost.stream_kinds as k
             where k.is_ordered and (not k.destinations && v_withheld or k.kind in (

@@ -12,7 +12,7 @@ set jit = off
 as $$
 declare
     v_streams constant text[] := array(
-        select s.stream from seapost.stream_subscription as s
+        select s.stream from seapost.stream_filters as s
         where s.stream <> p_stream and exists (
             select from seapost.stream_kinds as k
             where p_destination = any (k.destinations) and coalesce(p_destination = any (s.destinations), true)

@@ -1,0 +1,43 @@
+"""What a copy of a database owes, and its retirement (`functions/redelivery/retire_all_v1`)."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from datetime import datetime
+from typing import TYPE_CHECKING
+from uuid import UUID
+
+from seapost.store.calls import call_async
+
+if TYPE_CHECKING:
+    from seapost.store.delivery_set import Connection
+
+
+async def owed(connection: Connection) -> list[tuple[str, int]]:
+    """The number of unfinished and quarantined deliveries of each destination."""
+    query = """
+        select destination, count(*) from (
+            select destination from seapost.delivery_queue union all select destination from seapost.outbox_quarantine
+        ) as o group by 1 order by 1"""
+    return await call_async(connection, query)
+
+
+async def last_heartbeat(connection: Connection) -> datetime | None:
+    """None if no dispatcher counts as running."""
+    [(seen_at,)] = await call_async(connection, "select max(seen_at) from seapost.live_dispatchers")
+    return seen_at
+
+
+async def retire_all(
+    connection: Connection, next_ticks: Mapping[str, datetime], *, case: str, actor: str, authorization: UUID | None
+) -> int:
+    """Retire everything in one transaction, however long that takes, and return the number of deliveries."""
+    query = """
+        select seapost.redelivery_retire_all_v1(
+            %s::jsonb, %s, coalesce(%s::uuid, seapost.redelivery_authorize_v1(%s, %s, null, 60, %s)), %s)"""
+    arguments = (json.dumps(next_ticks, default=str), case, authorization, actor, case, actor, actor)
+    async with connection.transaction():
+        _ = await connection.execute("set local statement_timeout = 0")
+        [(count,)] = await call_async(connection, query, arguments)
+    return count
