@@ -8,6 +8,7 @@ READS_FOR_ALL = {"schema_versions"}
 DEFINITIONS = {"delivery_set_versions", "delivery_set_members", "delivery_set_copies", "route_declarations"}
 OPERATIONS = {
     "schedules",
+    "delivery_queue",
     "cancelled_events",
     "stream_held_keys",
     "stream_missing_events",
@@ -131,6 +132,7 @@ EXECUTE: dict[str, set[str]] = {
         "delivery_quarantine_v2",
         "delivery_quarantine_v3",
         "delivery_recover_v1",
+        "delivery_recover_v2",
         "delivery_renew_v1",
         "delivery_retire_v1",
         "delivery_retry_v1",
@@ -143,6 +145,7 @@ EXECUTE: dict[str, set[str]] = {
         "destination_endpoints_v1",
         "destination_waiting_since_v1",
         "destination_failure_v1",
+        "destination_lost_v1",
         "destination_gone_v1",
         "destination_running_v1",
         "destination_running_v2",
@@ -223,6 +226,7 @@ EXECUTE: dict[str, set[str]] = {
         "destination_endpoints_v1",
         "destination_waiting_since_v1",
         "destination_failure_v1",
+        "destination_lost_v1",
         "destination_running_v1",
         "destination_running_v2",
         "inbox_lookup_v1",
@@ -285,6 +289,7 @@ EXECUTE: dict[str, set[str]] = {
         "retention_status_v1",
     },
     "auditor": {
+        "delivery_set_declared_v1",
         "stream_states_v1",
         *(*PRODUCED, *COMPARISON, "completeness_envelopes_v1", "projection_unrouted_v1"),
         "delivery_set_differences_v1",
@@ -295,6 +300,7 @@ EXECUTE: dict[str, set[str]] = {
         "destination_endpoints_v1",
         "destination_waiting_since_v1",
         "destination_failure_v1",
+        "destination_lost_v1",
         "destination_running_v1",
         "destination_running_v2",
         "inbox_lookup_v1",

@@ -143,6 +143,7 @@ async def assemble_dispatcher(
             settings=settings,
             receipts=receipts,
             is_busy=lambda: any(receiving.is_busy for receiving in receivings),
+            on_stop=lambda: [receiving.log_running() for receiving in receivings],
         )
         if code is not None:
             await stack.enter_async_context(route_watch(pool, code))
