@@ -19,7 +19,7 @@ KERNEL = {
     "console": "db/console oceanway/*/test_console* orbit/e2e/test_console.py unit/console",
     "demo": "unit/cli",
     "dispatcher": f"{DELIVERY} db/operating operations unit/dispatcher",
-    "django": "conformance/test_django* e2e/test_django*",
+    "django": "conformance/test_django* django_tasks e2e/test_django*",
     "harness": "*/e2e/test_demo.py e2e/test_demo_flights.py oceanway/e2e unit/examples unit/harness",
     "inbox": f"{DELIVERY} race unit/inbox",
     "outbox": "conformance contract db/ordering db/outbox db/periodic race",

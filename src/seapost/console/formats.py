@@ -11,6 +11,7 @@ from decimal import Decimal
 from typing import Final
 
 from seapost.model.causes import advice_for, cause_of
+from seapost.model.task_names import task_name
 from seapost.telemetry.error_details import class_and_place
 
 MISSING: Final = "–"
@@ -67,5 +68,6 @@ def labelled(cells: str, headings: Sequence[str]) -> str:
 
 
 FILTERS: Final[Mapping[str, Callable[..., str | None]]] = {
-    one.__name__: one for one in (number, duration, timestamp, ago, pretty, visible, labelled, cause_of, advice_for)
+    one.__name__: one
+    for one in (number, duration, timestamp, ago, pretty, visible, labelled, cause_of, advice_for, task_name)
 }

@@ -5,8 +5,11 @@
 from __future__ import annotations
 
 import os
+import sys
+from collections.abc import Iterator
 from dataclasses import dataclass
 from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path
 
 from django.apps import apps
@@ -14,7 +17,7 @@ from django.conf import settings as django_settings
 from django.core import mail
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connections
-from django.utils.module_loading import module_has_submodule
+from django.utils.module_loading import import_string, module_has_submodule
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from seapost.adapters._django.routing import project_alias
@@ -22,7 +25,7 @@ from seapost.database.borrowed import dsn_from_parameters
 from seapost.inbox.inbox import Inbox
 from seapost.outbox.application import Application
 from seapost.projections.projection import Projection
-from seapost.runtime.settings import Settings, load_settings
+from seapost.runtime.settings import DEFAULT_FILE, FILE_VARIABLE, Settings, load_settings
 
 
 class Options(BaseModel):
@@ -58,7 +61,7 @@ def options() -> Options:
 
 
 def discover() -> Discovered:
-    """Import the `outbox` and `inbox` modules of the installed apps, and collect their applications and inboxes."""
+    """The applications and inboxes in the `outbox` and `inbox` modules of the installed apps, and those of `TASKS`."""
     found: dict[int, object] = {}
     for name in options().modules:
         for app in apps.get_app_configs():
@@ -68,10 +71,39 @@ def discover() -> Discovered:
                     if issubclass(type(member), Application | Inbox | Projection):
                         one = member.inbox if isinstance(member, Projection) else member
                         found[id(one)] = one
+    found |= {id(one): one for one in _task_queues()}
     return Discovered(
         tuple(one for one in found.values() if isinstance(one, Application)),
         tuple(one for one in found.values() if isinstance(one, Inbox)),
     )
+
+
+def _task_queues() -> Iterator[Application | Inbox]:
+    if find_spec("django.tasks") is None:
+        return
+    from seapost.django._task_queues import parts_of  # noqa: PLC0415 - needs Django 6.0
+    from seapost.django.tasks import SeapostBackend  # noqa: PLC0415
+
+    for alias, entry in django_settings.TASKS.items():
+        try:
+            backend = import_string(entry["BACKEND"])
+        except ImportError:  # Django's own check reports it
+            continue
+        if issubclass(backend, SeapostBackend):
+            yield from parts_of(alias)
+
+
+def config_file() -> Path | None:
+    """The settings file: in the working directory, `BASE_DIR`, beside `manage.py`, or above the settings module."""
+    named = options().config
+    if not named and (variable := os.environ.get(FILE_VARIABLE)):
+        return Path(variable)
+    folders = [Path(), Path(str(getattr(django_settings, "BASE_DIR", "")))]
+    folders += [Path(script).parent for script in sys.argv[:1] if Path(script).name == "manage.py"]
+    module = os.environ.get("DJANGO_SETTINGS_MODULE", "")
+    if file := getattr(sys.modules.get(module), "__file__", None):  # up to the directory that it is imported from
+        folders += Path(file).parents[: module.count(".") + 1 + file.endswith("__init__.py")]
+    return next(filter(Path.exists, (folder / (named or DEFAULT_FILE) for folder in folders)), named)
 
 
 def dsn() -> str:
@@ -95,7 +127,7 @@ def environment() -> dict[str, str]:
     names = ["DATABASE_DSN"]
     if is_testing():  # configured connection strings would lead out of the test database
         names += ["DATABASE_DIRECT_DSN", "CONSUMER_DSN", "CONSUMER_DIRECT_DSN"]
-    file = options().config
+    file = config_file()
     return {f"SEAPOST_{name}": dsn() for name in names} | ({"SEAPOST_CONFIG": str(file)} if file else {})
 
 

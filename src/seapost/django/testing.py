@@ -24,20 +24,19 @@ from seapost.inbox.inbox import Inbox
 from seapost.inbox.transaction import Open
 from seapost.model.errors import InvalidSetting
 from seapost.testing.databases import is_temporary
-from seapost.testing.drain import ATTEMPTS_MAX
 from seapost.testing.rolled_back import Lent, link_of
 
 
 def run_until_idle(
     *consumers: Inbox | testing.FakeConsumer,
-    attempts_max: int = ATTEMPTS_MAX,
+    attempts_max: int | None = None,
     advance: timedelta | Literal["tick"] | None = None,
 ) -> testing.Drained:
     """Deliver events until none is due. In a `TestCase`, handlers run inside the test's transaction.
 
     Args:
-        consumers: by default the project's inboxes. Other destinations are skipped.
-        attempts_max: maximum attempts per delivery in this call.
+        consumers: by default the project's inboxes and task queues. Other destinations are skipped.
+        attempts_max: maximum attempts per delivery in this call. By default 3, or the limit that its inbox declares.
         advance: first shorten these consumers' delays and retry waits by this much, and append the periodic events
             of that time. `"tick"` advances to the next of those.
 
@@ -61,6 +60,7 @@ def run_until_idle(
         attempts_max=attempts_max,
         receipts=merged_receipts([one.receipts for one in found.applications]),
         advance=advance,
+        config=project.config_file(),
     )
 
 

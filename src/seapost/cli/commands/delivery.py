@@ -13,6 +13,7 @@ from pydantic.alias_generators import to_camel
 
 from seapost.model.causes import advice_for, cause_of
 from seapost.model.deliveries import ALL_STATES, STATES, DeliveryFilter, DeliveryGroup, DeliverySummary, MessageGroup
+from seapost.model.task_names import task_name
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DestinationArgument, DsnOption, EventArgument, JsonOption
 from seapost.runtime.cli.output import Fields, Output, Table, inert
@@ -81,7 +82,7 @@ def list_deliveries(
         (
             one.destination,
             one.event_id,
-            one.event_type,
+            task_name(one.event_type, one.key) or one.event_type,
             one.state,
             one.attempts,
             one.since,

@@ -10,6 +10,7 @@ from typing import Annotated
 import typer
 from pydantic.alias_generators import to_camel
 
+from seapost.cli._task_counts import task_counts
 from seapost.cli.blocked_keys import blocked_document, blocked_table
 from seapost.cli.tenant_limits import limit_notes
 from seapost.model.causes import cause_of
@@ -53,7 +54,8 @@ def status(
         return ExitCode.DONE
     with output.progress("checking data consistency") if audit else output.quiet():
         report = asyncio.run(operator.status(*wanted, audit=audit))
-    output.emit(_document(report), *_blocks(report))
+    tasks = asyncio.run(task_counts(operator, report))
+    output.emit(_document(report, tasks), *_blocks(report, tasks))
     return ExitCode.CHECK_FAILED if report.defects else ExitCode.DONE
 
 
@@ -63,16 +65,18 @@ async def _watch(output: Output, operator: Operator, wanted: Sequence[str], ever
         if output.as_json or not output.is_terminal:
             while True:
                 report = await session.status(*wanted)
-                output.emit(_document(report), *_blocks(report), "")
+                tasks = await task_counts(session, report)
+                output.emit(_document(report, tasks), *_blocks(report, tasks), "")
                 await asyncio.sleep(every)
         with output.picture() as show:
             while True:
                 report = await session.status(*wanted)
-                show("".join(rendered(block) for block in _blocks(report)))
+                tasks = await task_counts(session, report)
+                show("".join(rendered(block) for block in _blocks(report, tasks)))
                 await asyncio.sleep(every)
 
 
-def _document(report: Status) -> dict[str, object]:
+def _document(report: Status, tasks: Sequence[Mapping[str, object]]) -> dict[str, object]:
     document: dict[str, object] = {
         "database": report.database,
         "at": report.at,
@@ -84,6 +88,7 @@ def _document(report: Status) -> dict[str, object]:
         "schedules": [one.to_json() for one in report.schedules],
         "routeDifferences": [one.to_json() for one in report.route_differences],
         "cancelledInLastDay": report.cancelled,
+        "tasks": tasks,
         "overdue": list(report.overdue),
         "projectionNotices": list(report.projection_notices),
         "destinations": [
@@ -190,8 +195,12 @@ def _table(rows: Sequence[Mapping[str, object]]) -> list[Block]:
     return ["", Table(columns, [[row[name] or None for name in columns] for row in rows])] if columns[1:] else []
 
 
-def _blocks(report: Status) -> list[Block]:
+def _blocks(report: Status, tasks: Sequence[Mapping[str, object]]) -> list[Block]:
     blocks = [_verdict(report), *_diagnoses(report), *_table([_counts(one) for one in report.destinations])]
+    rows = [
+        (one["task"], one["destination"], one["state"], f"{one['count']}{'+' * bool(one['isCapped'])}") for one in tasks
+    ]
+    blocks += ["", Table(("task", "destination", "state", "count"), rows)] if rows else []
     blocks += _running(report) + _held(report) + _streams(report) + _schedules(report)
     if report.cancelled:
         blocks += ["", f"events cancelled or replaced in the last 24 hours: {_count(report.cancelled)}"]

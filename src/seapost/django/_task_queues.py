@@ -1,0 +1,104 @@
+"""Makes the routes, inboxes and schedules of one entry of `TASKS`."""
+# pyright: basic
+# Django has no types of its own.
+
+from __future__ import annotations
+
+from functools import cache, partial
+from typing import Annotated, Final
+
+from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
+
+from seapost.adapters._django.routing import project_alias
+from seapost.adapters.django import DjangoTransactions
+from seapost.contracts.identifiers import NAME_LENGTH_MAX
+from seapost.django._task_events import call_of, name_of, queue_event
+from seapost.django._task_runs import declared, path_of, run
+from seapost.inbox.inbox import EFFECT_CONCURRENCY_MAX, HANDLER_TIMEOUT_SECONDS, TIMEOUT_SECONDS_MAX, Inbox
+from seapost.model.errors import InvalidSetting, SeapostError
+from seapost.model.task_names import DESTINATION_PREFIX
+from seapost.outbox.application import Application
+
+ATTEMPTS: Final = 10
+CONCURRENCY: Final = 4
+
+_Count = Annotated[int, Field(ge=1, le=EFFECT_CONCURRENCY_MAX)]
+_Seconds = Annotated[float, Field(gt=0, le=TIMEOUT_SECONDS_MAX)]
+
+
+class _Options(BaseModel):
+    """`OPTIONS`. A limit is one number, or numbers by queue."""
+
+    model_config = ConfigDict(extra="forbid", alias_generator=str.upper)
+
+    atomic_queues: list[str] = []
+    max_attempts: _Count | dict[str, _Count] = {}
+    concurrency: _Count | dict[str, _Count] = {}
+    timeout_seconds: _Seconds | dict[str, _Seconds] = {}
+    schedules: dict[str, str] = {}
+
+
+def stored_name(alias: str, queue: str) -> str:
+    """What stands for a queue in its event type and destination."""
+    return name_of(queue if alias == "default" else f"{alias}-{queue}")
+
+
+def parts_of(alias: str) -> tuple[Application | Inbox, ...]:
+    """The same objects for the same settings. Raises `ImproperlyConfigured`."""
+    entry, place = settings.TASKS[alias], f"TASKS[{alias!r}]"
+    queues = entry.get("QUEUES", ["default"])
+    if isinstance(queues, str) or not queues or len({*map(name_of, queues)}) < len({*queues}):
+        raise ImproperlyConfigured(f"{place}['QUEUES']: must list every queue, by names that differ in lower case.")
+    try:
+        options = _Options.model_validate(entry.get("OPTIONS", {}))
+    except ValidationError as error:
+        first = max(error.errors(), key=lambda one: len(one["loc"]))
+        raise ImproperlyConfigured(f"{place}['OPTIONS']{list(first['loc'][:1]) or ''}: {first['msg']}.") from None
+    for name, value in options.model_dump(by_alias=True, exclude={"schedules"}).items():
+        if isinstance(value, list | dict) and (unknown := {*value} - {*queues}):
+            raise ImproperlyConfigured(f"{place}['OPTIONS'][{name!r}]: {min(unknown)!r} is not in QUEUES.")
+    return _parts(alias, tuple(sorted({*queues})), options.model_dump_json(by_alias=True))
+
+
+@cache
+def _parts(alias: str, queues: tuple[str, ...], options_json: str) -> tuple[Application | Inbox, ...]:
+    options, application = _Options.model_validate_json(options_json), Application(name_of(f"django-tasks-{alias}"))
+    inboxes = [_inbox(application, alias, queue, options) for queue in queues]
+    for path, cron in options.schedules.items():
+        try:
+            _schedule(application, alias, path, cron)
+        except SeapostError as error:
+            raise ImproperlyConfigured(f"TASKS[{alias!r}]['OPTIONS']['SCHEDULES'][{path!r}]: {error}") from error
+    return application, *inboxes
+
+
+def _inbox(application: Application, alias: str, queue: str, options: _Options) -> Inbox:
+    def limit(given: float | dict, default: float) -> float:
+        return given.get(queue, default) if isinstance(given, dict) else given
+
+    name, concurrency = stored_name(alias, queue), int(limit(options.concurrency, CONCURRENCY))
+    seconds, is_atomic = limit(options.timeout_seconds, HANDLER_TIMEOUT_SECONDS), queue in options.atomic_queues
+    inbox = Inbox(
+        DESTINATION_PREFIX + name,
+        transactions=DjangoTransactions(project_alias(), threads=concurrency),
+        transaction_per_event=is_atomic,  # one task's failure must not repeat another
+        handler_timeout_seconds=seconds,
+        max_attempts=int(limit(options.max_attempts, ATTEMPTS)),
+    )
+    application.route(event := queue_event(name), inbox)
+    if is_atomic:
+        inbox.consumer(event)(partial(run, alias, queue))
+    else:
+        inbox.effect(event, concurrency=concurrency, timeout_seconds=seconds)(partial(run, alias, queue, None))
+    return inbox
+
+
+def _schedule(application: Application, alias: str, path: str, cron: str) -> None:
+    task = declared(":".join(path.rsplit(".", 1)))
+    if task.backend != alias:
+        raise InvalidSetting(f"The task belongs to the backend {task.backend!r}.")
+    call = call_of(stored_name(alias, task.queue_name), path_of(task), [], {})
+    name = name_of(path[1 - NAME_LENGTH_MAX :])
+    application.periodic(name, cron, call, timezone=settings.TIME_ZONE or "UTC", missed="latest")

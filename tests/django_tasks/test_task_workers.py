@@ -1,0 +1,95 @@
+"""Tasks on real workers."""
+
+import json
+import re
+import signal
+
+import pytest
+
+from tests.kit.eventually import eventually, eventually_row
+
+pytest.importorskip("django.tasks")
+
+SETTINGS = """
+OPTIONS = {"ATOMIC_QUEUES": ["once"], "CONCURRENCY": 2}
+BACKEND = "seapost.django.tasks.SeapostBackend"
+TASKS = {"default": {"BACKEND": BACKEND, "QUEUES": ["default", "once"], "OPTIONS": OPTIONS}}
+"""
+TASKS = """
+import os, threading
+from pathlib import Path
+from django.db import transaction
+from django.db.models import F
+from django.tasks import task
+from examples.django_shop.models import Invoice
+
+committed = threading.Lock()
+
+def hang(place):
+    if "DOOMED" in os.environ:
+        Path(place).touch()
+        threading.Event().wait()
+
+@task(queue_name="once")
+def count():
+    Invoice.objects.filter(pk="counter").update(cents=F("cents") + 1)
+    if committed.acquire(blocking=False):
+        transaction.on_commit(lambda: hang("hangs-after-commit"))
+    else:
+        hang("hangs-before-commit")
+
+@task
+def mail(number):
+    hang(f"hangs-in-mail-{number}")
+    Path(f"sent-{number}").touch()
+"""
+ENQUEUE = """
+from jobs.tasks import *
+Invoice.objects.create(pk="counter", cents=0)
+for number in range(40):
+    count.enqueue()
+    mail.enqueue(number)
+"""
+AFTER_THE_LEASES = """create or replace function seapost.clock_now() returns timestamptz language sql
+return clock_timestamp() + interval '61 seconds'"""
+ACKNOWLEDGED = "select 1 from seapost.outbox_deliveries where status = 'acknowledged' having count(*) = %s"
+
+
+def test_the_counter_is_exact_although_one_of_two_workers_is_killed(site):
+    """It dies with one increment committed but not acknowledged, another uncommitted, and two mails under way."""
+    site.write(SETTINGS, tasks=TASKS)
+    site.manage("migrate")
+    site.manage("shell", "-c", ENQUEUE)
+    connection = site.database.connect(autocommit=True)
+    with site.worker(DOOMED="1") as doomed:
+        eventually(lambda: len([*site.folder.glob("hangs-*")]) == 4, what="four running tasks", deadline_seconds=60)
+        with site.worker() as survivor:
+            survivor.logged("dispatcher.started")
+            doomed.signal(signal.SIGKILL)
+            doomed.finish()
+            connection.execute(AFTER_THE_LEASES)
+            eventually_row(connection, ACKNOWLEDGED, [80], deadline_seconds=120)
+    assert connection.execute("select cents from django_shop_invoice").fetchall() == [(40,)]
+    assert (len([*site.folder.glob("sent-*")]), len([*site.folder.glob("hangs-in-mail-*")])) == (40, 2)
+
+
+def test_a_new_task_needs_no_route_and_waits_for_a_worker_that_has_it(site):
+    """The old worker uses up none of its attempts. Meanwhile, the commands show it by name."""
+    settings = SETTINGS + "OPTIONS['MAX_ATTEMPTS'] = 1"
+    site.write(settings)
+    site.manage("migrate")
+    site.write(settings, tasks=TASKS + "if 'OLD' in os.environ: del count, mail")
+    site.manage("shell", "-c", ENQUEUE.replace("40", "1"))
+    assert re.search(r"jobs.tasks.count +tasks-once +pending +1\n", site.manage("seapost", "status"))
+    connection = site.database.connect(autocommit=True)
+    with site.worker(OLD="1") as old:
+        eventually_row(
+            connection, "select 1 from seapost.outbox_deliveries having min(attempt_count) > 1", deadline_seconds=60
+        )
+        old.signal(signal.SIGTERM)
+        old.finish()
+    listed = json.loads(site.manage("seapost", "status", "--json"))["tasks"]
+    assert {one["task"]: one["count"] for one in listed} == {"jobs.tasks.count": 1, "jobs.tasks.mail": 1}
+    assert "jobs.tasks.mail" in site.manage("seapost", "delivery", "list")
+    with site.worker():
+        eventually_row(connection, ACKNOWLEDGED, [2], deadline_seconds=60)
