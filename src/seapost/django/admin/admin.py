@@ -1,0 +1,157 @@
+"""The list of unfinished deliveries, one delivery's attempts, and the actions Retry and Retire."""
+# pyright: basic
+# Django has no types of its own.
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Callable
+from dataclasses import asdict
+from typing import Any, Final, TypeAlias
+from uuid import UUID, uuid4
+
+from asgiref.sync import async_to_sync
+from django.contrib import admin, messages
+from django.core.exceptions import PermissionDenied
+from django.http import HttpResponse, HttpResponseRedirect
+from django.template.response import TemplateResponse
+from django.urls import path
+from psycopg.errors import InsufficientPrivilege
+
+from seapost.django import project
+from seapost.django._task_events import unpacked
+from seapost.django.admin.models import Delivery
+from seapost.model.causes import cause_of
+from seapost.model.deliveries import STATES, DeliveryFilter
+from seapost.model.errors import SeapostError
+from seapost.model.redelivery import RedeliveryOptions, Selection
+from seapost.model.task_names import task_name
+from seapost.runtime import Operator
+from seapost.runtime.masking import masked
+from seapost.runtime.operator.arguments import check_uuid
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.error_details import class_and_place
+from seapost.telemetry.logging import get_logger
+
+__all__ = ["DeliveryAdmin"]
+
+_Request: TypeAlias = Any  # middleware adds `user`
+_FILTERS: Final = {
+    "all": STATES,
+    "quarantined": ("quarantined",),
+    "failing": ("retrying",),
+    "running": ("running",),
+    "waiting": ("pending", "scheduled", "blocked"),
+}
+_log = get_logger("seapost.console")
+
+
+@admin.register(Delivery)
+class DeliveryAdmin(admin.ModelAdmin):
+    """Replaces all of Django's model pages."""
+
+    def has_add_permission(self, *_: object, **__: object) -> bool:  # pyright: ignore[reportIncompatibleMethodOverride]
+        """Not even a superuser edits a delivery."""
+        return False
+
+    has_change_permission = has_delete_permission = has_add_permission  # pyright: ignore[reportAssignmentType]
+
+    def get_urls(self) -> list[Any]:
+        """The admin's menu links to the first name."""
+        return [
+            path("", self._view(self._list), name="seapost_admin_delivery_changelist"),
+            path("<str:destination>/<uuid:event_id>/", self._view(self._show)),
+        ]
+
+    def _view(self, page: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
+        def view(request: _Request, **arguments: object) -> HttpResponse:
+            if not _may(request, "view_delivery"):
+                raise PermissionDenied
+            operator = Operator(settings=project.settings(), actor=str(request.user.get_username()))
+            try:
+                return page(request, operator, **arguments)
+            except InsufficientPrivilege:
+                messages.error(request, "The site's database login needs the role seapost_operator.")
+            except SeapostError as error:
+                messages.error(request, str(error))
+            return self._render(request, "base", status=400, title="The request failed")
+
+        return self.admin_site.admin_view(view)
+
+    def _render(self, request: _Request, name: str, status: int = 200, **context: object) -> HttpResponse:
+        request.current_app = self.admin_site.name
+        context |= self.admin_site.each_context(request)
+        context["actions"] = [action for action in ("retry", "retire") if _may(request, f"{action}_delivery")]
+        return TemplateResponse(request, f"seapost_admin/{name}.html", context, status=status)
+
+    def _list(self, request: _Request, operator: Operator) -> HttpResponse:
+        if request.method == "POST":
+            return self._act(request, operator)
+        state, destination = request.GET.get("state", "all"), request.GET.get("destination", "")
+        where = DeliveryFilter(states=_FILTERS.get(state, [state]), destination=destination or None)
+        page = async_to_sync(operator.deliveries)(where, limit=100, cursor=request.GET.get("cursor"), messages=True)
+        rows = [
+            (one, task_name(one.event_type, one.key) or one.event_type, _error(request, one.error_message, one.cause))
+            for one in page.items
+        ]
+        filters = {"states": list(_FILTERS), "state": state, "destination": destination}
+        return self._render(request, "list", title="Unfinished deliveries", rows=rows, next=page.next, **filters)
+
+    def _show(self, request: _Request, operator: Operator, destination: str, event_id: UUID) -> HttpResponse:
+        found = async_to_sync(operator.delivery)(event_id, destination, messages=True)
+        event, payload, attempts = async_to_sync(operator.event)(event_id).event, None, []
+        task, stored = task_name(event.event_type, event.aggregate_kind), json.loads(event.event_envelope)["payload"]
+        if _may(request, "view_payload"):
+            fields = masked(unpacked(stored) if task else stored, operator.settings.display.masked_fields)
+            payload = json.dumps(fields, indent=2, ensure_ascii=False)
+            _log.info(LogEvent.PAYLOAD_VIEWED, actor=operator.actor, event_id=event_id)
+        for one in reversed(found.attempts):
+            error = _error(request, one.error_message, cause_of(one.normalized_error_code, one.sanitized_error_ref))
+            attempts.append(asdict(one) | {"error_message": error, "error_traceback": payload and one.error_traceback})
+        title = task or event.event_type
+        return self._render(request, "show", title=title, delivery=found.delivery, attempts=attempts, payload=payload)
+
+    def _act(self, request: _Request, operator: Operator) -> HttpResponse:
+        action, ticked = "retire" if "retire" in request.POST else "retry", request.POST.getlist("delivery")
+        if not _may(request, f"{action}_delivery"):
+            raise PermissionDenied
+        selected: defaultdict[str, list[UUID]] = defaultdict(list)
+        for destination, _, event_id in (one.partition("/") for one in ticked):
+            selected[destination].append(check_uuid(event_id))
+        case = "admin retry" if action == "retry" else request.POST.get("reason", "").strip()
+        if not selected:
+            messages.warning(request, "Select at least one delivery.")
+        elif not case:
+            return self._render(request, "retire", title="Retire deliveries", ticked=ticked)
+        for destination, event_ids in selected.items():
+            messages.add_message(request, *async_to_sync(_change)(operator, action, destination, event_ids, case))
+        return HttpResponseRedirect(request.get_full_path())
+
+
+async def _change(operator: Operator, action: str, destination: str, ids: list[UUID], case: str) -> tuple[int, str]:
+    """Returns the level and text of a message. The job comes first, so that nothing has changed if it is refused."""
+    jobs, count, doubtful, is_retry = operator.redelivery, 0, None, action == "retry"
+    preview = await jobs.preview(
+        "redeliver" if is_retry else "retire", Selection(destination=destination, event_ids=ids)
+    )
+    if preview.total:
+        job = await jobs.run(preview, key=f"admin-{uuid4()}", case=case, options=RedeliveryOptions(wait_seconds=5))
+        count, doubtful = job.processed, await jobs.unanswered(job)
+    if is_retry and count < len(ids):
+        count += await operator.retry_now(destination, ids)
+    text = f"In {destination}: {count} of {len(ids)} {'queued for another attempt' if is_retry else 'retired'}."
+    if count < len(ids):
+        text += f" The others are {'scheduled, already due, ' * is_retry}running or finished."
+    if doubtful:
+        text += f" An earlier attempt at {doubtful.count} of them may have taken effect."
+    return messages.WARNING if doubtful or count < len(ids) else messages.SUCCESS, text
+
+
+def _may(request: _Request, permission: str) -> bool:
+    return request.user.has_perm(f"seapost_admin.{permission}")
+
+
+def _error(request: _Request, text: str | None, cause: str | None) -> str:
+    """A message can quote the payload."""
+    return (text if _may(request, "view_payload") else class_and_place(text, cause)) or cause or ""
