@@ -78,6 +78,8 @@ nav:
       - basics/test.md
       - basics/deploy.md
   - guides/fastapi.md
+  - guides/flask.md
+  - guides/sqlalchemy.md
   - guides/django.md
   - guides/slow-work.md
   - guides/scheduling.md
@@ -134,6 +136,7 @@ nav:
   - Reference:
       - Python API: reference/python.md
       - reference/events.md
+      - Django: reference/django.md
       - CLI: reference/cli.md
       - Settings: reference/settings.md
       - SQL: reference/sql-functions.md
