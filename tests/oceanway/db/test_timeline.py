@@ -12,12 +12,12 @@ import pytest
 from psycopg import Connection
 
 from oceanway.contracts.errors import InvalidArgument
-from oceanway.operations.fold import fold, view_of
 from oceanway.operations.queries import OPERATIONS_MAX, Audience, IdentifierKind, find
 from seapost.testing.databases import TestDatabase
 from tests.oceanway.kit.operations import Life, Told
 from tests.oceanway.kit.operations_cases import BillingPeer
 from tests.oceanway.kit.operations_direct import Direct
+from tests.oceanway.kit.operations_fold import fold, view_of
 
 SEEDS = (21, 22, 23)
 
