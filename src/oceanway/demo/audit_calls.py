@@ -18,6 +18,7 @@ from oceanway.demo.staging import account_id
 _CALLS: Final = """
 select c.call_id, c.account, c.reserved, c.outcome, w.run_id
 from api.call as c left join api.spending_window as w using (window_id)"""
+_WINDOWS: Final = "select run_id, account from api.spending_window"
 _RUNS: Final = """
 select r.run_id, r.billing_account_id, coalesce(sum(e.amount) filter (where e.kind in ('settle', 'exposure')), 0)
 from billing.reservation as r join api.run using (run_id) join billing.ledger_entry as e using (billing_reservation_id)
@@ -49,5 +50,8 @@ def defects(
     for (window, account), amount in owed.items():
         if (charged := unexplained.pop(window, None)) != (account, amount):
             yield "unbalanced", f"{window}: the ledger has {charged}, but the calls of {account} cost {amount}"
+    for window, account in billing.execute(_WINDOWS):
+        if unexplained.get(window) == (account, 0):  # corrections have moved all of its calls to later windows
+            del unexplained[window]
     for run_id in (*calls, *unexplained):
         yield "doubled", f"unexpected call or window {run_id}"

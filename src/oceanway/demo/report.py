@@ -78,6 +78,7 @@ class Standing:
     acknowledged: int = 0
     under_way: int = 0
     works: int = 0
+    opened: int = 0  # prices, accounts and deposits, which come before the first run
 
 
 class View(LiveProgress):

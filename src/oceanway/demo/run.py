@@ -209,9 +209,11 @@ class _Day:
             acknowledged=sum(one.acknowledged for one in flows),
             under_way=sum(one.under_way for one in flows),
             works=sum(one.waiting for one in self._works()),
+            opened=store_platform.opened(self._observers[Database.BILLING]),
         )
         took = time.monotonic() - now
-        self._look_at = now + max(POLL_SECONDS, took / POLL_SHARE_MAX)
+        # After one slow query, the pause must not itself look like a standstill.
+        self._look_at = now + min(max(POLL_SECONDS, took / POLL_SHARE_MAX), STANDSTILL_SECONDS_MAX / 5)
         return self._standing
 
     def _works(self) -> list[store_platform.Works]:

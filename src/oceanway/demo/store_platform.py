@@ -23,6 +23,8 @@ select (select count(*) from api.call where outcome is not null) + (
     select count(*) from billing.reservation as r
     where r.state = 'finalized' and not exists (select from api.call as c where c.call_id = r.run_id)
       and not exists (select from api.spending_window as w where w.run_id = r.run_id))"""
+_OPENED: Final = """
+select (select count(*) from billing.price) + (select count(*) from billing.account) + count(*) from billing.deposit"""
 _LEASES: Final = "select count(*) from seapost.delivery_lease where destination = any(%s)"
 
 _METERING_WORKS: Final = """
@@ -110,6 +112,11 @@ def finalized(connection: Connection[Any]) -> int:
     """Runs and calls that have a bill, in Billing's database."""
     row = connection.execute(_FINALIZED).fetchone()
     return 0 if row is None else int(row[0])
+
+
+def opened(connection: Connection[Any]) -> int:
+    """Prices, accounts and deposits, in Billing's database."""
+    return connection.execute(_OPENED).fetchall()[0][0]
 
 
 def leased(connection: Connection[Any], destinations: list[str]) -> int:

@@ -111,7 +111,9 @@ class Pipeline:
         total = 0
         for database, destinations in DISPATCHED.items():
             context = drain.drain_context(self._outboxes[database], receipts())
-            total += await _until_idle([drain.Line(context, one, self._receivers[one].receive) for one in destinations])
+            limits = drain.ATTEMPTS_MAX, None
+            lines = [drain.Line(context, one, self._receivers[one].receive, *limits) for one in destinations]
+            total += await _until_idle(lines)
         return total
 
     async def _receiving(self, inbox: Inbox) -> Receiving:
