@@ -100,6 +100,38 @@ async def refusals(check, proxy):
     check.expect("refused calls at the provider", len(check.provider.served[0]), before)
 
 
+async def outage(check, client):
+    """The provider fails in every way short of an error status. Afterwards no account needs an operator."""
+    funds = check.paid["patient"] = check.funds["patient"] = 3 * THIN
+    await check.books.top_up("patient", funds, reference="patient")
+    await check.mix(client, calls.OUTAGE, is_calm=False, accounts=["patient"])
+    await check.mix(client, check.random.sample(calls.OUTAGE, 10), is_calm=False)
+    for account in ("patient", "acme", "globex"):
+        check.expect(f"a call of {account} after the outage", await check.call(client, CHAT, account), 200)
+    await check.reported()
+    listed = await check.runs(state="expired")
+    kept = [(check.made[int(one.tags["key_alias"])], one.error) for one in listed if "unanswered:" not in one.error]
+    check.expect("attempts of the outage that count as served", kept, [])
+    held = sum(one.reserved for one in listed if one.account == "patient")
+    check.expect("the outage's holds exceed the funds", held > funds, wanted=True)
+    check.expect("held after the outage", (await check.books.account("patient")).reserved, 0)
+    answered = {one.price_book for one in await check.runs(account="patient") if one.total}
+    check.expect("the fallback is billed", answered, {"spare", "gpt"})
+    check.expect("status after the outage", (await check.command("status"))[0], 0)
+    say(f"an outage left {len(listed)} unanswered attempts")
+
+
+async def broken_streams(check):
+    """What the caller received keeps its hold. A broken stream has the provider's ID and its counts so far."""
+    await check.reported()
+    for one in await check.runs(state="expired"):
+        _, kind = check.made[int(one.tags["key_alias"])]
+        counts = "input_tokens=.*" if kind.model == "claude" else ""
+        wanted = {"cut": f"no_count: .*{counts}; response (chatcmpl-|resp_|msg_)", "uncounted": "no_count"}
+        if not re.match(wanted.get(kind.fate, ""), one.error):
+            check.faults.append(f"{kind} is listed as {one.error}")
+
+
 async def own_calls(check, proxy, client):
     """The judge has no price and blocks an answer, which is billed. A later price book replaces none in use."""
     check.expect("a judged call", await check.call(client, calls.Kind("chat", "judged", "ok")), 422)
@@ -122,11 +154,15 @@ async def reviews(check):
     check.expect(
         "status", (code, {one["id"] for one in found}), (7, {one.id for one in await check.runs(state="expired")})
     )
-    check.expect("causes", {one["cause"] for one in found} - {"expired"}, {"no_count", "unpriced", "other_model"})
+    check.expect(
+        "causes", {one["cause"] for one in found} - {"expired", "unanswered"}, {"no_count", "unpriced", "other_model"}
+    )
     thin = [one for one in found if one["account"] == "thin"]
     check.expect("a waiver", (await check.command("review", thin[0]["id"], "--waive"))[0], 0)
     held = sum(Decimal(one["held"]) for one in thin[1:])
     check.expect("funds after a waiver", (await check.books.account("thin")).available, THIN - held)
+    check.expect("a waiver in bulk", (await check.command("review", "--account=thin", "--waive", "--yes"))[0], 0)
+    check.expect("funds after that", (await check.books.account("thin")).available, THIN)
 
 
 async def until(check, count):
@@ -230,7 +266,9 @@ async def run(check, count):
     await proxy.start()
     client = client_of(proxy)
     await refusals(check, proxy)
+    await outage(check, client)
     await check.mix(client, calls.PLAIN + calls.ODD, is_calm=True)
+    await broken_streams(check)
     await own_calls(check, proxy, client)
     await exhaust(check, client)
     await kills(check, proxy, client, count - len(check.made))

@@ -5,7 +5,7 @@ from typing import NamedTuple
 import httpx
 import openai
 
-REVIEWED = {"uncounted", "cut", "unpriced", "unfinished", "slow", "substituted"}
+REVIEWED = {"uncounted", "cut", "unpriced", "unfinished", "slow", "substituted", "hung", "reset", "dropped"}
 """The fates that leave an attempt without usage that can be billed."""
 
 
@@ -43,7 +43,13 @@ ODD = [
     *(Kind("chat", model, "ok", stream) for model in ("mixed", "mirrored") for stream in (False, True, True, True)),
     *(Kind("chat", "routed", "substituted", stream) for stream in (False, True)),
 ]
+OUTAGE = [
+    Kind(*pair, fate, stream)
+    for pair in (*_PAIRS, ("chat", "flaky"), ("responses", "flaky"))
+    for fate, stream in (("hung", False), ("hung", True), ("reset", False), ("reset", True), ("dropped", True))
+]
 _EXTRAS = {
+    "hung": {"timeout": 1.5},
     "cached": {"cache": {"use-cache": True}},
     "slow": {"timeout": 0.3},
     "evasive": {

@@ -63,7 +63,7 @@ class Check:
         for name, prices in oracle.PRICES.items():
             units = dict(zip(("input_tokens", "cached_input_tokens", "output_tokens"), prices, strict=False))
             await self.books.publish_prices(name, units, per=10**6)
-        for account in ("acme", "globex", "bystander", "empty", "direct", "capped", "thin"):
+        for account in ("acme", "globex", "bystander", "empty", "direct", "capped", "thin", "patient"):
             await self.books.create_account(account, "USD")
 
     async def call(self, client, kind, account="acme"):
@@ -90,14 +90,18 @@ class Check:
 
         await asyncio.gather(*(caller() for _ in range(CALLERS)))
 
-    async def audit(self):
-        """Wait until nothing is open or spooled, and compare."""
+    async def reported(self):
+        """Wait until nothing is open or spooled."""
         spool, deadline = self.directory / ".oceanway/litellm", time.monotonic() + HOLD_SECONDS + 40
         while (await self.books.list_runs(state="open")).runs or any(spool.glob("*.json")):
             if time.monotonic() > deadline:
                 self.faults.append("calls are still open or spooled")
                 break
             await asyncio.sleep(0.5)
+
+    async def audit(self):
+        """Compare the books with what the provider served."""
+        await self.reported()
         runs = [run for run in await self.runs() if run.account != "direct"]
         listed = {run.id for run in await self.runs(state="expired")}
         self.faults += oracle.compare(self.made, self.provider.served, runs, listed, self.excused)

@@ -50,6 +50,8 @@ class Provider:
         is_first = self.tries[number] == 1
         if fate == "error" or (fate == "retry" and is_first) or (fate == "fallback" and body["model"] != "spare"):
             return web.json_response({"error": {"message": "overloaded", "type": "server_error"}}, status=500)
+        if fate in {"hung", "reset", "dropped"} and body["model"] != "spare":
+            return await self._fail(request, write, body, fate)
         draw = self._random.randint
         counts = (draw(1, 900), 0, 0) if write is _embedding else (draw(1, 900), draw(0, 1) * 128, draw(2, 50))
         served = Served(body.get("models", [body["model"]])[0], *counts)
@@ -66,12 +68,24 @@ class Provider:
             whole["choices"][0]["message"]["content"] = '{"overall_score": 0}'
         if fate == "unfinished":
             del events[-2]["usage"]
-        if fate == "slow":
-            await asyncio.sleep(1)
+        await asyncio.sleep(1 if fate == "slow" else 0)
         if not body.get("stream"):
             return web.json_response(whole)
         end = b"data: [DONE]\n\n" if write is _chat else b""
         return await self._stream(request, events, end, fate if is_first else "ok")
+
+    async def _fail(self, request, write, body, fate):
+        """An outage: no answer in time, a lost connection, or a stream that breaks before its first word."""
+        response = web.StreamResponse(headers={"content-type": "text/event-stream"})
+        if fate == "dropped":
+            first = write(Served(body["model"], 9, 0, 1), body, has_count=True)[1][0]
+            for choice in first.get("choices", ()):
+                choice["delta"]["content"] = ""
+            response = await self._stream(request, [first], b"", fate)
+        await asyncio.sleep(2 if fate == "hung" else 0.05)
+        if request.transport:
+            request.transport.abort()
+        return response
 
     def _other(self, path):
         if path == "/v1/moderations":

@@ -3,11 +3,27 @@
 from __future__ import annotations
 
 import re
+from datetime import UTC
+from typing import Final
 
 from oceanway.api.store import Row, Session
 from oceanway.billing import admission as billing
-from oceanway.client.models.accounts import Account, Case, Credit, Entry, LowBalance, NewAccount, Refund, TopUp, Void
+from oceanway.client.models.accounts import (
+    Account,
+    Case,
+    CashMovement,
+    CashPage,
+    Credit,
+    Entry,
+    LowBalance,
+    NewAccount,
+    Refund,
+    TopUp,
+    Void,
+)
 from oceanway.contracts.errors import NotFound
+
+CASH_ACCOUNTS_MAX: Final = 200
 
 
 def create_account(session: Session, new: NewAccount) -> Account:
@@ -70,14 +86,24 @@ def list_entries(session: Session, account: str, offset: int, limit: int) -> lis
     """A page of an account's funding entries, in the order of posting."""
     read_account(session, account)
     rows = session.call("account_entries_v1", session.stored(account), offset, limit)
-    return [_entry(session, row) for row in rows]
+    return [Entry(**_entry(session, row)) for row in rows]
 
 
-def _entry(session: Session, row: Row) -> Entry:
+def list_cash(session: Session, period: str, after: str) -> CashPage:
+    """The cash entries on a month's statements, for the next accounts."""
+    accounts, movements = list_accounts(session, after, CASH_ACCOUNTS_MAX), list[CashMovement]()
+    for one in accounts:
+        for row in session.call("period_cash_v1", session.tenant, session.stored(one.id), period):
+            row["occurred_at"] = row["occurred_at"].astimezone(UTC)
+            movements.append(CashMovement(account=one.id, currency=one.currency, **_entry(session, row)))
+    return CashPage(movements=movements, next=accounts[-1].id if len(accounts) == CASH_ACCOUNTS_MAX else None)
+
+
+def _entry(session: Session, row: Row) -> Row:
     # The references that api.account_take_back and api.payment_follow write.
     if found := re.fullmatch(r"\|((?:chargeback|refund)(?:_reversed)?|discount)\|(.+)", row["reference"] or ""):
         row["reason"], row["reference"] = found.groups()
-    return Entry(**session.shown(row, *(name for name in ("reference", "origin") if row[name])))
+    return session.shown(row, *(name for name in ("reference", "origin") if row[name]))
 
 
 def list_cases(session: Session, offset: int, limit: int) -> list[Case]:

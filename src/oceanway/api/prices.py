@@ -17,7 +17,7 @@ from oceanway.contracts.errors import InvalidValue, NotFound
 from oceanway.contracts.usage import ALL_COUNTS, SYNONYMS, TOP_LEVEL, rules_needed
 
 
-def publish_prices(session: Session, new: NewPriceBook) -> PriceBook:
+def publish_prices(session: Session, new: NewPriceBook, *, is_imported: bool = False) -> PriceBook:
     """Publish a version of a price book, or confirm an identical one."""
     name = session.stored(new.name)
     rules_min = ALL_COUNTS if tiers.tiered_units(new.prices) or new.context_tokens else TOP_LEVEL
@@ -30,6 +30,8 @@ def publish_prices(session: Session, new: NewPriceBook) -> PriceBook:
     (row,) = session.call("price_book_publish_v3", session.tenant, name, new.version, *terms)
     for unit, price in prices.items():
         billing.enter_price(session.connection, billing.PriceKey(name, new.version, unit, new.currency), price)
+    if is_imported:
+        session.call("price_book_mark_v1", name, new.version)
     return _shown(session, row)
 
 
@@ -65,9 +67,12 @@ def _choose(name: str, versions: list[PriceBook], version: str | None, at: datet
     raise NotFound(f"price_book: {name} has no prices before {start}; publish earlier ones, or name a version")
 
 
-def list_price_books(session: Session, offset: int, limit: int | None, name: str | None = None) -> list[PriceBook]:
+def list_price_books(
+    session: Session, offset: int, limit: int | None, name: str | None = None, *, only_own: bool = False
+) -> list[PriceBook]:
     """A page of the versions of all price books or of one, in order of publication."""
-    rows = session.call("price_book_list_v3", session.tenant, name and session.stored(name), offset, limit)
+    function = "price_book_list_own_v1" if only_own else "price_book_list_v3"
+    rows = session.call(function, session.tenant, name and session.stored(name), offset, limit)
     return [_shown(session, row) for row in rows]
 
 

@@ -1,9 +1,10 @@
-"""Calls that were served but could not be billed. Each keeps its hold until an operator bills or waives it."""
+"""Calls that could not be billed. One that was served keeps its hold until an operator bills or waives it."""
 
 from __future__ import annotations
 
 import json
-from typing import Any
+from datetime import datetime
+from typing import Any, NamedTuple
 
 from psycopg import Connection
 
@@ -17,6 +18,16 @@ from oceanway.contracts import money
 from oceanway.contracts.errors import InvalidArgument, InvalidValue, OwnerConflict
 
 
+class Filter(NamedTuple):
+    """Which calls in review to read. `account` is the stored name, and `end` is excluded."""
+
+    tenant: str | None = None
+    cause: str | None = None
+    account: str | None = None
+    start: datetime | None = None
+    end: datetime | None = None
+
+
 def open_review(session: Session, run_id: str, new: NewReview) -> Run:
     """Close a call as expired, and store why."""
     runs.read_run(session, run_id)  # raises for an unknown run
@@ -25,9 +36,13 @@ def open_review(session: Session, run_id: str, new: NewReview) -> Run:
     return runs.read_run(session, run_id)
 
 
-def undecided(connection: Connection[Any], offset: int, limit: int) -> tuple[list[Row], int]:
-    """A page of all tenants' calls in review, and their number."""
-    rows = call(connection, "review_list_v1", None, offset, limit)
+def undecided(
+    connection: Connection[Any], offset: int, limit: int, only: Filter | None = None
+) -> tuple[list[Row], int]:
+    """A page of the calls in review, unanswered ones last, and their number. Each row has the number `served` too."""
+    if only and only.start and only.end and only.end <= only.start:
+        raise InvalidValue("end", "must be later than start")
+    rows = call(connection, "review_select_v1", offset, limit, *only or ())
     found = [Names(row["tenant"]).shown(row, "id", "account", "price_book") for row in rows]
     return [row | {"held": money.text(row["held"])} for row in found], rows[0]["total"] if rows else 0
 
@@ -42,7 +57,7 @@ def decide(session: Session, run_id: str, decision: Decision) -> RecordResult:
     kept = [read_json(row["usage"].encode()) for row in session.call("review_list_v1", stored, 0, 1) if row["usage"]]
     usage = {run.units[0]: 0} if decision.waive else decision.usage or next(iter(kept), None)
     if usage is None:
-        raise InvalidValue("usage", "must be given, because the provider sent no count")
+        raise InvalidValue("usage", "must be given, because the provider sent no final count")
     name = decision.price_book or run.price_book
     present = read_price_book(session, name, None).version
     reason = ""
@@ -51,7 +66,7 @@ def decide(session: Session, run_id: str, decision: Decision) -> RecordResult:
         one = UsageRecord.model_construct(
             None, id=run_id + repeats.EXPIRED, price_book=name, price_book_version=version, **terms
         )
-        (result,) = records.record(session, UsageBatch(records=[one]))
+        (result,) = records.record(session, UsageBatch(records=[one], dry_run=decision.dry_run))
         if result.problem is None:
             return result.model_copy(update={"price_book_version": version})
         reason = result.problem.detail or result.problem.title

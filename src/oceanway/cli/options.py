@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated
 
@@ -10,12 +12,13 @@ import typer
 from seapost.runtime.cli import JsonOption
 from seapost.telemetry import adopt_library_logs, logging
 
-__all__ = ["ConfigOption", "JsonOption", "WaitOption", "start_logging"]
+__all__ = ["ConfigOption", "JsonOption", "WaitOption", "YesOption", "confirm", "parse_time", "start_logging"]
 
 ConfigOption = Annotated[
     Path | None,
     typer.Option("--config", metavar="FILE", help="TOML settings file. Default: oceanway.toml, if it exists."),
 ]
+YesOption = Annotated[bool, typer.Option("--yes", help="Do not ask.")]
 WaitOption = Annotated[
     float, typer.Option("--wait", min=0, max=3600, help="Seconds to wait for the database at startup.")
 ]
@@ -25,3 +28,14 @@ def start_logging(level: str | None) -> None:
     """Apply `--log-level` to OceanWay's logs and those of its libraries."""
     logging.configure(level or "info")
     adopt_library_logs()
+
+
+def parse_time(text: str) -> datetime:
+    """A day or a time, in UTC unless it has an offset."""
+    value = datetime.fromisoformat(text)
+    return value if value.tzinfo else value.replace(tzinfo=UTC)
+
+
+def confirm(question: str) -> bool:
+    """Ask on a terminal, and end the command unless the answer is yes. Returns whether it could ask."""
+    return sys.stdin.isatty() and sys.stderr.isatty() and typer.confirm(question, abort=True, err=True)

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from oceanway.client.models import (
     PAGE_MAX,
 )
-from oceanway.client.operations import Operation, ResultT
+from oceanway.client.operations import Operation, ResultT, get
 from oceanway.client.transport import AsyncTransport, Transport
 
 
@@ -44,3 +44,13 @@ class AsyncClientBase:
 def transport_of(client: AsyncClientBase) -> AsyncTransport:
     """For the requests of OceanWay's own plug-ins, which have no method."""
     return client._api  # noqa: SLF001  # pyright: ignore[reportPrivateUsage]
+
+
+def send(client: ClientBase, operation: Operation[ResultT]) -> ResultT:
+    """For the requests of OceanWay's own commands, which have no method."""
+    return client._api.send(operation)  # noqa: SLF001  # pyright: ignore[reportPrivateUsage]
+
+
+def list_all(client: ClientBase, path: str, page: type[list[ResultT]], **query: str | None) -> list[ResultT]:
+    """Every page of a list that only OceanWay's own commands read."""
+    return client._pages(lambda at: get(path, page, offset=at, limit=PAGE_MAX, **query))  # noqa: SLF001  # pyright: ignore[reportPrivateUsage]

@@ -96,6 +96,11 @@ def post(path: str, result: type[ResultT], **body: object) -> Operation[ResultT]
     return Operation(path, TypeAdapter(result).validate_json, json_body(**body))
 
 
+def get(path: str, result: type[ResultT], **query: str | int | None) -> Operation[ResultT]:
+    """A GET that only OceanWay's own commands send."""
+    return Operation(path, TypeAdapter(result).validate_json, query=_given(**query))
+
+
 def run(run_id: str) -> Operation[Run]:
     """GET /runs/{run}."""
     return Operation(f"runs/{path_segment(run_id)}", Run.model_validate_json)

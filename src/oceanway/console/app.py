@@ -1,7 +1,7 @@
 """Adds OceanWay's pages to the console shell.
 
 The console is an operator's tool, not a service: it reads each database with that database's own login, copies nothing
-between them, and calls no owner read (SEC-06, SEC-08). Its only action decides a call in review (SEC-18).
+between them, and calls no owner read (SEC-06, SEC-08). Its only actions decide calls in review (SEC-18).
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import Final
 from starlette.concurrency import run_in_threadpool
 from starlette.responses import Response
 
-from oceanway.console import books, pages, runs
+from oceanway.console import books, pages, reviews, runs
 from oceanway.installation.layout import Database, Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
 from oceanway.operations.queries import Audience
@@ -24,6 +24,7 @@ from seapost.console import Access, Console, Section, Visit, outbox_sections
 from seapost.errors import InvalidSetting
 
 _Views = Mapping[str, Callable[[Settings, Visit], Response]]
+_DECISIONS: Final = {"/reviews/decide": reviews.decide, "/reviews/bulk": reviews.decide_all}
 _ACCOUNT_PAGES: Final = {
     "/account/calls": books.calls,
     "/account/statement": books.statement,
@@ -61,7 +62,7 @@ def create_console(
             section("Prices", "list", {"/prices": books.price_books}),
             section("Imports", "inbox", {"/imports": books.import_list}),
             section("Stuck runs", "clock", {"/stuck": pages.stuck}),
-            section("Review", "inbox", {"/reviews": books.review_list}, {"/reviews/decide": books.decide}),
+            section("Review", "inbox", {"/reviews": reviews.listed}, _DECISIONS),
             section("Unbooked", "wallet", {"/unbooked": pages.unbooked_payments}),
             section("Cases", "alert", {"/cases": pages.cases}),
         ]

@@ -1,4 +1,4 @@
-"""The seller's pages: calls, reviews, statements, price books and imports. They use the API's own functions."""
+"""The seller's pages: calls, statements, price books and imports. They use the API's own functions."""
 
 from __future__ import annotations
 
@@ -9,18 +9,17 @@ from typing import Final, cast, get_args
 from pydantic import TypeAdapter, ValidationError
 from starlette.responses import Response
 
-from oceanway.api import imports, listing, prices, reviews, statements
+from oceanway.api import imports, listing, prices, statements
 from oceanway.api.accounts import list_entries
 from oceanway.api.limits import list_limits
-from oceanway.api.problems import REJECTIONS
-from oceanway.api.store import DEFAULT_TENANT, Row, Session
+from oceanway.api.store import DEFAULT_TENANT, Session
 from oceanway.client.models.accounts import Month
-from oceanway.client.models.runs import Decision, State
+from oceanway.client.models.runs import State
 from oceanway.console import pages
-from oceanway.console.sessions import WRITING, api_session, reading
+from oceanway.console.sessions import api_session, reading
 from oceanway.console.spend import exact
 from oceanway.contracts.errors import InvalidArgument, NotFound, OwnerConflict
-from oceanway.installation.layout import Database, Kind
+from oceanway.installation.layout import Database
 from oceanway.installation.settings import Settings
 from seapost.console import Problem, Visit
 from seapost.errors import InvalidSetting
@@ -88,27 +87,6 @@ def import_list(settings: Settings, visit: Visit) -> Response:
     with _tenant(settings, visit) as session:
         found = imports.list_imports(session, pages.offset(visit), pages.PAGE_SIZE + 1)
     return _page(visit, "imports", found)
-
-
-def review_list(settings: Settings, visit: Visit) -> Response:
-    """Every tenant's calls in review."""
-    with reading(settings, Database.BILLING) as billing:
-        found, _ = reviews.undecided(billing, pages.offset(visit), pages.PAGE_SIZE + 1)
-    return _page(visit, "reviews", found)
-
-
-def decide(settings: Settings, visit: Visit) -> Response:
-    """Bill or waive a call in review, under the user's name."""
-    tenant, run = visit.text("tenant"), visit.text("id")
-    usage = {one.partition("=")[0]: one.partition("=")[2] for one in (visit.get("usage") or "").split()} or None
-    terms: Row = {"waive": True} if visit.get("waive") else {"usage": usage, "price_book": visit.get("price_book")}
-    with reading(settings, Database.BILLING, Kind.DRIVE, WRITING) as billing, billing.transaction():
-        billing.execute("select set_config('oceanway.actor', %s, true)", (visit.user.name,))
-        try:
-            done = reviews.decide(Session(billing, tenant), run, Decision(**terms)).model_dump(mode="json")
-        except (ValidationError, *REJECTIONS) as error:
-            raise InvalidSetting(str(error)) from None
-    return visit.redirect(visit.url("/reviews"), f"Charged {done['amount']} {done['currency']} for {run}.")
 
 
 @contextmanager

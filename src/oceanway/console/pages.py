@@ -32,7 +32,7 @@ def overview(settings: Settings, visit: Visit) -> Response:
         spend = read_spend(billing, visit.get("period"))
         opened = store.cases(billing, "", CASES_COUNTED_MAX + 1)
         _, unbooked_count = unbooked(billing, None, 0, 1)
-        _, review_count = undecided(billing, 0, 1)
+        calls, _ = undecided(billing, 0, 1)
         try:
             found, problem = _stuck(settings, billing, PREVIEW_SIZE), None
         except Problem as error:
@@ -42,7 +42,7 @@ def overview(settings: Settings, visit: Visit) -> Response:
         spend=spend,
         stuck=found,
         unbooked_count=unbooked_count,
-        review_count=review_count,
+        review_count=calls[0]["served"] if calls else 0,
         problem=problem,
         cases=opened[:PREVIEW_SIZE],
         case_count=f"{CASES_COUNTED_MAX}+" if opened[CASES_COUNTED_MAX:] else len(opened),

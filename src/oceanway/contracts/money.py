@@ -14,7 +14,7 @@ from seapost.contracts import check_identifier
 from seapost.errors import ContractError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
     from contextlib import AbstractContextManager
 
 INTEGER_DIGITS_MAX: Final = 18
@@ -110,3 +110,9 @@ def _parse(value: object, field: str, places: int, *, signed: bool = False) -> D
     if len(canonical.partition(".")[2]) > places:
         raise InvalidValue(field, f"must have at most {places} decimal places")
     return Decimal(canonical)
+
+
+def sums(amounts: Sequence[tuple[str, Decimal]]) -> str:
+    """The total of each currency, as in `2 EUR and 0.5 USD`."""
+    totals = {code: total(amount for own, amount in amounts if own == code) for code in sorted(dict(amounts))}
+    return " and ".join(f"{text(amount)} {code}" for code, amount in totals.items()) or "nothing"

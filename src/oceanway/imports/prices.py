@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from decimal import Context, Decimal, localcontext
 from fnmatch import fnmatchcase
@@ -12,7 +12,9 @@ from typing import Final, NamedTuple
 from pydantic import ValidationError
 
 from oceanway.client import Client
+from oceanway.client.base import list_all, send
 from oceanway.client.models.prices import NewPriceBook, PriceBook, in_effect
+from oceanway.client.operations import post
 from oceanway.contracts import money
 from oceanway.contracts.errors import InvalidValue
 from oceanway.contracts.usage import TOP_LEVEL
@@ -53,6 +55,7 @@ class Plan:
         ignored: the fields that are left out: on request, or because they change no ordinary call's price.
         rounded: the models with a price that had more decimal places than a price book stores.
         free: the models that get a version without any price above 0.
+        replaced: each version in effect whose prices change, with its successor.
     """
 
     changes: list[Change] = field(default_factory=list[Change])
@@ -61,6 +64,7 @@ class Plan:
     ignored: list[Gap] = field(default_factory=list[Gap])
     rounded: list[str] = field(default_factory=list[str])
     free: list[str] = field(default_factory=list[str])
+    replaced: list[tuple[PriceBook, NewPriceBook]] = field(default_factory=list[tuple[PriceBook, NewPriceBook]])
 
 
 def plan(
@@ -144,6 +148,8 @@ def _compare(
         first = error.errors()[0]
         return f"{first['loc'][0]}: {first['msg'].removeprefix('Value error, ')}"
     result.changes.append(Change(new, current.prices if current else {}))
+    if current and current.prices != prices:
+        result.replaced.append((current, new))
     if not any(prices.values()):
         result.free.append(name)
     if prices != exact:
@@ -151,15 +157,25 @@ def _compare(
     return None
 
 
+def own_replaced(client: Client, result: Plan) -> list[tuple[PriceBook, NewPriceBook]]:
+    """The versions that no import has published and whose prices the plan changes, each with its successor."""
+    own = {(book.name, book.version) for book in list_all(client, "price-books", list[PriceBook], own="true")}
+    return [(old, new) for old, new in result.replaced if (old.name, old.version) in own]
+
+
+def way_back(old: PriceBook, new: NewPriceBook) -> str:
+    """The Python that publishes replaced prices again. Of two versions with the same date, the later one applies."""
+    terms = {
+        "prices": {unit: money.text(price) for unit, price in old.prices.items()},
+        "version": f"before-{new.version}",
+        "rules": None if old.is_rules_assumed and not new.rules else old.rules,
+        "context_tokens": old.context_tokens,
+    }
+    given = ", ".join(f"{name}={value!r}" for name, value in terms.items() if value)
+    return f"Client().publish_prices({old.name!r}, {given}, effective_at=datetime.fromisoformat('{new.effective_at}'))"
+
+
 def publish(client: Client, change: Change) -> PriceBook:
-    """Publish one version of a plan."""
-    new = change.new
-    return client.publish_prices(
-        new.name,
-        new.prices,
-        version=new.version,
-        currency=new.currency,
-        effective_at=new.effective_at,
-        rules=new.rules,
-        context_tokens=new.context_tokens,
-    )
+    """Publish one version of a plan, marked as imported."""
+    publication = post("price-books", PriceBook, **change.new.model_dump(exclude_none=True))
+    return send(client, replace(publication, query={"imported": "true"}))

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, cast
 
 from oceanway.contracts.errors import InvalidValue
-from oceanway.contracts.providers.members import member
+from oceanway.contracts.providers.members import items, member
 from oceanway.contracts.providers.responses import usage_of
 from oceanway.litellm.deployments import Deployment
 from oceanway.litellm.requests import Refusal
@@ -20,6 +20,10 @@ from oceanway.litellm.spool import Call
 
 _LAST_EVENTS: Final = frozenset({"response.completed", "response.incomplete", "response.failed"})
 _MESSAGE_EVENTS: Final = frozenset({"message_start", "message_delta", "message_stop"})
+_WITHOUT_OUTPUT: Final = (
+    *(*_MESSAGE_EVENTS, "content_block_start", "content_block_stop", "ping", "keepalive", "error", "response.failed"),
+    *(f"response.{one}" for one in ("created", "queued", "in_progress", "output_item.added", "content_part.added")),
+)
 _NOT_CONNECTED: Final = frozenset({"ConnectError", "ConnectTimeout", "PoolTimeout", "ClientConnectorError"})
 _PROMPT_COUNTS: Final = ("prompt_tokens", "input_tokens", "cache_read_input_tokens", "cache_creation_input_tokens")
 _SENT_COUNTS: Final = {  # the JSON members and headers in which providers send them
@@ -37,6 +41,7 @@ class Attempt:
         call_types: LiteLLM translates between APIs by calling itself, and those calls are one attempt.
         earlier_error: the error that was being handled when the attempt began.
         is_sent: whether LiteLLM began a request to the provider.
+        has_answered: whether any of its output went on to the caller.
         streams: LiteLLM's wrappers of the provider's chat stream.
         has_own_events: whether the provider's events are seen before LiteLLM translates them.
         sent_counts: the kinds of count in the provider's own answer, or None if only LiteLLM's version was seen.
@@ -48,6 +53,7 @@ class Attempt:
     call_types: set[str]
     earlier_error: BaseException | None = None
     is_sent: bool = False
+    has_answered: bool = False
     is_finished: bool = False
     streams: list[Any] = field(default_factory=list[Any])
     has_own_events: bool = False
@@ -60,6 +66,7 @@ class Attempt:
         """Report the call, once."""
         if not self.is_finished:
             self.is_finished = True
+            self.call.is_unanswered = self.call.usage is None and not self.has_answered
             self.report(self.call)
 
     def see_answer(self, headers: Mapping[str, str], body: bytes) -> None:
@@ -71,8 +78,9 @@ class Attempt:
         }
 
     def see_response_event(self, event: Mapping[str, Any]) -> None:
-        """Keep the last event that a provider's Responses API sends."""
+        """Keep the ID and the last event that a provider's Responses API sends."""
         self.has_own_events = True
+        self._see_id(event.get("response"))
         if event.get("type") in _LAST_EVENTS:
             self._response = deepcopy(event.get("response"))
 
@@ -82,16 +90,27 @@ class Attempt:
         if event.get("type") in _MESSAGE_EVENTS:
             self._response = [*cast("list[object]", self._response or []), deepcopy(event)]
 
-    def see(self, chunk: object) -> None:
-        """Keep what a chunk of the Messages API says about usage."""
+    def see(self, chunk: object, *, is_relayed: bool) -> None:
+        """Note whether a chunk gives the caller output, and keep what one of the Messages API says about usage."""
         events = [chunk]
         if isinstance(chunk, bytes | str):
+            events.clear()
             *lines, self._line = (self._line + (chunk.encode() if isinstance(chunk, str) else chunk)).split(b"\n")
             for line in lines:
-                if line.startswith(b"data:") and b'"message_' in line:
+                if line.startswith(b"data:") and (b'"message_' in line or not self.has_answered):
                     with suppress(ValueError):
                         events.append(json.loads(line[5:]))
+        self.has_answered = self.has_answered or (is_relayed and any(map(_has_output, events)))
         self._events += [event for event in events if member(event, "type") in _MESSAGE_EVENTS]
+
+    def _see_id(self, response: object) -> None:
+        self.call.response_id = _providers_id(str(member(response, "id") or "")) or self.call.response_id
+
+    def break_off(self, reason: str, usages: list[object]) -> None:
+        """List the call with its counts so far. They are only text, so that no decision bills them as the total."""
+        counts = dict(re.findall(r'"(\w+)": ([1-9]\d*)[,}]', json.dumps(usages, default=_plain)))
+        so_far = " ".join(f"{name}={count}" for name, count in counts.items())
+        self.call.review = f"{reason}; counted so far {so_far}" if counts else reason
 
     def final_events(self) -> object:
         """The provider's own response or message events, if it sent any. Translated ones can hold a guess."""
@@ -99,11 +118,16 @@ class Attempt:
 
     def read(self, response: object) -> None:
         """Take the usage from a response or from stream events. LiteLLM writes 0 where the provider sent no count."""
-        self.call.response_id = _providers_id(str(member(response, "id") or "")) or self.call.response_id
+        events = cast("list[object]", response if isinstance(response, list) else [])
+        whole = member(events[0], "message") if events else cast("object", response)
+        first = member(whole, "usage")
+        if not events or self.has_own_events or any(member(first, name) for name in _PROMPT_COUNTS):
+            self._see_id(whole)  # any other `message_start` is LiteLLM's, with an ID that the provider does not know
         try:
             usage = json.loads(json.dumps(usage_of(response), default=_plain))
         except (InvalidValue, TypeError, ValueError) as error:
-            self.call.review = f"the provider's usage cannot be read: {error}"
+            usages = [first, *(member(one, "usage") for one in events)] if events else []
+            self.break_off(f"the provider's usage cannot be read: {error}", usages)
             return
         sent = _SENT_COUNTS.keys() if self.sent_counts is None else self.sent_counts
         if "prompt" not in sent or not any(member(usage, name) for name in _PROMPT_COUNTS):
@@ -115,7 +139,6 @@ class Attempt:
         counted = json.dumps(usage)
         tools = {unit: n for unit, n in self.deployment.own_tools.items() if not re.search(rf'"{unit}": \d', counted)}
         self.call.usage = usage | tools
-        whole = member(cast("list[object]", response)[0], "message") if isinstance(response, list) else response
         model = member(whole, "model")
         if isinstance(model, str) and self.deployment.is_other(model):
             self.call.review, self.call.cause = f"{model} answered in place of {self.deployment.model}", "other_model"
@@ -131,6 +154,7 @@ class Request:
     attempts: list[Attempt] = field(default_factory=list[Attempt])
     refusal: Refusal | None = None
     is_streaming: bool = False
+    has_hung_up: bool = False
     hides_usage: bool = False  # only the plug-in has asked for the stream's count
 
 
@@ -142,6 +166,18 @@ def was_not_served(error: BaseException | None, attempt: Attempt) -> bool:
         if names & _NOT_CONNECTED or (names & {"APIStatusError", "HTTPStatusError"} and not is_mapped):
             return True
     return not attempt.is_sent
+
+
+def _has_output(event: object) -> bool:
+    """Whether an event has text, reasoning or a tool call. One of an unknown type counts."""
+    if (kind := member(event, "type")) in _WITHOUT_OUTPUT:
+        return False
+    deltas = [member(one, "delta") for one in ([event] if kind else items(event, "choices"))]
+    for delta in json.loads(json.dumps(deltas, default=_plain)):
+        parts = cast("dict[str, object]", delta) if isinstance(delta, dict) else {"text": delta != ""}
+        if any(value for name, value in parts.items() if name not in {"role", "type"}):
+            return True
+    return False
 
 
 def _causes(error: BaseException | None, last: BaseException | None) -> Iterator[BaseException]:

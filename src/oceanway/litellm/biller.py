@@ -201,14 +201,18 @@ class Biller:
 
     async def _list(self, call: Call, reason: str) -> None:
         detail = re.sub("[^ -~]", "?", f"{reason[:800]}; response {call.response_id or 'unknown'}"[:1_000])
-        review = post(f"runs/{call.id}/review", Run, cause=call.cause, detail=detail, usage=call.usage)
+        cause = "unanswered" if call.is_unanswered else call.cause
+        review = post(f"runs/{call.id}/review", Run, cause=cause, detail=detail, usage=call.usage)
         with suppress(Conflict):  # another worker has reported it, or it is purged
             try:
                 await self._send(review)
             except NotFound:  # it was served without a hold
                 await self._hold(call, {"input_tokens": 0})
                 await self._send(review)
-        _LOG.error("OceanWay: call %s of %s needs review: %s", call.id, call.account, detail)
+        if call.is_unanswered:
+            _LOG.warning("OceanWay: call %s of %s got no answer, and is free: %s", call.id, call.account, detail)
+        else:
+            _LOG.error("OceanWay: call %s of %s needs review: %s", call.id, call.account, detail)
 
 
 def _refusal(call: Call, error: ApiError) -> Refusal:

@@ -182,13 +182,14 @@ class Billing(CustomLogger):
             return
         is_shell = not attempt.is_sent and attempt is not request.attempts[-1]  # its inner calls are billed
         if not is_shell and (attempt.is_sent or not _is_cache_hit(request_data.get("litellm_logging_obj"))):
+            attempt.has_answered = True
             attempt.read(response)
         attempt.finish()
 
     async def async_post_call_failure_deployment_hook(
         self, request_data: Any, exception: Exception, call_type: Any, **_: Any
     ) -> None:
-        """Release the hold if the provider did no work. The hook's own copy of the error has lost its causes."""
+        """List the call if the provider may have worked. The hook's own copy of the error has lost its causes."""
         request, attempt = _REQUEST.get(), None if requests.marks(request_data) else ATTEMPT.get()
         if request and attempt and not attempt.is_finished and _is_billed(request, getattr(call_type, "value", "")):
             if not was_not_served(sys.exception(), attempt):
@@ -227,6 +228,7 @@ class Billing(CustomLogger):
                     yield chunk
                 reading = asyncio.ensure_future(_next(chunks, request))
         except (asyncio.CancelledError, GeneratorExit):
+            request.has_hung_up = True
             with anyio.move_on_after(DRAIN_SECONDS_MAX, shield=True), suppress(Exception):
                 chunk = await reading
                 while chunk is not _END:
@@ -250,8 +252,8 @@ class Billing(CustomLogger):
 
 async def _next(chunks: AsyncIterator[object], request: Request) -> object:
     chunk = await anext(chunks, _END)
-    if chunk is not _END and request.attempts and request.call_type == "anthropic_messages":
-        request.attempts[-1].see(chunk)
+    if chunk is not _END and request.attempts:
+        request.attempts[-1].see(chunk, is_relayed=not request.has_hung_up)
     return chunk
 
 

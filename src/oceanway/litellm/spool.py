@@ -25,6 +25,7 @@ class Call(BaseModel):
         price_books: the names that fit, in order; one, once the call is admitted.
         is_held: whether OceanWay has confirmed the admission.
         review: why the call cannot be billed. With neither this nor `usage`, the provider did not serve it.
+        is_unanswered: the provider sent no full count, and the caller received no output.
     """
 
     id: str
@@ -37,6 +38,7 @@ class Call(BaseModel):
     usage: dict[str, Any] | None = None
     review: str | None = None
     cause: Cause = "no_count"
+    is_unanswered: bool = False
 
 
 class Spool:

@@ -106,7 +106,7 @@ def read_stream(attempt: Attempt) -> None:
     counted = [chunk for chunk in stream.chunks if getattr(chunk, "usage", None)]
     attempt.call.response_id = stream.response_id
     if not counted or not (stream.received_finish_reason or stream.intermittent_finish_reason):
-        attempt.call.review = "the stream ended without the provider's final count"
+        attempt.break_off("the stream ended without the provider's final count", [one.usage for one in counted[-1:]])
         return
     usage = ChunkProcessor(counted).calculate_usage(counted, stream.model, "", count_prompt_tokens=lambda: 0)
     tier = next((named for chunk in reversed(stream.chunks) if (named := getattr(chunk, "service_tier", None))), None)

@@ -17,7 +17,7 @@ UNBILLED: Final = Metric("oceanway_runs_overdue", Kind.GAUGE, "Runs still unbill
 UNBOOKED: Final = Metric("oceanway_payments_unbooked", Kind.GAUGE, "Payments from Stripe that need an operator.")
 IN_REVIEW: Final = Metric("oceanway_calls_in_review", Kind.GAUGE, "Calls served but not billed.", ("cause",))
 CAUSES: Final = ("no_count", "unpriced", "other_model", "expired")
-_REVIEWS: Final = "select cause, count(*) from api.review_list_v1(null, 0, %s) group by cause"
+_REVIEWS: Final = "select cause, count(*) from api.review_select_v1(0, %s) group by cause"
 RUNS_MAX: Final = 10_000
 QUERY_SECONDS_MAX: Final = 10.0
 

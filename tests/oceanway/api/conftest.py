@@ -1,7 +1,9 @@
 """The API on a real port and five real databases. Tests decide when the pipeline runs, and each has its own tenant."""
 
 import asyncio
+import io
 import secrets
+import sys
 from contextlib import ExitStack
 from dataclasses import dataclass
 from datetime import timedelta
@@ -13,6 +15,7 @@ import pytest
 from oceanway.api.app import create_app
 from oceanway.api.forwarder import DATABASES, Forwarder
 from oceanway.api.keys import Scope, create_key
+from oceanway.cli.main import run
 from oceanway.client import Client
 from oceanway.installation.layout import Database
 from oceanway.installation.schemas import api_tree
@@ -109,3 +112,19 @@ def http(api, tenant, client):
     headers = {"authorization": f"Bearer {api.key(tenant)}", "content-type": "application/json"}
     with httpx.Client(base_url=api.url, headers=headers, trust_env=False) as http:
         yield http
+
+
+@pytest.fixture
+def oceanway(api, tenant, monkeypatch, capsys):
+    """Run a command for the tenant, and give its exit code, output and errors. With `typed`, it is on a terminal."""
+    monkeypatch.setenv("OCEANWAY_API_URL", api.url)
+    monkeypatch.setenv("OCEANWAY_API_KEY", api.key(tenant))
+
+    def command(*arguments, typed=None):
+        with monkeypatch.context() as terminal:
+            terminal.setattr(sys, "stdin", io.StringIO(typed))
+            for stream in (sys.stdin, sys.stderr):
+                terminal.setattr(stream, "isatty", lambda: typed is not None)
+            return run(list(arguments)), *capsys.readouterr()
+
+    return command

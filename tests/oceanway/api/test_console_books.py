@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from oceanway.client import UsageRecord
-from oceanway.console import books, create_console, pages, runs
+from oceanway.console import books, create_console, pages, reviews, runs
 from oceanway.installation.layout import Database, Kind
 from oceanway.installation.settings import Settings
 from oceanway.upkeep import store
@@ -47,7 +47,7 @@ def console(api, monkeypatch):
                 connection.execute("set role oceanway_auditor; set default_transaction_read_only = on")
             yield connection
 
-    for module in (books, pages, runs):
+    for module in (books, pages, reviews, runs):
         monkeypatch.setattr(module, "reading", reading)
     dsns = {name.value: one.dsn for name, one in api.pipeline.databases.items()}
     settings = Settings.model_validate({"databases": dsns})

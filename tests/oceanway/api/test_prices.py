@@ -147,7 +147,7 @@ def test_the_price_file_is_previewed_published_and_then_unchanged(api, client, t
     for option in ("--markup=1,5", "--markup=-100", "--effective=01/02/2020", "--effective=2020-01-01T00:00"):
         assert prices("import", str(path), option)[0] == 2
     assert run(["prices", "import", str(path), "--model=m/*", "--markup=50", "--dry-run"]) == 0
-    assert "replaces the existing prices of m/1" in capfd.readouterr().err
+    assert "your own prices" not in capfd.readouterr().err
 
 
 def test_an_export_is_billed_by_each_rows_date_and_tier(api, client, tenant, tmp_path, monkeypatch):

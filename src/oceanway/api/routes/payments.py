@@ -6,12 +6,13 @@ from typing import Final
 
 from fastapi import Response
 
-from oceanway.api import payments
+from oceanway.api import accounts, payments
 from oceanway.api.requests import Manager, Reader
 from oceanway.api.routes.base import Limit, Offset, new_router
 from oceanway.client.models import Account, Id
 from oceanway.client.models import payments as models
-from oceanway.client.models.accounts import Month
+from oceanway.client.models.accounts import CashPage, Month
+from oceanway.client.models.fields import TagValue
 
 router: Final = new_router()
 
@@ -32,6 +33,12 @@ def reverse_chargeback(caller: Manager, account: Id, body: models.ChargebackReve
 def list_payments(caller: Reader, period: Month, offset: Offset = 0, limit: Limit = 100) -> Response:
     """List the payments from Stripe that were made in a month. Scope: `read`."""
     return caller.respond(lambda session: payments.list_payments(session, period, offset, limit))
+
+
+@router.get("/cash-movements", response_model=CashPage)
+def list_cash_movements(caller: Reader, period: Month, after: TagValue | None = None) -> Response:
+    """List the top-ups, refunds and voids on a month's statements, by account. Scope: `read`."""
+    return caller.respond(lambda session: accounts.list_cash(session, period, after or ""))
 
 
 @router.get("/unbooked-payments", response_model=list[models.UnbookedPayment])

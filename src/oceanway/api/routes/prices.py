@@ -17,15 +17,17 @@ router: Final = new_router()
 
 
 @router.post("/price-books", response_model=models.PriceBook)
-def publish_prices(caller: Manager, body: models.NewPriceBook) -> Response:
-    """Publish a version of a price book. Scope: `manage`."""
-    return caller.respond(lambda session: prices.publish_prices(session, body))
+def publish_prices(caller: Manager, body: models.NewPriceBook, *, imported: bool = False) -> Response:
+    """Publish a version of a price book; `imported` if it comes from a price file. Scope: `manage`."""
+    return caller.respond(lambda session: prices.publish_prices(session, body, is_imported=imported))
 
 
 @router.get("/price-books", response_model=list[models.PriceBook])
-def list_price_books(caller: Reader, offset: Offset = 0, limit: Limit = 100, name: Name | None = None) -> Response:
-    """List the versions of all price books or of one, in order of publication. Scope: `read`."""
-    return caller.respond(lambda session: prices.list_price_books(session, offset, limit, name))
+def list_price_books(
+    caller: Reader, offset: Offset = 0, limit: Limit = 100, name: Name | None = None, *, own: bool = False
+) -> Response:
+    """List the versions of all books or of one, in order of publication; `own` omits imported ones. Scope: `read`."""
+    return caller.respond(lambda session: prices.list_price_books(session, offset, limit, name, only_own=own))
 
 
 @router.post("/price-books/choose", response_model=list[str])

@@ -6,13 +6,14 @@ from typing import Annotated, Final
 
 from fastapi import Depends, Query, Response
 
-from oceanway.api import listing, reviews, runs
-from oceanway.api.requests import AccountReader, Meter
-from oceanway.api.routes.base import Bound, Limit, new_router
+from oceanway.api import accounts, listing, reviews, runs
+from oceanway.api.requests import AccountReader, Meter, Reader
+from oceanway.api.routes.base import Bound, Limit, Offset, new_router
+from oceanway.api.store import Session
 from oceanway.client import models
 from oceanway.client.models import Id
 from oceanway.client.models.fields import TagName, TagValue
-from oceanway.client.models.runs import Decision, Listed, NewReview, RunPage, RunReport, TagTotals
+from oceanway.client.models.runs import Decision, Listed, ListedCause, NewReview, Review, RunPage, RunReport, TagTotals
 
 router: Final = new_router()
 
@@ -77,9 +78,30 @@ def close_run(caller: Meter, run: Id, body: models.Closure) -> Response:
     return caller.respond(lambda session: runs.close(session, run, body))
 
 
+@router.get("/reviews", response_model=list[Review])
+def list_reviews(
+    caller: Reader,
+    *,
+    cause: ListedCause | None = None,
+    account: Id | None = None,
+    start: Bound = None,
+    end: Bound = None,
+    offset: Offset = 0,
+    limit: Limit = 100,
+) -> Response:
+    """List the calls in review, oldest first and unanswered ones last. Scope: `read`."""
+
+    def read(session: Session) -> list[Review]:
+        stored = account and session.stored(accounts.read_account(session, account).id)
+        only = reviews.Filter(session.tenant, cause, stored, start, end)
+        return [Review(**row) for row in reviews.undecided(session.connection, offset, limit, only)[0]]
+
+    return caller.respond(read)
+
+
 @router.post("/runs/{run}/review", response_model=models.Run)
 def open_review(caller: Meter, run: Id, body: NewReview) -> Response:
-    """End a call that cannot be billed as expired, and keep its hold until it is decided. Scope: `meter`."""
+    """End a call that cannot be billed as expired, and list it until it is decided. Scope: `meter`."""
     return caller.respond(lambda session: reviews.open_review(session, run, body))
 
 

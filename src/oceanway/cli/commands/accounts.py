@@ -4,14 +4,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 
 import typer
 from pydantic import BaseModel
 
+from oceanway.cli.commands import review
 from oceanway.cli.exit_codes import ExitCode
-from oceanway.cli.options import JsonOption
+from oceanway.cli.options import JsonOption, parse_time
 from seapost.runtime.cli import Fields, Output, Table, write_stdout
 
 if TYPE_CHECKING:
@@ -30,17 +31,14 @@ _SUMMARY: Final = (
 )
 
 
-def _time(text: str) -> datetime:
-    value = datetime.fromisoformat(text)
-    return value if value.tzinfo else value.replace(tzinfo=UTC)
-
-
 _Account = Annotated[str, typer.Argument(metavar="ACCOUNT", help="Account ID.")]
 _Amount = Annotated[str, typer.Argument(metavar="AMOUNT", help="In the account's currency.")]
 _Reference = Annotated[str, typer.Option(metavar="TEXT", help="Identifies the entry; a repeat changes nothing.")]
 _Date = Annotated[
     datetime | None,
-    typer.Option(parser=_time, metavar="TIME", help="Its date on statements; UTC without an offset. Default: now."),
+    typer.Option(
+        parser=parse_time, metavar="TIME", help="Its date on statements; UTC without an offset. Default: now."
+    ),
 ]
 
 
@@ -145,7 +143,7 @@ def credit(
     amount: _Amount,
     reference: _Reference,
     expires_at: Annotated[
-        datetime | None, typer.Option(parser=_time, metavar="TIME", help="UTC without an offset. Default: never.")
+        datetime | None, typer.Option(parser=parse_time, metavar="TIME", help="UTC without an offset. Default: never.")
     ] = None,
     occurred_at: _Date = None,
     as_json: JsonOption = False,
@@ -174,8 +172,49 @@ def close(
     ] = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Close a month for all accounts. This cannot be undone."""
-    return _show(lambda client: client.close_period(period, time_zone=time_zone), as_json=as_json)
+    """Close a month for all accounts, and name its calls that are still in review. This cannot be undone."""
+    from oceanway.client import ApiError
+
+    output, closed = Output(as_json=as_json), _send(lambda client: client.close_period(period, time_zone=time_zone))
+    try:
+        calls = _send(lambda client: review.in_review(client, closed.start, closed.end))
+    except ApiError as error:  # a key can close a month without the scope `read`
+        calls = None
+        output.note(f"Warning: the month is closed, but its calls in review cannot be listed: {error}")
+    found = closed.model_dump(mode="json")
+    advice = "These calls are on no statement. Any that you bill with `oceanway review` are adjustments on the next."
+    output.emit(found | {"reviews": calls}, _fields(found), *([review.table(calls), advice] if calls else []))
+    return ExitCode.DONE
+
+
+@period_app.command("cash")
+def cash(
+    period: Annotated[str, typer.Argument(metavar="MONTH", help="Such as 2026-01.")],
+    as_csv: Annotated[bool, typer.Option("--csv", help="Write CSV.")] = False,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """List the top-ups, refunds and voids on a month's statements, by date. After the close, the list is final."""
+    from oceanway.api.statements import write_csv
+    from oceanway.client import Client
+    from oceanway.client.base import send
+    from oceanway.client.models.accounts import CashMovement, CashPage
+    from oceanway.client.operations import get
+
+    if as_csv and as_json:
+        raise typer.BadParameter("cannot be combined with --json", param_hint="--csv")
+    movements, after = list[CashMovement](), None
+    with Client() as client:
+        while True:
+            page = send(client, get("cash-movements", CashPage, period=period, after=after))
+            movements += page.movements
+            if (after := page.next) is None:
+                break
+    found, names = _documents(sorted(movements, key=lambda one: one.occurred_at)), tuple(CashMovement.model_fields)
+    if as_csv:
+        write_stdout(write_csv(names, found, {"amount"}))
+    else:
+        Output(as_json=as_json).emit({"movements": found}, _table(names, found))
+    return ExitCode.DONE
 
 
 @period_app.command("list")

@@ -13,15 +13,19 @@ from typing import TYPE_CHECKING, Annotated, Final
 import typer
 
 from oceanway.cli.exit_codes import ExitCode
-from oceanway.cli.options import JsonOption
+from oceanway.cli.options import JsonOption, YesOption, confirm
 from oceanway.contracts import money
 from oceanway.contracts.tiers import Tiered
 from seapost.runtime.cli import Fields, Output, Table
 
 if TYPE_CHECKING:
+    from oceanway.client.models.prices import NewPriceBook, PriceBook
     from oceanway.imports.prices import Gap, Plan
 
 FILE_BYTES_MAX: Final = 100_000_000
+_WAY_BACK: Final = """To go back to your own prices, run this in Python:
+from datetime import datetime
+from oceanway.client import Client"""
 
 prices_app = typer.Typer(
     help="Import and show price books. Finds the API as `oceanway import` does.", no_args_is_help=True
@@ -69,6 +73,7 @@ def import_prices(
     ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the changes and publish nothing.")] = False,
     as_json: JsonOption = False,
+    yes: YesOption = False,
 ) -> ExitCode:
     """Publish a version for each model whose prices differ from the file's. Exits with 7 if a model is skipped."""
     from oceanway.client import Client
@@ -91,17 +96,32 @@ def import_prices(
             ignore_fields=ignore_field or (),
             rules=rules,
         )
-        if not dry_run:
+        own = prices.own_replaced(client, plan)
+        for old, new in own:
+            _warn(output, old, new)
+        if own and not (dry_run or yes):
+            confirm("Replace your own prices?")
+        try:
             with output.progress("publishing", len(plan.changes)) as advance:
-                for change in plan.changes:
+                for change in () if dry_run else plan.changes:
                     prices.publish(client, change)
                     advance()
-    _report(output, plan, effective, dry_run=dry_run)
-    if repriced := [new.name for new, before in plan.changes if before.items() - new.prices.items()]:
-        output.note(f"Warning: the file replaces the existing prices of {', '.join(repriced)}.")
+            _report(output, plan, effective, dry_run=dry_run)
+        finally:  # also after an interruption, because a repetition no longer finds those prices in effect
+            if own and not dry_run:
+                for line in (*_WAY_BACK.splitlines(), *(prices.way_back(old, new) for old, new in own)):
+                    output.note(line)
     if any(gap.field for gap in plan.skipped):
         output.note("To import a skipped model without a field, pass --ignore-field FIELD.")
     return ExitCode.CHECK_FAILED if plan.skipped else ExitCode.DONE
+
+
+def _warn(output: Output, old: PriceBook, new: NewPriceBook) -> None:
+    output.note(f"Warning: the file replaces your own prices of {old.name}, version {old.version}:")
+    for unit in sorted({*old.prices, *new.prices}):
+        before, after = (_quoted(unit, one.prices.get(unit)) or "no price" for one in (old, new))
+        if before != after:
+            output.note(f"  {unit}, per {_per(unit):,}: {before} -> {after}")
 
 
 def _report(output: Output, plan: Plan, effective: datetime, *, dry_run: bool) -> None:

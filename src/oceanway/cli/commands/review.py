@@ -3,32 +3,105 @@
 
 from __future__ import annotations
 
-from contextlib import closing
-from typing import Annotated
+from collections.abc import Callable
+from datetime import datetime
+from decimal import Decimal
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
 from oceanway.cli.exit_codes import ExitCode
-from oceanway.cli.options import JsonOption
-from seapost.runtime.cli import Output
+from oceanway.cli.options import JsonOption, YesOption, confirm, parse_time
+from oceanway.contracts import money
+from seapost.runtime.cli import Output, Table
+
+if TYPE_CHECKING:
+    from oceanway.client import Client
+
+_Call = dict[str, Any]
+_COLUMNS: Final = ("id", "account", "occurred_at", "cause", "held", "currency")
 
 
 def review(
-    run: Annotated[str, typer.Argument(metavar="RUN", help="Its ID in `oceanway status`.")],
-    bill: Annotated[bool, typer.Option("--bill/--waive", help="Charge for the call, or charge nothing.")],
+    run: Annotated[str | None, typer.Argument(metavar="[RUN]", help="One call. Default: all that match.")] = None,
+    bill: Annotated[bool | None, typer.Option("--bill/--waive", help="Charge, or charge nothing.")] = None,
     usage: Annotated[list[str] | None, typer.Option(metavar="UNIT=N", help="Default: the provider's count.")] = None,
     price_book: Annotated[str | None, typer.Option(metavar="NAME", help="Default: that of the call.")] = None,
     as_json: JsonOption = False,
+    cause: Annotated[str | None, typer.Option(metavar="NAME", help="Only this cause, such as no_count.")] = None,
+    account: Annotated[str | None, typer.Option(metavar="ID", help="Only this account.")] = None,
+    start: Annotated[datetime | None, typer.Option(parser=parse_time, metavar="TIME", help="From then (UTC).")] = None,
+    end: Annotated[datetime | None, typer.Option(parser=parse_time, metavar="TIME", help="Before then (UTC).")] = None,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the charges and change nothing.")] = False,
+    yes: YesOption = False,
 ) -> ExitCode:
-    """Bill or waive a call that was served but not billed, and release its hold. Repeat --usage for each unit."""
-    from oceanway.client import RecordResult
-    from oceanway.client.operations import path_segment, post
-    from oceanway.client.transport import Transport
+    """List the calls in review, or bill or waive them and release their holds. Repeat --usage for each unit.
 
+    Without RUN, it shows a preview and asks. Exits with 7 if it has to leave a selected call in review.
+    """
+    from oceanway.client import Client, RecordResult
+    from oceanway.client.base import send
+    from oceanway.client.operations import path_segment, post
+
+    if run is not None and (bill is None or cause or account or start or end):
+        raise typer.BadParameter("needs --bill or --waive, and takes no filter", param_hint="RUN")
+    if run is None and (usage or (price_book and not bill)):
+        raise typer.BadParameter("--usage needs RUN, and --price-book needs --bill")
     counts = {one.partition("=")[0]: one.partition("=")[2] for one in usage or ()} or None
-    path = f"runs/{path_segment(run)}/decision"
-    decision = post(path, RecordResult, waive=not bill, usage=counts, price_book=price_book)
-    with closing(Transport(None, None, timeout_seconds=30, retry_seconds=30)) as api:
-        done = api.send(decision).model_dump(mode="json")
-    Output(as_json=as_json).emit(done, f"Charged {done['amount']} {done['currency']} for {run}.")
-    return ExitCode.DONE
+    output, terms = Output(as_json=as_json), {"waive": not bill, "usage": counts, "price_book": price_book}
+
+    def decide(name: str, **more: bool) -> _Call:
+        decision = post(f"runs/{path_segment(name)}/decision", RecordResult, **terms, **more)
+        return send(client, decision).model_dump(mode="json")
+
+    with Client() as client:
+        if run is not None:
+            done, verb = (decide(run, dry_run=True), "Would charge") if dry_run else (decide(run), "Charged")
+            output.emit(done, f"{verb} {done['amount']} {done['currency']} for {run}.")
+            return ExitCode.DONE
+        calls = in_review(client, start, end, cause=cause, account=account)
+        if bill is None:
+            output.emit({"reviews": calls}, table(calls, "detail"), f"Calls in review: {len(calls)}")
+            return ExitCode.DONE
+        if dry_run or (calls and not yes):
+            code = _each(
+                output, calls, lambda name: decide(name, dry_run=True)["amount"] if bill else "0", dry_run=True
+            )
+            if dry_run:
+                return code
+            if as_json or not confirm("Bill these calls?" if bill else "Waive these calls?"):
+                raise typer.BadParameter("is needed without a terminal or with --json", param_hint="--yes")
+        return _each(output, calls, lambda name: decide(name)["amount"], dry_run=False)
+
+
+def in_review(client: Client, start: datetime | None, end: datetime | None, **only: str | None) -> list[_Call]:
+    """The calls in review that match, as JSON."""
+    from oceanway.client.base import list_all
+    from oceanway.client.models.runs import Review
+    from oceanway.client.operations import period_query
+
+    found = list_all(client, "reviews", list[Review], **only, **period_query(start, end))
+    return [*{one.id: one.model_dump(mode="json") for one in found}.values()]  # a new review shifts the pages
+
+
+def table(calls: list[_Call], *more: str) -> Table:
+    """One row per call."""
+    names = (*_COLUMNS, *more)
+    return Table(("call in review", "account", "time", *names[3:]), [[one[name] for name in names] for one in calls])
+
+
+def _each(output: Output, calls: list[_Call], charge: Callable[[str], str], *, dry_run: bool) -> ExitCode:
+    """Decide each call in a transaction of its own, and report the charges."""
+    from oceanway.client import Conflict, InvalidRequest, NotFound
+
+    with output.progress("calls", len(calls)) as advance:
+        for one in calls:
+            try:
+                one.update(charge=charge(one["id"]), problem=None)
+            except (Conflict, InvalidRequest, NotFound) as error:
+                one.update(charge=None, problem=str(error))
+            advance()
+    done = [(one["currency"], Decimal(one["charge"])) for one in calls if not one["problem"]]
+    summary = f"{'Would charge' if dry_run else 'Charged'} {money.sums(done)} for {len(done)} of {len(calls)} calls."
+    output.emit({"dry_run": dry_run, "reviews": calls}, table(calls, "charge", "problem"), summary)
+    return ExitCode.DONE if len(done) == len(calls) else ExitCode.CHECK_FAILED

@@ -36,8 +36,8 @@ def status(
 ) -> ExitCode:
     """Show pending, leased and quarantined deliveries per database and destination, and what needs an operator.
 
-    Exits with 7 if there is a stuck run, a call in review, an unbooked payment, or a quarantined delivery that no
-    operator has acknowledged.
+    Exits with 7 if there is a stuck run, a served call in review, an unbooked payment, or a quarantined delivery that
+    no operator has acknowledged.
     """
     from oceanway.api.payments import unbooked  # noqa: PLC0415 - for this command alone
     from oceanway.api.reviews import undecided  # noqa: PLC0415
@@ -51,6 +51,7 @@ def status(
     with session(settings, Kind.AUDIT, Database.BILLING) as billing:
         kept, kept_count = unbooked(billing, None, 0, limit)
         calls, call_count = undecided(billing, 0, limit)
+    served = calls[0]["served"] if calls else 0
     document = {
         "destinations": [
             dict(
@@ -64,14 +65,16 @@ def status(
         "unbookedPaymentCount": kept_count,
         "reviews": [{name: one[name] for name in REVIEW_KEYS} for one in calls],
         "reviewCount": call_count,
+        "unansweredCount": call_count - served,
     }
     listed = [Table(STUCK_COLUMNS, runs), f"{len(runs)} of {stuck.total} stuck runs, oldest first"] if runs else []
     if kept:
         listed += [payments.table(kept), f"{len(kept)} of {kept_count} unbooked payments; see `oceanway payment`"]
-    if calls:
+    if calls := calls[:served]:
         table = Table(("call in review", *REVIEW_KEYS[1:]), [[one[name] for name in REVIEW_KEYS] for one in calls])
-        listed += [table, f"{len(calls)} of {call_count} calls in review; see `oceanway review`"]
-    output.emit(document, Table(COLUMNS, rows), *listed)
+        listed += [table, f"{len(calls)} of {served} calls in review; see `oceanway review`"]
+    free = f"Unanswered calls, which hold nothing: {call_count - served}; see `oceanway review --cause unanswered`"
+    output.emit(document, Table(COLUMNS, rows), *listed, *([free] if call_count > served else []))
     return ExitCode.CHECK_FAILED if listed or any(row[4] for row in rows) else ExitCode.DONE
 
 

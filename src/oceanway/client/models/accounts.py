@@ -109,6 +109,26 @@ class Entry(ResponseBody):
     )
 
 
+class CashMovement(ResponseBody):
+    """An entry that moved cash. The amounts of each kind add up to that figure on the month's statement."""
+
+    occurred_at: datetime
+    account: str
+    kind: Literal["top_up", "refund", "void"]
+    amount: Number = Field(description="Negative if cash left the account.")
+    currency: str
+    reference: str | None
+    origin: str | None
+    reason: str | None = None
+
+
+class CashPage(ResponseBody):
+    """The cash movements of some accounts. A page can be empty without being the last."""
+
+    movements: list[CashMovement]
+    next: str | None = Field(description="Send it as `after` for the next page. Null on the last page.")
+
+
 class NewPeriod(RequestBody):
     """A month to close, for all accounts of the tenant."""
 

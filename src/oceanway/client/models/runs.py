@@ -27,7 +27,8 @@ State = Literal["open", "pending", "settled"]
 Listed = Literal[State, "expired"]
 """`expired` lists the runs that ended without usage, and that no record has billed since."""
 Ending = Literal[Outcome, "expired"]
-Cause = Literal["no_count", "unpriced", "other_model"]
+Cause = Literal["no_count", "unpriced", "other_model", "unanswered"]
+ListedCause = Literal[Cause, "expired"]
 
 
 class Priced(RequestBody):
@@ -75,9 +76,9 @@ class RunReport(Report):
 
 
 class NewReview(RequestBody):
-    """Why a call that was served cannot be billed."""
+    """Why a call cannot be billed."""
 
-    cause: Cause
+    cause: Cause = Field(description="`unanswered`: the caller received nothing, so the hold is released.")
     detail: str = Field(max_length=1_000, pattern=r"^[ -~]*$")
     usage: dict[str, Any] | None = Field(default=None, description="The provider's usage object, if it sent one.")
 
@@ -88,6 +89,19 @@ class Decision(RequestBody):
     waive: bool = False
     usage: Usage | None = None
     price_book: Name | None = None
+    dry_run: bool = Field(default=False, description="Only say what would be charged.")
+
+
+class Review(ResponseBody):
+    """A call in review."""
+
+    id: str
+    account: str
+    occurred_at: datetime
+    held: Number
+    currency: str
+    cause: str
+    detail: str
 
 
 class Closure(RequestBody):

@@ -18,7 +18,7 @@ as $$
     select jsonb_build_object(
         'currency', a.currency,
         'runs', coalesce(c.runs, 0), 'pending_runs', coalesce(c.pending_runs, 0), 'lines', coalesce(c.lines, '[]'),
-        'funds_before', api.account_funds(p_account, b.start_at), 'funds_after', api.account_funds(p_account, b.end_at),
+        'funds_before', f, 'funds_after', api.account_net_funds(p_account, b.start_at, f, b.end_at),
         'cost_before', (
             select coalesce(sum(k.cost), 0)::text from (
                 select e.cost from charge as e where e.part = 1
@@ -35,5 +35,6 @@ as $$
                 from api.account_accepted(p_account) as u cross join lateral api.run_accepted(u.run_id) as t
                 where u.occurred_at < b.month_at) as k))
     from billing.account as a cross join bound as b left join charge as c on c.part = 2
+    cross join api.account_funds(p_account, b.start_at) as f
     where a.billing_account_id = p_account
 $$;

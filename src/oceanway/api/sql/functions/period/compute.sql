@@ -14,6 +14,7 @@ declare
     v_own integer;
     v_previous jsonb;
     v_funds constant jsonb := api.account_funds(p_account, p_period.end_at);
+    v_before jsonb;
     v_cost_before numeric;
 begin
     select coalesce(array_agg(p.month order by p.month), '{}'), array_agg(p.start_at order by p.month)
@@ -21,6 +22,8 @@ begin
     v_own := cardinality(v_months) + 2;
     select s.stated into v_previous from api.statement as s
     where s.account = p_account and s.month = v_months[v_own - 2];
+    v_before := case v_months when '{}' then api.account_funds(p_account, p_period.start_at)
+        else coalesce(v_previous -> 'funds', '{}') end;
     with charge as (
         select * from api.account_charges(
             p_account, '-infinity'::timestamptz || v_starts || array[p_period.start_at, p_period.end_at])
@@ -37,10 +40,10 @@ begin
     from (values (v_own)) as w (part) left join charge as o using (part);
     document := document || jsonb_build_object(
         'currency', (select a.currency from billing.account as a where a.billing_account_id = p_account),
-        'funds_after', v_funds);
+        'funds_before', v_before,
+        'funds_after', api.account_net_funds(p_account, p_period.start_at, v_before, p_period.end_at));
     if v_months = '{}' then
-        document := document || jsonb_build_object(
-            'funds_before', api.account_funds(p_account, p_period.start_at), 'cost_before', v_cost_before::text);
+        document := document || jsonb_build_object('cost_before', v_cost_before::text);
         return;
     end if;
     with change as (
@@ -55,7 +58,7 @@ begin
         group by l.period, l.price_book, l.price_book_version, l.unit, l.unit_price
     )
     select document || jsonb_build_object(
-        'funds_before', coalesce(v_previous -> 'funds', '{}'), 'cost_before', coalesce(v_previous ->> 'cost', '0'),
+        'cost_before', coalesce(v_previous ->> 'cost', '0'),
         'adjustments', coalesce(jsonb_agg(c order by c.period nulls first, c.price_book collate "C",
             c.price_book_version collate "C", c.unit collate "C"), '[]'))
     into document from change as c

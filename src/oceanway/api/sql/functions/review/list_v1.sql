@@ -13,7 +13,9 @@ set search_path = pg_catalog, pg_temp
 as $$
     select v.call_id, b.tenant, v.account, b.name, v.held, b.currency, v.cause, v.detail, v.usage, c.occurred_at,
         count(*) over ()
-    from api.review as v join api.call as c using (call_id) join api.price_book as b on b.ordinal = c.price_book
-    where v.run_id is null and v.call_id = coalesce(p_call, v.call_id)
+    from (  -- in two parts, so that one call is found by its key
+        select * from api.review where call_id = p_call union all select * from api.review where p_call is null) as v
+    join api.call as c using (call_id) join api.price_book as b on b.ordinal = c.price_book
+    where v.run_id is null
     order by c.occurred_at, v.call_id offset p_offset limit p_limit
 $$;

@@ -1,0 +1,142 @@
+"""After an outage, unanswered calls hold nothing, and the others are decided in bulk."""
+
+import json
+import re
+from datetime import UTC, datetime
+from decimal import Decimal
+
+import pytest
+
+from oceanway.api.keys import Scope
+from oceanway.cli.commands import status
+from oceanway.client import AsyncClient
+from oceanway.console import reviews
+from oceanway.litellm import biller, settings
+from oceanway.litellm.spool import Call, Spool
+from seapost.console import Access
+from tests.kit.html_pages import mounted, read, visible
+from tests.oceanway.api.test_console_books import console  # noqa: F401 - a fixture
+
+pytestmark = pytest.mark.req("REF-59")
+
+COUNT = {"input_tokens": 10**5}
+
+
+@pytest.fixture
+def stage(api, client, http, tenant, oceanway):
+    """Put a call with a hold of 0.1 in review, on a day of 2025. None is left for the next test."""
+    client.create_account("globex")
+    client.top_up("globex", 1, reference="second")
+
+    def stage(name, cause, usage=None, account="acme", day="01-10"):
+        client.admit(account, "mini", reserve="0.1", run_id=name)
+        at = f"2025-{day}T00:00Z"
+        api.sql("update api.call set occurred_at = %s where call_id = %s", at, f"ow.api/{tenant}|{name}")
+        http.post(f"/v1/runs/{name}/review", json={"cause": cause, "detail": "why", "usage": usage}).raise_for_status()
+
+    yield stage
+    assert oceanway("review", "--waive", "--yes")[0] == 0
+    assert api.prove().wrong_accounts == 0
+
+
+def names(result):
+    """The calls in a command's JSON."""
+    return [one["id"] for one in json.loads(result[1])["reviews"]]
+
+
+@pytest.mark.usefixtures("stage")
+async def test_unanswered_attempts_are_listed_and_hold_nothing(api, client, tenant, oceanway, tmp_path):
+    """The account and its limit cover one hold, and each retry is admitted. The attempts can still be billed."""
+    client.set_limit("acme", "0.7", tag="key")
+    async with AsyncClient(api.url, api.key(tenant)) as books:
+        worker = biller.Biller(books, settings.read({"spool": tmp_path}))
+        for name in "abc":
+            call = Call(id=name, account="acme", price_books=["mini"], tags={"key": "k"}, occurred_at=datetime.now(UTC))
+            await worker.admit(call, {"output_tokens": 10**6})
+            Spool(tmp_path).put(call.model_copy(update={"review": "a timeout", "is_unanswered": True}), 0)
+    client.close_run("c", outcome="failed")
+    assert names(oceanway("review", "--cause=unanswered", "--json")) == ["a", "b"]
+    assert client.account("acme").available == 1
+    assert oceanway("review", "a", "--bill", "--usage=input_tokens=100000")[0] == 0
+    assert client.account("acme").available == Decimal("0.985")
+
+
+def test_only_a_served_call_fails_status(api, stage, oceanway, monkeypatch):
+    """Older unanswered calls do not push it out of the list."""
+    dsns = {name.value: one.dsn for name, one in api.pipeline.databases.items()}
+    monkeypatch.setattr(status, "load_settings", lambda _: status.Settings.model_validate({"databases": dsns}))
+    monkeypatch.setattr(status.Settings, "process_dsn", lambda _self, process: dsns[process.database])
+    stage("lost", "unanswered")
+    code, output, _ = oceanway("status")
+    assert (code, "which hold nothing: 1;" in output) == (0, True)
+    stage("cut", "no_count", day="02-01")
+    found = oceanway("status", "--limit=1", "--json")
+    assert (found[0], names(found)) == (7, ["cut"])
+
+
+def test_a_bulk_decision_takes_the_selected_calls_after_a_preview(api, client, stage, oceanway, monkeypatch):
+    """Each filter leaves one call out, and a call without a count cannot be billed."""
+    monkeypatch.setattr("oceanway.client.base.PAGE_MAX", 2)
+    for name, day in (("early", "01-09"), ("a", "01-10"), ("b", "01-10"), ("late", "01-11")):
+        stage(name, "unpriced", COUNT, day=day)
+    stage("other", "unpriced", COUNT, "globex")
+    stage("cut", "no_count")
+    bill = ("review", "--bill", "--cause=unpriced", "--account=acme", "--start=2025-01-10", "--end=2025-01-11")
+    previews = [oceanway(*bill, "--dry-run", "--yes"), oceanway(*bill), oceanway(*bill, typed="n\n")]
+    assert [code for code, output, _ in previews if "Would charge 0.03 USD for 2 of 2" in output] == [0, 2, 130]
+    assert client.account("acme").available == Decimal("0.5")
+    assert "Charged 0.03 USD for 2 of 2" in oceanway(*bill, typed="y\n")[1]
+    assert names(oceanway("review", "--json")) == ["early", "cut", "other", "late"]
+    code, output, _ = oceanway("review", "--bill", "--yes")
+    assert (code, "Charged 0.045 USD for 3 of 4" in output) == (7, True)
+    assert client.account("acme").available == Decimal("0.84")
+    with monkeypatch.context() as stranger:
+        stranger.setenv("OCEANWAY_API_KEY", api.key())
+        assert names(oceanway("review", "--waive", "--yes", "--json")) == []
+
+
+def test_a_wrong_selection_decides_nothing(stage, oceanway):
+    """An empty value, as from an unset variable, does not mean every call."""
+    stage("a", "no_count")
+    wrong = ["--cause=timeout", "--cause=", "--account=", "--account=acne", "--start=today", "--usage=a=1", ""]
+    for options in (*wrong, "a --cause=unpriced", "--start=2025-02-01 --end=2025-01-01"):
+        assert oceanway("review", "--waive", "--yes", *options.split(" "))[0] != 0, options
+    assert names(oceanway("review", "--json")) == ["a"]
+
+
+def test_a_close_names_the_calls_of_its_month(api, tenant, stage, oceanway, monkeypatch):
+    """A key that cannot list them still closes the month."""
+    stage("january", "no_count")
+    stage("february", "no_count", day="02-01")
+    code, output, _ = oceanway("period", "close", "2025-01")
+    assert (code, "january" in output, "february" in output) == (0, True, False)
+    with monkeypatch.context() as manager:
+        manager.setenv("OCEANWAY_API_KEY", api.key(tenant, {Scope.MANAGE}))
+        code, _, errors = oceanway("period", "close", "2025-02")
+    assert (code, "cannot be listed" in errors) == (0, True)
+
+
+@pytest.mark.req("SEC-18")
+async def test_the_console_decides_exactly_what_it_previewed(client, tenant, stage, oceanway, console, monkeypatch):  # noqa: F811
+    """A call that arrives after the preview stays, and a repeated confirmation decides no other."""
+    for name in "ab":
+        stage(name, "unpriced", COUNT)
+    stage("other", "unpriced", COUNT, "globex")
+    stage("lost", "unanswered")
+    browser, only = mounted(console(Access(actions=True))), {"cause": "unpriced", "account": f"ow.api/{tenant}|acme"}
+    assert "Calls in review 3" in await read(browser, "/")
+    assert "2 calls" in await read(browser, "/reviews", **only)
+    assert "No calls match" in await read(browser, "/reviews", end="2025-01-10T00:00")
+
+    async def send(form):
+        page = (await browser.post("/reviews/bulk", data={"csrf": browser.cookies["seapost_csrf"]} | form)).text
+        return visible(page), dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]*)"', page))
+
+    text, confirmation = await send(only)
+    assert ("would charge 0.03 USD for 2 of 2" in text, client.account("acme").balance) == (True, 1)
+    stage("later", "unpriced", COUNT, day="01-11")
+    assert "Charged 0.03 USD for 2 of 3" in (await send(confirmation))[0]
+    assert "changed since the preview" in (await send(confirmation))[0]
+    monkeypatch.setattr(reviews, "BULK_MAX", 2)
+    assert "Charged 0 USD for 2 of 3" in (await send((await send({"waive": "1"}))[1]))[0]
+    assert names(oceanway("review", "--json")) == ["lost"]

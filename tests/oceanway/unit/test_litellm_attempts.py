@@ -1,0 +1,78 @@
+"""What the plug-in makes of a broken stream, and of the version of LiteLLM."""
+
+import json
+import tomllib
+from datetime import UTC, datetime
+
+import pytest
+
+from oceanway.litellm import versions
+from oceanway.litellm.attempts import Attempt
+from oceanway.litellm.deployments import Deployment
+from oceanway.litellm.spool import Call
+from tests.kit.documents import ROOT
+
+START = {"type": "message_start", "message": {"id": "msg_1", "usage": {"input_tokens": 90, "output_tokens": 1}}}
+TEXT = {"type": "content_block_delta", "delta": {"type": "text_delta", "text": "a"}}
+
+
+@pytest.fixture
+def attempt():
+    """An attempt that has seen nothing."""
+    call = Call(id="a", account="acme", price_books=["m"], tags={}, occurred_at=datetime.now(UTC))
+    return Attempt(call, Deployment("m", "m", None, {}), lambda _: None, set())
+
+
+@pytest.mark.req("REF-59")
+@pytest.mark.parametrize("is_bytes", [False, True])
+@pytest.mark.parametrize(
+    ("event", "is_output"),
+    [
+        (START, False),
+        (TEXT, True),
+        ({"type": "error", "error": {"type": "overloaded_error"}}, False),
+        ({"type": "response.created"}, False),
+        ({"type": "response.output_text.delta", "delta": ""}, False),
+        ({"type": "response.output_text.delta", "delta": "a"}, True),
+        ({"type": "response.image_generation_call.partial_image"}, True),
+        ({"choices": [{"delta": {"role": "assistant", "content": ""}}]}, False),
+        ({"choices": [{"delta": {"tool_calls": [{"index": 0}]}}]}, True),
+    ],
+)
+def test_only_output_that_reaches_the_caller_is_an_answer(attempt, event, is_output, is_bytes):
+    """A line can end in a later chunk."""
+    line = f"event: a\ndata: {json.dumps(event)}\n\n".encode()
+    for chunk in (line[:20], line[20:]) if is_bytes else (event,):
+        attempt.see(chunk, is_relayed=True)
+    attempt.see(TEXT, is_relayed=False)
+    attempt.finish()
+    assert attempt.call.is_unanswered is not is_output
+
+
+def test_a_broken_message_has_its_id_and_counts_but_no_usage(attempt):
+    """Billing its one output token would look like success."""
+    attempt.see(START, is_relayed=True)
+    attempt.read(attempt.final_events())
+    assert (attempt.call.response_id, attempt.call.usage) == ("msg_1", None)
+    assert attempt.call.review.endswith("; counted so far input_tokens=90 output_tokens=1")
+
+
+def test_a_broken_response_has_its_id(attempt):
+    """Only its first events name it."""
+    attempt.see_response_event({"type": "response.created", "response": {"id": "resp_1"}})
+    attempt.see_response_event({"type": "response.output_text.delta", "delta": "a"})
+    assert attempt.call.response_id == "resp_1"
+
+
+@pytest.mark.parametrize(
+    ("version", "warns"),
+    [(versions.LOWEST, False), (f"{versions.LOWEST}.post1", False), (f"{versions.BELOW}.0rc1", True), ("1.99.0", True)],
+)
+def test_a_version_outside_the_extras_range_gets_a_warning(version, warns, tmp_path, monkeypatch, caplog):
+    """It names both."""
+    (tmp_path / "litellm.dist-info").mkdir()
+    (tmp_path / "litellm.dist-info/METADATA").write_text(f"Name: litellm\nVersion: {version}\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    [extra] = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]["litellm"]
+    versions.warn_if_untested()
+    assert (f"{extra.replace('[proxy]', '')}. With LiteLLM {version}," in caplog.text) is warns
