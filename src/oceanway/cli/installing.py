@@ -75,11 +75,14 @@ def prepare(
     with ThreadPoolExecutor(len(Database), "oceanway-init") as threads:
         reports = dict(zip(Database, threads.map(set_up, Database), strict=True))
     for database, installed in reports.items():
-        yield f"database {installed.database}", "installed" if installed.changed else "current"
+        unchanged = "of a newer release that still serves this one" if installed.is_newer else "current"
+        yield f"database {installed.database}", "installed" if installed.changed else unchanged
         if settings.trust.own_logins:
             logins = ensure_logins(dsns[database], database, settings.trust.source, login_prefix)
             yield f"logins of {installed.database}", f"{len(logins)} made" if logins else "kept"
-    if left := [database for database, installed in reports.items() if installed.has_obsolete]:
+    if left := {
+        key: one for key, one in reports.items() if (one.has_obsolete or one.allows_rollback) and not one.is_newer
+    }:
         yield "obsolete objects", _finish_upgrade(dsns, left, post=post)
     if settings.trust.secret is None:
         keys = ensure_keys(settings.trust.folder) + ensure_grant_keys(settings.trust.folder, trusted)
@@ -88,8 +91,10 @@ def prepare(
         yield "keys", "derived from trust.secret"
 
 
-def _finish_upgrade(dsns: Mapping[Database, str], databases: Sequence[Database], *, post: bool) -> str:
+def _finish_upgrade(dsns: Mapping[Database, str], databases: Mapping[Database, Installed], *, post: bool) -> str:
     """Drop the obsolete objects, unless a process of an earlier release may still need them."""
+    if not post and any(one.allows_rollback for one in databases.values()):
+        return "kept for a rollback; once you will not return to an earlier release, run `oceanway init --post`"
     if not post and not all(map(is_unused, dsns.values())):
         return "kept for older processes; once they have stopped, run `oceanway init --post`"
     for database in databases:

@@ -11,7 +11,7 @@ from psycopg import conninfo
 
 from oceanway.installation import store
 from oceanway.installation.layout import DESTINATIONS
-from oceanway.installation.release import VERSION, activate_release, register_projections
+from oceanway.installation.release import VERSION, activate_release, active_event_types, register_projections
 from seapost.database import GuardLevel, SqlTree, check_dsn, connect, migrate
 
 if TYPE_CHECKING:
@@ -29,6 +29,8 @@ class Installed:
     migrated: bool
     activated: bool
     has_obsolete: bool = False
+    allows_rollback: bool = False
+    is_newer: bool = False
 
     @property
     def changed(self) -> bool:
@@ -61,15 +63,20 @@ def install(
     for consumer in {tree.schema for tree in trees}.intersection(DESTINATIONS.values()):
         with connect(dsn) as connection:  # every time, because upgrading Seapost recreates its views
             store.grant_receipt_reads(connection, f"oceanway_{consumer}_reader")
+    activated, is_newer = False, any(report.plan.is_newer for report in reports)
     if application is not None:
         register_projections(dsn, application, projections)
-    activated = application is not None and activate_release(dsn, application, version=version)
+        # A retired version cannot be activated again, so a rollback keeps the newer routes if they cover its events.
+        if not (is_newer and {one.event_type for one in application.events} <= active_event_types(dsn)):
+            activated = activate_release(dsn, application, version=version)
     return Installed(
         database=str(conninfo.conninfo_to_dict(dsn).get("dbname", "")),
         schemas=("seapost", *(tree.schema for tree in trees)),
         migrated=any(report.changed for report in reports),
         activated=activated,
         has_obsolete=any(report.plan.post_pending for report in reports),
+        allows_rollback=any(report.plan.allows_rollback for report in reports),
+        is_newer=is_newer,
     )
 
 

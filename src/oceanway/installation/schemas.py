@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from importlib.metadata import version
 from importlib.resources import files
 from typing import Final
 
@@ -40,6 +41,7 @@ def owner_tree(owner: str) -> SqlTree:
         stepwise=True,
         shared_root=package / "sql",
         shared_files=tuple(sorted(_SHARED[owner])),
+        version=version("seapost"),
     )
 
 
@@ -47,4 +49,11 @@ def api_tree() -> SqlTree:
     """The `api` schema, which is installed in billing's database after billing's own."""
     package = files("oceanway")
     owner = owner_tree("billing").owner
-    return SqlTree(package / "api" / "sql", "api", owner, shared_root=package / "sql", shared_files=(_VERSIONS,))
+    return SqlTree(
+        package / "api" / "sql",
+        "api",
+        owner,
+        shared_root=package / "sql",
+        shared_files=(_VERSIONS,),
+        version=version("seapost"),
+    )
