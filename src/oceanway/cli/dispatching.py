@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+from codecs import BOM_UTF8
 from collections.abc import AsyncGenerator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
@@ -119,7 +120,7 @@ def _webhook_transport(webhook: WebhookSettings) -> WebhookTransport:
     url = webhook.url.get_secret_value() if webhook.url else ""
     secrets = [one.get_secret_value() for one in webhook.secrets]
     try:
-        secrets += [path.read_text(encoding="latin-1") for path in webhook.secret_files]
+        secrets += [path.read_bytes().removeprefix(BOM_UTF8).decode("latin-1") for path in webhook.secret_files]
         return WebhookTransport(url, secrets=secrets, policy=AddressPolicy.allowing(urlsplit(url).hostname or ""))
     except OSError as error:
         raise InvalidSetting(f"webhook.secret_files: {error.filename} cannot be read: {error.strerror}") from None

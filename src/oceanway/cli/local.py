@@ -42,7 +42,7 @@ def open_installation(file: Path, dsn: str | None, prefix: str) -> Generator[tup
     with ExitStack() as stack:
         stack.enter_context(_locked(folder))
         settings = load_settings(file if file.exists() else None)
-        text = file.read_text(encoding="utf-8") if file.exists() else ""
+        text = file.read_text(encoding="utf-8-sig") if file.exists() else ""
         is_configured = settings.databases.core is not None
         if dsn and is_configured and _place(named_dsn(dsn, f"{prefix}_core")) != _place(settings.dsn(Database.CORE)):
             raise InvalidSetting(f"--dsn: {file.name} names other databases; omit --dsn, or use another directory.")

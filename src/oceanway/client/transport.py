@@ -164,7 +164,7 @@ def _rejection(response: httpx2.Response) -> ApiError:
 
 
 def _credentials(url: str | None, key: str | None) -> tuple[str, str]:
-    url, key = url or os.environ.get("OCEANWAY_API_URL"), key or os.environ.get("OCEANWAY_API_KEY")
+    url, key = url or os.environ.get("OCEANWAY_API_URL", "").strip(), key or os.environ.get("OCEANWAY_API_KEY")
     if not url:  # the saved key is only ever sent to the saved URL
         try:
             saved = json.loads(CREDENTIALS_FILE.read_bytes())

@@ -52,7 +52,7 @@ def up(
     from seapost.runtime.http import listen, url_of
 
     start_logging(log_level or "warning")
-    file = Path(config or os.environ.get(FILE_VARIABLE) or DEFAULT_FILE).absolute()
+    file = Path(config or os.environ.get(FILE_VARIABLE, "").removesuffix("\r") or DEFAULT_FILE).absolute()
     credentials = file.parent / CREDENTIALS_FILE
     output = Output(as_json=as_json)
     with (
