@@ -62,11 +62,11 @@ _EXTRAS = {
 }
 
 
-async def make(client, key, number, kind):
+async def make(client, key, number, kind, heard):
     """Make a call, twice if it is about the cache. Returns the status of an error, or 200."""
     try:
         for _ in range(2 if kind.fate == "cached" else 1):
-            await _send(client.with_options(api_key=key), f"<<{number} {kind.fate}>>", kind)
+            await _send(client.with_options(api_key=key), f"<<{number} {kind.fate}>>", kind, heard)
     except openai.APIStatusError as error:
         return error.status_code
     except (openai.APIError, httpx.TransportError, OSError):
@@ -74,7 +74,7 @@ async def make(client, key, number, kind):
     return 200
 
 
-async def _send(client, prompt, kind):
+async def _send(client, prompt, kind, heard):
     options = {"model": kind.model, "extra_body": _EXTRAS.get(kind.fate)}
     messages = [{"role": "user", "content": prompt}]
     if kind.api == "embeddings":
@@ -92,6 +92,8 @@ async def _send(client, prompt, kind):
         )
     if kind.stream:
         async with answer:
-            async for _ in answer:
+            async for chunk in answer:
+                if "'a'" in repr(chunk):
+                    heard.set()
                 if kind.fate == "hangup":
                     break

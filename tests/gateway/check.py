@@ -74,7 +74,7 @@ class Check:
             self.excused.add(number)
         self.in_flight.add(number)
         try:
-            return await calls.make(client, f"sk-{account}-{number}", number, kind)
+            return await calls.make(client, f"sk-{account}-{number}", number, kind, self.provider.heard[number])
         finally:
             self.in_flight.remove(number)
 

@@ -5,6 +5,7 @@ import json
 import random
 import re
 from collections import Counter, defaultdict
+from contextlib import suppress
 from typing import NamedTuple
 from uuid import uuid4
 
@@ -29,6 +30,7 @@ class Provider:
     def __init__(self, seed):
         self.served, self.tries, self.strays = defaultdict(list), Counter(), []
         self.own = Counter()
+        self.heard = defaultdict(asyncio.Event)  # by number: the caller has received the first word
         self._random = random.Random(seed)
 
     async def start(self):
@@ -72,7 +74,7 @@ class Provider:
         if not body.get("stream"):
             return web.json_response(whole)
         end = b"data: [DONE]\n\n" if write is _chat else b""
-        return await self._stream(request, events, end, fate if is_first else "ok")
+        return await self._stream(request, events, end, fate if is_first else "ok", int(number))
 
     async def _fail(self, request, write, body, fate):
         """An outage: no answer in time, a lost connection, or a stream that breaks before its first word."""
@@ -94,12 +96,14 @@ class Provider:
             self.strays.append(path)
         return web.Response(status=404)
 
-    async def _stream(self, request, events, end, fate):
+    async def _stream(self, request, events, end, fate, number=0):
         response = web.StreamResponse(headers={"content-type": "text/event-stream"})
         try:
             await response.prepare(request)
             for place, event in enumerate(events):
                 if fate == "cut" and place == 3:
+                    with suppress(TimeoutError):  # a busy proxy loses what it has not read before the break
+                        await asyncio.wait_for(self.heard[number].wait(), 10)
                     request.transport.abort()
                     break
                 name = f"event: {event['type']}\n" if "type" in event else ""

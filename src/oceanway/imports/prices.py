@@ -172,7 +172,7 @@ def way_back(old: PriceBook, new: NewPriceBook) -> str:
         "context_tokens": old.context_tokens,
     }
     given = ", ".join(f"{name}={value!r}" for name, value in terms.items() if value)
-    return f"Client().publish_prices({old.name!r}, {given}, effective_at=datetime.fromisoformat('{new.effective_at}'))"
+    return f"client.publish_prices({old.name!r}, {given}, effective_at=datetime.fromisoformat('{new.effective_at}'))"
 
 
 def publish(client: Client, change: Change) -> PriceBook:

@@ -25,7 +25,8 @@ if TYPE_CHECKING:
 FILE_BYTES_MAX: Final = 100_000_000
 _WAY_BACK: Final = """To go back to your own prices, run this in Python:
 from datetime import datetime
-from oceanway.client import Client"""
+from oceanway.client import Client
+with Client() as client:"""
 
 prices_app = typer.Typer(
     help="Import and show price books. Finds the API as `oceanway import` does.", no_args_is_help=True
@@ -109,7 +110,7 @@ def import_prices(
             _report(output, plan, effective, dry_run=dry_run)
         finally:  # also after an interruption, because a repetition no longer finds those prices in effect
             if own and not dry_run:
-                for line in (*_WAY_BACK.splitlines(), *(prices.way_back(old, new) for old, new in own)):
+                for line in (*_WAY_BACK.splitlines(), *(f"    {prices.way_back(old, new)}" for old, new in own)):
                     output.note(line)
     if any(gap.field for gap in plan.skipped):
         output.note("To import a skipped model without a field, pass --ignore-field FIELD.")
