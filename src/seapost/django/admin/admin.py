@@ -51,6 +51,8 @@ _log = get_logger("seapost.console")
 class DeliveryAdmin(admin.ModelAdmin):
     """Replaces all of Django's model pages."""
 
+    admin_site: admin.AdminSite  # Django documents it under `get_urls`
+
     def has_add_permission(self, *_: object, **__: object) -> bool:  # pyright: ignore[reportIncompatibleMethodOverride]
         """Not even a superuser edits a delivery."""
         return False
