@@ -22,6 +22,7 @@ from orbit.model.limits import (
     SEQUENCE_MAX,
 )
 
+PATH: Final = "/v1/events/connect"
 PROTOCOL: Final = "orbit.events.v1"
 ID_PATTERN: Final = r"^[A-Za-z0-9._-]+$"
 ID_LENGTH_MAX: Final = 64

@@ -10,10 +10,8 @@ import pytest
 from jsonschema import Draft202012Validator
 
 from orbit.model.codes import CODES
-from orbit.wire.asyncapi import CLOSE_CODES, asyncapi_document, error_codes
-from orbit.wire.publish import DOCUMENTS
-from orbit.wire.schema import frame_schema
 from tests.kit.tree import ROOT
+from tests.orbit.kit.documents import CLOSE_CODES, DOCUMENTS, asyncapi_document, error_codes, frame_schema
 from tests.orbit.kit.frames import assert_valid
 
 SPECIFICATION: Final = ROOT / "docs" / "spec" / "subscriptions.md"
@@ -28,7 +26,7 @@ def section_25() -> str:
 @pytest.mark.req("orbit:GEN-10", "orbit:GEN-09", "orbit:WSS-01")
 @pytest.mark.parametrize("name", DOCUMENTS)
 def test_a_published_document_is_current(name: str) -> None:
-    """The committed file is what the types would write now; `python -m orbit.wire.publish` writes it anew."""
+    """The committed file is what the types would write now; `make generate` writes it anew."""
     assert (ROOT / "docs" / name).read_text(encoding="utf-8") == DOCUMENTS[name](), name
 
 

@@ -19,12 +19,12 @@ from orbit.server.http.app import OPENAPI_PATH, create_app
 from orbit.server.http.openapi import document
 from orbit.server.http.operation import Operation
 from orbit.server.http.operations import OPERATIONS
-from orbit.server.http.publish import DOCUMENTS
 from orbit.server.services import open_services
 from orbit.wire import answers
 from orbit.wire.answers import AnswerBody
 from tests.kit.tree import ROOT
 from tests.orbit.kit.callers import SUBSCRIPTIONS, Caller, HttpScene, done
+from tests.orbit.kit.documents import DOCUMENTS
 
 SEED = 20_261_201
 EXAMPLES = 8

@@ -18,11 +18,11 @@ from orbit.model.errors import OrbitError
 from orbit.server.ws.connection import SessionLimits
 from orbit.subscriptions.deliveries import Deliveries
 from orbit.subscriptions.service import Subscriptions
-from orbit.wire.asyncapi import CLOSE_CODES
 from tests.kit.database import TestDatabase
 from tests.kit.eventually import eventually_async
 from tests.kit.tree import ROOT
 from tests.orbit.conformance.client import event_client, refused
+from tests.orbit.kit.documents import CLOSE_CODES
 from tests.orbit.kit.events import EventServer, event_server
 from tests.orbit.kit.invariants import assert_invariants
 from tests.orbit.kit.scene import Scene

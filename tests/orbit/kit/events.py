@@ -13,7 +13,7 @@ from orbit.server.services import Services, open_services
 from orbit.server.ws.connection import SessionLimits
 from orbit.server.ws.endpoint import EventEndpoint, add_event_endpoint
 from orbit.subscriptions.bounds import Bounds
-from orbit.wire.asyncapi import PATH
+from orbit.wire.frames import PATH
 from tests.orbit.conformance.client import EventClient, event_client
 from tests.orbit.kit.scene import Credential, Scene
 from tests.orbit.kit.sockets import Listening, listening

@@ -25,7 +25,7 @@ from orbit.server.http.subscriptions import SubscriptionEndpoints
 from orbit.server.http.task_queries import TaskQueryEndpoints
 from orbit.server.http.tasks import TaskEndpoints
 from orbit.server.services import Services
-from orbit.wire.asyncapi import PATH as EVENTS_PATH
+from orbit.wire.frames import PATH as EVENTS_PATH
 
 Handler = Callable[[Request], Awaitable[Response]]
 Lifespan = Callable[[FastAPI], AbstractAsyncContextManager[None]]

@@ -22,7 +22,7 @@ from orbit.server.ws.handshake import OriginRule, allow_origins, check_request, 
 from orbit.server.ws.session import Session
 from orbit.store.calls import call
 from orbit.subscriptions.bounds import Bounds
-from orbit.wire.asyncapi import PATH
+from orbit.wire.frames import PATH
 from seapost.telemetry.logging import get_logger
 
 _log: Final = get_logger("orbit.server", database_messages=False)

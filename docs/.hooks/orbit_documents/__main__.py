@@ -1,4 +1,4 @@
-"""Writes the published document of the HTTP interface: `python -m orbit.server.http.publish [docs]`."""
+"""Writes Orbit's generated documents; `make generate` runs it."""
 
 from __future__ import annotations
 
@@ -8,11 +8,15 @@ from pathlib import Path
 from typing import Final
 
 from orbit.server.http.openapi import published_text
-from orbit.server.http.reference import reference_page
+from orbit_documents import asyncapi, endpoints
+from orbit_documents.schema import frame_schema_text
 
 DOCUMENTS: Final[Mapping[str, Callable[[], str]]] = {
+    "schemas/orbit.events.v1.schema.json": frame_schema_text,
+    "schemas/orbit.events.v1.asyncapi.json": asyncapi.asyncapi_text,
+    "orbit/websocket.md": asyncapi.reference_page,
     "schemas/orbit.openapi.json": published_text,
-    "orbit/endpoints.md": reference_page,
+    "orbit/endpoints.md": endpoints.reference_page,
 }
 """Maps each path below `docs` to the function that generates its text."""
 

@@ -16,11 +16,10 @@ from pydantic import BaseModel
 
 from orbit.model import limits
 from orbit.model.codes import CODES, ErrorCode
-from orbit.wire.frames import CLIENT_FRAMES, PROTOCOL, SERVER_FRAMES
+from orbit.wire.frames import CLIENT_FRAMES, PATH, PROTOCOL, SERVER_FRAMES
 from orbit.wire.nack import NACK_PROTOCOL, Nack, NackResult
-from orbit.wire.schema import frame_name, frame_schema
+from orbit_documents.schema import frame_name, frame_schema
 
-PATH: Final = "/v1/events/connect"
 HANDSHAKE_CODES: Final = (
     ErrorCode.SUBPROTOCOL_REQUIRED,
     ErrorCode.UPGRADE_REQUIRED,
@@ -265,7 +264,7 @@ def _members(frame: type[BaseModel]) -> str:
     )
 
 
-_PAGE: Final = """<!-- Generated from src/orbit/wire; `python -m orbit.wire.publish` regenerates it. -->
+_PAGE: Final = """<!-- Generated from src/orbit/wire; `make generate` regenerates it. -->
 
 # Event connection `{protocol}`
 

@@ -1,0 +1,1 @@
+"""Generates Orbit's published schemas and protocol pages."""
