@@ -277,7 +277,8 @@ AsyncAPI 3 in `docs/schemas/orbit.events.v1.asyncapi.json`.
 ## Connecting
 
 Send `Sec-WebSocket-Protocol: {protocol}` and `Authorization: Bearer <token>`. A token in the query string is not
-accepted. Cross-origin browser requests are rejected unless allowed with `--allow-origin`. Compression is disabled
+accepted. A browser's WebSocket cannot send that header, so a web page needs a backend that connects for it. If that is
+a proxy which passes on a foreign `Origin`, allow it with `--allow-origin`. Compression is disabled
 because frames carry secrets. A rejected handshake returns HTTP problem details (`application/problem+json`):
 
 {refusals}

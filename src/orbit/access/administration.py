@@ -44,6 +44,7 @@ async def bootstrap(
     credential_name: str = "development",
     max_open_tasks: int | None = None,
     event_access: bool = False,
+    own_results: bool = False,
 ) -> Members:
     """Create missing objects and issue a development credential for these queues; other credentials are unchanged."""
     token, sha256 = _token()
@@ -58,6 +59,7 @@ async def bootstrap(
             token_sha256=sha256,
             actions=actions,
             max_open_tasks=max_open_tasks,
+            own_results=own_results,
         )
     )
     return {**_members(body), "token": token}
@@ -72,6 +74,7 @@ async def issue_credential(
     actions: Sequence[str],
     queues: Sequence[str] | None,
     expires_in_seconds: int | None = None,
+    own_results: bool = False,
 ) -> Members:
     """Issue a credential, for all queues if `queues` is None.
 
@@ -88,6 +91,7 @@ async def issue_credential(
             actions=actions,
             queues=queues,
             expires_in_seconds=expires_in_seconds,
+            own_results=own_results,
         )
     )
     return {**_members(body), "token": token}

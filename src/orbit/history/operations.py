@@ -187,6 +187,7 @@ class ResultFact(Line):
     snapshot: Digest
     begin: datetime
     end: datetime
+    application: str | None = None
 
 
 class SubscriptionFact(Line):
@@ -204,6 +205,7 @@ class SubscriptionFact(Line):
     max_pending: int
     max_attempts: int
     revision: int
+    application: str | None = None
 
 
 class DeliveryFact(Line):

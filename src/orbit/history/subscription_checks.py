@@ -37,7 +37,11 @@ def _matching(subscription: SubscriptionFact, queue: list[ResultFact], last: int
     first = bisect_right(queue, subscription.from_sequence, key=lambda result: result.sequence)
     end = bisect_right(queue, last, key=lambda result: result.sequence)
     wanted = frozenset(subscription.types)
-    return {result.sequence: result.event for result in queue[first:end] if result.event_type in wanted}
+    return {
+        result.sequence: result.event
+        for result in queue[first:end]
+        if result.event_type in wanted and subscription.application in {None, result.application}
+    }
 
 
 def _check_completeness(
@@ -49,12 +53,14 @@ def _check_completeness(
 ) -> None:
     """H3 from the stored rows: each matching result from the start to the cursor has exactly one delivery."""
     expected = _matching(subscription, queue, subscription.cursor)
+    # An old result loses its application when its task is deleted, which may have been after its delivery.
+    allowed = expected | {one.sequence: one.event for one in queue if subscription.application and not one.application}
     seen: dict[int, str] = {}
     for delivery in deliveries:
         first = delivery.sequence not in seen
         seen[delivery.sequence] = delivery.event
         verdict.expect(first, H3, delivery.delivery, f"sequence {delivery.sequence} was materialised twice")
-        right = expected.get(delivery.sequence) == delivery.event
+        right = allowed.get(delivery.sequence) == delivery.event
         verdict.expect(right, H3, delivery.delivery, f"sequence {delivery.sequence} does not match the subscription")
     for sequence in expected.keys() - seen.keys():
         if sequence < retained_from:

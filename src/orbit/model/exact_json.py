@@ -38,6 +38,10 @@ _NAME: Final = re.compile(r'"([^"\\\x00-\x1f]*+)"[ \t\r\n]*+:[ \t\r\n]*+')
 """A member name without an escape, with the colon and the space on both sides of it."""
 _COLON: Final = re.compile(r"[ \t\r\n]*+:[ \t\r\n]*+")
 _BETWEEN: Final = re.compile(r"[ \t\r\n]*+([,}])[ \t\r\n]*+")
+_SIMPLE: Final = re.compile(
+    _NAME.pattern + r'("[^"\\\x00-\x1f]{0,200}+"|true|false|null|[1-9][0-9]*+)' + _BETWEEN.pattern
+)
+"""A whole member whose value needs no scanner, with the separator after it."""
 _NOT_A_BRACKET: Final = re.compile(r'(?:[^"\[\]{}]++|"(?:[^"\\]++|\\.)*+(?:"|\\?\Z))++', re.DOTALL)
 """Matches everything except brackets outside strings; a string may be unterminated."""
 _STEPS: Final = {"[": 1, "{": 1, "]": -1, "}": -1}
@@ -217,6 +221,9 @@ def _members(text: str) -> dict[str, str]:
     else:
         following = ","
         while following == ",":
+            if (simple := _SIMPLE.match(text, at)) and simple[1] not in found:
+                found[simple[1]], following, at = simple[2], simple[3], simple.end()
+                continue
             name, start = _name(text, at)
             end = _end_of_value(text, start)
             if name in found:

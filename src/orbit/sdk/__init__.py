@@ -28,7 +28,7 @@ from orbit.sdk.errors import (
     ValidationFailed,
 )
 from orbit.sdk.management import AsyncManagementClient, ManagementClient
-from orbit.sdk.runner import TaskFailed, TaskRunner
+from orbit.sdk.runner import TaskCancelled, TaskFailed, TaskRunner
 from orbit.sdk.values import (
     AckResult,
     Category,
@@ -75,6 +75,7 @@ __all__ = [
     "ReceivedEvent",
     "Subscription",
     "Task",
+    "TaskCancelled",
     "TaskClaim",
     "TaskClient",
     "TaskDetails",

@@ -10,6 +10,8 @@ from dataclasses import dataclass, field
 from typing import Final
 from urllib.parse import SplitResult, quote, urlsplit
 
+from orbit.wire.frames import PATH as EVENTS_PATH
+
 CLIENT_NAME: Final = "orbit-sdk"
 _VISIBLE: Final = re.compile(r"[\x21-\x7e]+")
 
@@ -67,7 +69,6 @@ class Access:
         return {"Authorization": f"Bearer {self._token}"}
 
 
-EVENTS_PATH: Final = "/v1/events/connect"
 _WEBSOCKET: Final = {"http": "ws", "https": "wss"}
 
 

@@ -54,7 +54,7 @@ class TaskResult:
         self,
         claim: TaskClaim,
         *,
-        outcome: Literal["succeeded", "failed"],
+        outcome: Literal["succeeded", "failed", "cancelled"],
         effect: Literal["none", "unknown"] = "none",
         retryable: bool = False,
         result: object = None,

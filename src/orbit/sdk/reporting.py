@@ -19,6 +19,7 @@ from orbit.sdk.requests import RETRIES_MAX
 from orbit.sdk.values import Receipt, TaskClaim
 from orbit.sdk.waiting import Backoff
 from orbit.sdk.worker import AsyncTaskClient
+from orbit.wire.answers import mark_cancelled
 
 HEARTBEAT_SECONDS_MIN: Final = 1.5
 """Safe for the shortest lease, 5 seconds. Used until a heartbeat has shown the real length, and after a failed one."""
@@ -61,14 +62,18 @@ class Reporter:
         self._next_batch: asyncio.Task[dict[TaskResult, Receipt | OrbitApiError]] | None = None
 
     async def keep_lease(self, claim: TaskClaim) -> None:
-        """Renew a lease three times per lease period. Returns only when the attempt has ended."""
+        """Renew a lease three times per lease period. Returns only when the function should stop."""
         pause = HEARTBEAT_SECONDS_MIN
         while True:
             await asyncio.sleep(pause)
             try:
                 async with asyncio.timeout(max(pause, RETRY_SECONDS_MAX)):
                     lease_seconds = await self._client.send(tasks.renew(claim))
-            except Conflict:
+            except Conflict as lost:
+                if lost.extensions.get("result_awaited"):
+                    pause = HEARTBEAT_SECONDS_MAX  # keep asking, because an operator may decide the task
+                    continue
+                mark_cancelled(claim)
                 return
             except (OrbitSdkError, TimeoutError) as error:
                 _log.info("the heartbeat of task %s failed: %s", claim.task_id, error)

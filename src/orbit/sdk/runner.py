@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from functools import partial
-from typing import Final, Literal, TypeVar
+from typing import Final, Literal, TypeVar, cast
 
 from orbit.model.codes import ErrorCode
 from orbit.model.limits import WORKER_CLAIM_MAX
@@ -28,12 +28,16 @@ from orbit.sdk.threads import HandlerThreads
 from orbit.sdk.values import Receipt, TaskClaim
 from orbit.sdk.waiting import Backoff
 from orbit.sdk.worker import AsyncTaskClient, worker_name
+from orbit.wire.answers import mark_cancelled
 from orbit.wire.bodies import WorkerClaim
 
 CONCURRENCY_MAX: Final = 1000
 REQUEST_SECONDS: Final = 30.0
 """Longer than the server's own timeouts: the tasks of an abandoned claim would wait for their leases to expire."""
 TICK_SECONDS: Final = 0.05
+OLD_CLAIM_MAX: Final = 16
+"""The largest claim that a server up to 0.5.0 accepts."""
+STOPPED: Final = {"error": "WorkerStopped"}
 
 TaskHandler = Callable[[TaskClaim], object]
 HandlerT = TypeVar("HandlerT", bound=TaskHandler)
@@ -59,17 +63,25 @@ class TaskFailed(Exception):
         self.effect: Literal["none", "unknown"] = effect
 
 
+class TaskCancelled(Exception):
+    """Raised by a handler that has stopped cleanly, leaving nothing half done. Its task ends as `cancelled`.
+
+    If only the runner's shutdown interrupted the handler, the task is retried instead.
+    """
+
+
 class TaskRunner:
     """Runs one function per queue, renews leases while it runs, and waits through server outages.
 
-    A handler's return value is the task's result. An exception other than `TaskFailed` is a failure with an unknown
+    A handler's return value is the task's result. An unexpected exception is a failure with an unknown
     effect: a `safe` task is retried and an `unsafe` one goes to `needs_review`.
 
     Args:
         concurrency: maximum tasks claimed and not yet confirmed, across all queues.
         worker_id: name recorded on each attempt; by default the host name and process ID.
         poll_seconds: pause after finding every queue empty.
-        grace_seconds: time that running tasks get to finish after `stop()` or a signal.
+        grace_seconds: time that running tasks get to finish after `stop()` or a signal. If unset, they get 25 seconds
+            after `stop()`, and as long as they need after a signal.
         tasks_max: stop after this many attempts.
         on_receipt: called on the event loop with each receipt; may be a coroutine function.
         ca: PEM file of a private certificate authority, or an `ssl.SSLContext`.
@@ -86,7 +98,7 @@ class TaskRunner:
         concurrency: int = 16,
         worker_id: str | None = None,
         poll_seconds: float = 0.5,
-        grace_seconds: float = GRACE_SECONDS,
+        grace_seconds: float | None = None,
         tasks_max: int | None = None,
         on_receipt: Callable[[Receipt], object] | None = None,
         ca: CertificateAuthority = None,
@@ -97,7 +109,7 @@ class TaskRunner:
             raise ValueError(f"concurrency must be an integer from 1 to {CONCURRENCY_MAX}")
         if not poll_seconds > 0:
             raise ValueError("poll_seconds must be more than 0")
-        for name, value in (("grace_seconds", grace_seconds), ("tasks_max", tasks_max or 0)):
+        for name, value in (("grace_seconds", grace_seconds or 0), ("tasks_max", tasks_max or 0)):
             if not value >= 0:
                 raise ValueError(f"{name} must be 0 or more")
         if on_receipt is not None:
@@ -120,6 +132,10 @@ class TaskRunner:
         self._threads = HandlerThreads()
         self._attempts: set[asyncio.Task[None]] = set()
         self._unconfirmed: set[TaskClaim] = set()
+        self._working: dict[TaskClaim, asyncio.Task[object]] = {}
+        self._in_thread: set[TaskClaim] = set()
+        self._claim_max = WORKER_CLAIM_MAX
+        self._is_signalled = False
         self._is_claiming = False
         self._wake = asyncio.Event()
         self._deadline: float | None = None
@@ -143,7 +159,7 @@ class TaskRunner:
         return register
 
     def run(self) -> int:
-        """Work until stopped, and return the number of tasks abandoned without a confirmed result; normally 0.
+        """Work until stopped, and return the number of tasks that were interrupted or left unconfirmed; normally 0.
 
         An unanswered claim counts as one. In the main thread SIGINT or SIGTERM stops gracefully, and a second
         signal at once.
@@ -182,11 +198,15 @@ class TaskRunner:
 
     def stop(self, *, grace: float | None = None) -> None:
         """Start no more tasks and give running ones `grace` seconds. Returns at once; safe in any thread."""
-        deadline = time.monotonic() + (self._grace_seconds if grace is None else grace)
+        if grace is None:
+            grace = GRACE_SECONDS if self._grace_seconds is None else self._grace_seconds
+        deadline = time.monotonic() + grace
         self._deadline = deadline if self._deadline is None else min(deadline, self._deadline)
 
     def _signalled(self, _number: int, _frame: object) -> None:
-        self.stop(grace=None if self._deadline is None else 0)
+        self._is_signalled = True
+        grace = math.inf if self._grace_seconds is None else self._grace_seconds
+        self.stop(grace=grace if self._deadline is None else 0)
 
     def _stop_with(self, error: BaseException) -> None:
         self._error = self._error or error
@@ -199,16 +219,28 @@ class TaskRunner:
             self._stop_with(error)
 
     async def _close(self, claiming: asyncio.Task[None]) -> int:
+        """Interrupt the running handlers, and give their attempts a moment to report."""
         self._is_closed = True
-        abandoned = sorted(claim.task_id for claim in self._unconfirmed)
-        if abandoned:
-            _log.warning("stopping with %d unconfirmed tasks; their leases will expire: %s", len(abandoned), abandoned)
         if unanswered := int(self._is_claiming):
             _log.warning("stopping with an unanswered claim; the leases of any tasks it took will expire")
-        for task in (claiming, *self._attempts):
-            task.cancel()
+        claiming.cancel()
+        abandoned = set(self._working)
+        if not self._is_signalled:  # the process may live on with its threads, so their tasks must not restart yet
+            self._unconfirmed -= self._in_thread
+        for claim, working in self._working.items():
+            mark_cancelled(claim)
+            working.cancel()
         self._threads.close()
-        await asyncio.wait({claiming, *self._attempts}, timeout=CANCEL_SECONDS)
+        try:
+            await asyncio.wait({claiming, *self._attempts}, timeout=CANCEL_SECONDS)
+        finally:
+            abandoned |= self._unconfirmed
+            self._unconfirmed.clear()
+            for attempt in self._attempts:
+                attempt.cancel()
+        await asyncio.wait({claiming, *self._attempts}, timeout=TICK_SECONDS)
+        if abandoned:
+            _log.warning("gave up %d tasks: %s", len(abandoned), sorted(claim.task_id for claim in abandoned))
         return len(abandoned) + unanswered
 
     async def _keep_claiming(self, client: AsyncTaskClient) -> None:
@@ -216,7 +248,7 @@ class TaskRunner:
         reporter, backoff = Reporter(client), Backoff(most=RETRY_SECONDS_MAX)
         queues, empty = deque(self._handlers), 0
         while self._deadline is None and self._tasks_left:
-            free = int(min(self._concurrency - len(self._attempts), WORKER_CLAIM_MAX, self._tasks_left))
+            free = int(min(self._concurrency - len(self._attempts), self._claim_max, self._tasks_left))
             if not free or empty == len(queues):
                 empty = 0
                 await self._pause(self._poll_seconds)
@@ -238,6 +270,8 @@ class TaskRunner:
                 attempt = asyncio.create_task(self._attempt(reporter, self._handlers[queues[0]], claim))
                 self._attempts.add(attempt)
                 attempt.add_done_callback(self._finished)
+        if self._is_signalled and self._attempts:
+            _log.warning("finishing %d tasks before stopping; a second signal interrupts them", len(self._attempts))
 
     async def _claim(self, client: AsyncTaskClient, queue: str, most: int) -> list[TaskClaim]:
         """A disabled queue counts as empty, so that the runner resumes when an operator enables it."""
@@ -245,7 +279,9 @@ class TaskRunner:
         try:
             return await client.claim(queue, max=most)
         except OrbitApiError as error:
-            if error.code != ErrorCode.QUEUE_DISABLED:
+            if error.code == ErrorCode.VALIDATION_FAILED and most > OLD_CLAIM_MAX:
+                self._claim_max = OLD_CLAIM_MAX
+            elif error.code != ErrorCode.QUEUE_DISABLED:
                 raise
             return []
         finally:
@@ -263,11 +299,12 @@ class TaskRunner:
         working = asyncio.create_task(self._run_or_release(reporter, handler, claim, lease))
         try:
             result = await working
-            if self._is_closed:  # the handler was cancelled, so its return does not show that the work is done
+            if claim not in self._unconfirmed:  # `_close` has left it to its lease
                 return
             receipt = await reporter.confirm(result)
         except OrbitApiError as error:
-            _log.warning("the result of task %s was refused: %s", claim.task_id, error)
+            level = logging.INFO if working.result().item.outcome == "cancelled" else logging.WARNING
+            _log.log(level, "the result of task %s was refused: %s", claim.task_id, error)
             return
         finally:
             lease.cancel()
@@ -281,9 +318,9 @@ class TaskRunner:
     async def _run_or_release(
         self, reporter: Reporter, handler: TaskHandler, claim: TaskClaim, lease: asyncio.Task[None]
     ) -> TaskResult:
-        if self._deadline is not None:
-            if await reporter.can_release(claim):
-                return TaskResult(claim, outcome="failed", retryable=True, result={"error": "WorkerStopped"})
+        if self._deadline is not None or self._is_closed:
+            if await reporter.can_release(claim) or self._is_closed:
+                return TaskResult(claim, outcome="failed", retryable=True, result=STOPPED)
             _log.info("starting task %s despite the stop: this may be its last attempt", claim.task_id)
         return await self._result_of(handler, claim, lease)
 
@@ -296,18 +333,34 @@ class TaskRunner:
                 return TaskResult(
                     claim, outcome="failed", effect=failed.effect, retryable=failed.retryable, result=failed.result
                 )
+        except TaskCancelled:
+            if self._is_closed and not lease.done():
+                return TaskResult(claim, outcome="failed", retryable=True, result=STOPPED)
+            return TaskResult(claim, outcome="cancelled")
         except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - the user's code
-            if not self._is_closed:
-                _log.warning("the handler of task %s failed", claim.task_id, exc_info=error)
+            if self._is_closed:
+                return TaskResult(claim, outcome="failed", effect="unknown", result=STOPPED)
+            _log.warning("the handler of task %s failed", claim.task_id, exc_info=error)
             return unknown_failure(claim, error, details=self._error_details)
         except (SystemExit, KeyboardInterrupt) as error:
             self._stop_with(error)
             return unknown_failure(claim, error, details=self._error_details)
 
     async def _call(self, handler: TaskHandler, claim: TaskClaim, lease: asyncio.Task[None]) -> object:
-        """A lost lease cancels a coroutine. A thread cannot be cancelled, so it keeps its slot until it returns."""
-        call = partial(handler, claim)
-        returned = call() if inspect.iscoroutinefunction(handler) else await self._threads.call(call)
-        if (working := asyncio.current_task()) is not None:
-            lease.add_done_callback(lambda _: working.cancel("the attempt has lost its lease"))
-        return await complete("handler", returned)
+        """A refused heartbeat cancels a coroutine. A thread cannot be, so it keeps its slot until it returns."""
+        working = self._working[claim] = cast("asyncio.Task[object]", asyncio.current_task())
+        try:
+            if inspect.iscoroutinefunction(handler):
+                returned = handler(claim)
+            else:
+                self._in_thread.add(claim)
+                returned = await self._threads.call(partial(handler, claim))
+                self._in_thread.discard(claim)
+            lease.add_done_callback(lambda _: working.cancel("the task was cancelled, or the attempt was superseded"))
+            result = await complete("handler", returned)
+        finally:
+            self._in_thread.discard(claim)
+            del self._working[claim]
+        if working.cancelling() and claim.cancelled:  # its return does not show that the work is done
+            raise asyncio.CancelledError("the handler suppressed its cancellation; raise TaskCancelled instead")
+        return result

@@ -49,7 +49,7 @@ class AsyncTaskClient(AsyncHttpClient):
     confirm = async_operation(tasks.confirm)
 
     async def claim(self, queue: str, *, max: int = 1) -> list[TaskClaim]:  # noqa: A002 - part of the interface
-        """Claim up to `max` (1 to 16) ready tasks from a queue. Each claim includes the secret needed to confirm it."""
+        """Claim up to `max` (1 to 64) ready tasks from a queue. Each claim includes the secret needed to confirm it."""
         return await self.send(tasks.claim_tasks(queue, self._worker_id, max))
 
     async def submit_many(self, items: Iterable[NewTask]) -> list[Task | OrbitApiError]:
@@ -86,7 +86,7 @@ class TaskClient(HttpClient):
     confirm = operation(tasks.confirm)
 
     def claim(self, queue: str, *, max: int = 1) -> list[TaskClaim]:  # noqa: A002 - part of the interface
-        """Claim up to `max` (1 to 16) ready tasks from a queue. Each claim includes the secret needed to confirm it."""
+        """Claim up to `max` (1 to 64) ready tasks from a queue. Each claim includes the secret needed to confirm it."""
         return self.send(tasks.claim_tasks(queue, self._worker_id, max))
 
     def submit_many(self, items: Iterable[NewTask]) -> list[Task | OrbitApiError]:

@@ -13,7 +13,7 @@ from typing import Final
 
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
-from orbit.model.limits import READINESS_KEPT_SECONDS
+from orbit.model.limits import READINESS_KEPT_SECONDS, RECOVER_EVERY_SECONDS
 from orbit.server.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
@@ -38,6 +38,7 @@ class Readiness:
         self._clock = clock
         self._reasons: tuple[str, ...] = ()
         self._at: float | None = None
+        self._ready_since = 0.0
         self._running: asyncio.Task[None] | None = None
 
     @property
@@ -59,6 +60,10 @@ class Readiness:
             await asyncio.shield(self._start())
             known = self._reasons
         return known
+
+    async def has_lasted(self, seconds: float) -> bool:
+        """Whether the server has been ready for so long without a break."""
+        return not await self.reasons() and self._clock() - self._ready_since >= seconds
 
     async def close(self) -> None:
         """Cancel a running check."""
@@ -83,4 +88,7 @@ class Readiness:
             _log.warning(LogEvent.NOT_READY, reasons=found, exc_info=error)
         if found != self._reasons:
             _log.info(LogEvent.NOT_READY if found else LogEvent.READY, reasons=found)
+        # Each round of recovery asks for a check, so a longer gap means that this process or its database stood still.
+        if self._reasons or self._at is None or self._clock() - self._at > 2 * RECOVER_EVERY_SECONDS:
+            self._ready_since = self._clock()
         self._reasons, self._at = found, self._clock()

@@ -13,13 +13,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from orbit.model.limits import SHUTDOWN_SECONDS
+from orbit.model.limits import RECOVERY_DELAY_SECONDS, SHUTDOWN_SECONDS
 from orbit.server.catalog import LogEvent
 from orbit.server.http.app import create_app
 from orbit.server.http.protocol import ProblemProtocol
 from orbit.server.recovery import Recovery
 from orbit.server.retention import run_retention
 from orbit.server.services import POOL_SIZE_DEFAULT, Services, open_services
+from orbit.server.sharing import warn_of_shared_results
 from orbit.server.ws.endpoint import add_event_endpoint
 from orbit.server.ws.options import ws_options
 from orbit.tasks.fence import CommitMode
@@ -41,11 +42,12 @@ class ServerSettings:
         role: database role to set on each session.
         commit_mode: whether each result is flushed separately or several share a flush.
         access_log: whether to log every request.
-        recovers: whether this process recovers lost attempts every 10 s.
+        recovers: whether this process recovers lost attempts, and looks for shared results, every 10 s.
         allowed_origins: browser origins that may open the event connection besides the host itself.
         retention_every_seconds: pause before each round of the retention policy; 0 leaves it to other processes.
         audit_directory: where retention exports audit rows before it deletes them.
         metrics_names: label metrics with names instead of IDs.
+        recovery_delay_seconds: how long the server must have been ready before it recovers attempts.
     """
 
     dsn: str
@@ -60,6 +62,7 @@ class ServerSettings:
     retention_every_seconds: float = 60.0
     audit_directory: Path | None = None
     metrics_names: bool = False
+    recovery_delay_seconds: float = RECOVERY_DELAY_SECONDS
 
     def __repr__(self) -> str:
         """Omit the connection string."""
@@ -108,6 +111,7 @@ class OrbitServer:
                 role=settings.role,
                 commit_mode=settings.commit_mode,
                 metrics_names=settings.metrics_names,
+                recovery_delay_seconds=settings.recovery_delay_seconds,
             ) as services:
                 app = create_app(services, access_log=settings.access_log)
                 add_event_endpoint(app, services, allowed_origins=settings.allowed_origins)
@@ -135,6 +139,7 @@ class OrbitServer:
         loops: list[asyncio.Task[None]] = []
         if settings.recovers:
             loops.append(asyncio.create_task(Recovery(services.tasks.recover).run()))
+            loops.append(asyncio.create_task(warn_of_shared_results(services)))
         if settings.retention_every_seconds:
             retention = run_retention(services, settings.audit_directory, settings.retention_every_seconds)
             loops.append(asyncio.create_task(retention))

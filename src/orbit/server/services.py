@@ -10,6 +10,7 @@ from typing import Any, Final
 from psycopg import AsyncConnection
 
 from orbit.journal.wake import WakeHub
+from orbit.model.limits import RECOVERY_DELAY_SECONDS
 from orbit.server.metrics import Metrics
 from orbit.server.readiness import UNREACHABLE, Readiness
 from orbit.store.calls import call
@@ -55,6 +56,7 @@ async def open_services(
     role: str | None = None,
     commit_mode: CommitMode = CommitMode.PLAIN,
     metrics_names: bool = False,
+    recovery_delay_seconds: float = RECOVERY_DELAY_SECONDS,
 ) -> AsyncGenerator[Services]:
     """Open the services on one database, which need not be reachable or migrated yet (OPS-05).
 
@@ -64,6 +66,7 @@ async def open_services(
         role: role to set on each session, if the login role is only a member of it.
         commit_mode: whether each result is flushed separately or several share a flush.
         metrics_names: label metrics with names instead of IDs.
+        recovery_delay_seconds: how long the server must have been ready before it recovers attempts.
     """
     wakes = WakeHub()
     async with (
@@ -78,7 +81,7 @@ async def open_services(
         try:
             yield Services(
                 database=database,
-                tasks=Tasks(database, wakes, commit_mode),
+                tasks=Tasks(database, wakes, commit_mode, lambda: readiness.has_lasted(recovery_delay_seconds)),
                 subscriptions=Subscriptions(database, wakes),
                 deliveries=Deliveries(database),
                 wakes=wakes,

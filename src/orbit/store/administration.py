@@ -29,6 +29,7 @@ async def bootstrap(
     token_sha256: bytes,
     actions: Sequence[str],
     max_open_tasks: int | None,
+    own_results: bool = False,
 ) -> str:
     """Create missing objects and a new credential; return the JSON body without the token (OPS-01)."""
     arguments = (
@@ -39,10 +40,11 @@ async def bootstrap(
         token_sha256,
         list(actions),
         max_open_tasks,
+        own_results,
     )
     return await _body(
         connection,
-        "select orbit.access_bootstrap_v1(%s, %s, %s::text[], %s, %s, %s::text[], %s::integer)",
+        "select orbit.access_bootstrap_v2(%s, %s, %s::text[], %s, %s, %s::text[], %s::integer, %s)",
         arguments,
     )
 
@@ -57,6 +59,7 @@ async def issue_credential(
     actions: Sequence[str],
     queues: Sequence[str] | None,
     expires_in_seconds: int | None,
+    own_results: bool = False,
 ) -> str:
     """Issue one credential, for all queues when `queues` is None; the JSON body without the token (OPS-07)."""
     arguments = (
@@ -68,10 +71,11 @@ async def issue_credential(
         queues is None,
         list(queues or ()),
         expires_in_seconds,
+        own_results,
     )
     return await _body(
         connection,
-        "select orbit.credential_issue_v1(%s, %s, %s, %s, %s::text[], %s, %s::text[], %s::integer)",
+        "select orbit.credential_issue_v2(%s, %s, %s, %s, %s::text[], %s, %s::text[], %s::integer, %s)",
         arguments,
     )
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from orbit.model.states import PullReason
 from orbit.store.calls import call
@@ -131,6 +131,16 @@ class AckAnswer:
     duplicate: bool
 
 
+class WaitingPull(NamedTuple):
+    """One element of each argument of `delivery_probe_v1`."""
+
+    subscription_id: str
+    lease_floor: datetime
+    ready_floor: int
+    pending_count: int | None
+    follows_head: bool
+
+
 async def claim(
     connection: AsyncConnection[Any], token_sha256: bytes, order: ClaimOrder, acks: Sequence[Ack] = ()
 ) -> Claim:
@@ -185,6 +195,18 @@ async def waiting(connection: AsyncConnection[Any], subscription_id: str, bounds
         (subscription_id, bounds.lease_floor, bounds.ready_floor),
     )
     return answer
+
+
+async def due(connection: AsyncConnection[Any], pulls: Sequence[WaitingPull]) -> list[WaitingPull]:
+    """The pulls that should claim; takes no lock (WSS-08)."""
+    query = "select orbit.delivery_probe_v1(%b::text[], %b::timestamptz[], %b::bigint[], %s::integer[], %b)"
+    return [pulls[i - 1] for (i,) in await call(connection, query, [list(one) for one in zip(*pulls, strict=True)])]
+
+
+async def denied(connection: AsyncConnection[Any], pairs: Sequence[tuple[bytes, str]]) -> list[tuple[bytes, str]]:
+    """The pairs of token digest and subscription ID that may no longer consume."""
+    query = "select orbit.subscription_denied_v1(%b, %b::text[])"
+    return [pairs[i - 1] for (i,) in await call(connection, query, [list(one) for one in zip(*pairs, strict=True)])]
 
 
 async def page(

@@ -48,7 +48,7 @@ class Cancellation:
     """The arguments of `task_cancel_v1` other than the token."""
 
     task_id: str
-    expected_revision: int
+    expected_revision: int | None
     reason: str | None
     idempotency_key: str
     request_sha256: str

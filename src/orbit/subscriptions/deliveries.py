@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from orbit.store import deliveries as store
-from orbit.store.deliveries import UNBOUNDED, Ack, AckAnswer, Claim, ClaimBounds, ClaimOrder, Leased
+from orbit.store.deliveries import UNBOUNDED, Ack, AckAnswer, Claim, ClaimBounds, ClaimOrder, Leased, WaitingPull
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from orbit.access.token import TokenDigest
     from orbit.store.database import Database
 
-__all__ = ["UNBOUNDED", "Ack", "AckAnswer", "Claim", "ClaimBounds", "Deliveries", "Leased"]
+__all__ = ["UNBOUNDED", "Ack", "AckAnswer", "Claim", "ClaimBounds", "Deliveries", "Leased", "WaitingPull"]
 
 
 class Deliveries:
@@ -69,3 +69,11 @@ class Deliveries:
     async def waiting(self, *, subscription_id: str, bounds: ClaimBounds = UNBOUNDED) -> bool:
         """Whether a claim could do anything. Takes no lock, so the result is only a hint (WSS-08)."""
         return await self._database.run(lambda connection: store.waiting(connection, subscription_id, bounds))
+
+    async def due(self, pulls: Sequence[WaitingPull]) -> list[WaitingPull]:
+        """As `waiting`, for many pulls at once."""
+        return await self._database.run(lambda connection: store.due(connection, pulls))
+
+    async def denied(self, pairs: Sequence[tuple[bytes, str]]) -> list[tuple[bytes, str]]:
+        """The pairs of token digest and subscription ID that may no longer consume."""
+        return await self._database.run(lambda connection: store.denied(connection, pairs))

@@ -43,11 +43,19 @@ class Tasks:
         database: its sessions must commit as `commit_mode` says (`fence.session_dsn`).
         wakes: notifies waiting pulls of new results.
         commit_mode: whether each result is flushed separately or at the shared fence.
+        may_recover: false while workers have not had time to renew their leases after an outage (TSK-12).
 
     Every method raises OrbitError with the codes of section 20 that the specification names for the operation.
     """
 
-    def __init__(self, database: Database, wakes: WakeHub, commit_mode: CommitMode = CommitMode.PLAIN) -> None:
+    def __init__(
+        self,
+        database: Database,
+        wakes: WakeHub,
+        commit_mode: CommitMode = CommitMode.PLAIN,
+        may_recover: Callable[[], Awaitable[bool]] | None = None,
+    ) -> None:
+        self._may_recover = may_recover
         self._database = database
         self._wakes = wakes
         self._fence = FlushFence(database) if commit_mode is CommitMode.FENCED else None
@@ -77,23 +85,23 @@ class Tasks:
         return body
 
     async def claim(self, token: TokenDigest, *, queue: str, worker_id: str, maximum: int) -> str:
-        """Recover the queue's lost attempts (TSK-12), then start up to `maximum` attempts.
+        """Start up to `maximum` attempts. If there is none to start, recover the queue's lost ones (TSK-12).
 
         Returns:
             The response body, with the lease secrets, which are not stored.
         """
         if not 1 <= maximum <= WORKER_CLAIM_MAX:
             raise OrbitError(ErrorCode.VALIDATION_FAILED, f"max must be 1 to {WORKER_CLAIM_MAX}")
-        lost = await self._database.run(
-            lambda connection: store.expired(connection, RECOVERED_PER_CLAIM_MAX, token.sha256, queue)
-        )
-        await self._recover_each(lost)
         secrets, digests = zip(*(new_secret() for _ in range(maximum)), strict=True)
         key = (token.sha256, queue)
         bound = self._floors.bound(key)
         claimed = await self._claim(token, queue, worker_id, digests, bound)
-        if not claimed and bound is not None and self._floors.may_rescan(key):
-            claimed = await self._claim(token, queue, worker_id, digests, None)
+        if not claimed:
+            lost = await self._database.run(
+                lambda connection: store.expired(connection, RECOVERED_PER_CLAIM_MAX, token.sha256, queue)
+            )
+            if await self._recover_each(lost) or (bound is not None and self._floors.may_rescan(key)):
+                claimed = await self._claim(token, queue, worker_id, digests, None)
         items = (_claim_body(task, secret) for task, secret in zip(claimed, secrets, strict=False))
         return '{"items":[' + ",".join(items) + "]}"
 
@@ -142,7 +150,7 @@ class Tasks:
         token: TokenDigest,
         *,
         task_id: str,
-        expected_revision: int,
+        expected_revision: int | None,
         reason: str | None = None,
         idempotency_key: str,
         request_sha256: str,
@@ -204,6 +212,8 @@ class Tasks:
                 return recovered
 
     async def _recover_each(self, attempt_ids: Sequence[str]) -> int:
+        if self._may_recover is not None and not await self._may_recover():
+            return 0
         recovered = 0
         for attempt_id in attempt_ids:
             try:

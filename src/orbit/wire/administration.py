@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Literal
 
 from pydantic import Field
 
@@ -30,6 +30,9 @@ class SubscriptionRebind(RequestBody):
 class TaskSummary(TaskHeader):
     """A task without its input and result."""
 
+    review_cause: Literal["lease_expired", "attempt_failed", "cancelled"] | None = Field(
+        default=None, description="why the task is in `needs_review`; null in other states"
+    )
     reason: str | None = Field(description="reason for the latest cancellation, resolution or rerun")
 
 

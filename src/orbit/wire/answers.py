@@ -103,19 +103,25 @@ class TaskClaim(AnswerBody):
     lease_secret: Secret = Field(repr=False)
     lease_expires_at: Time
     input: Any = Field(description="any JSON value", repr=False)
-    _input_text: str | None = None
+    _text: str | None = None
+    _is_cancelled: bool = False
 
     @classmethod
     def from_text(cls, text: str) -> TaskClaim:
         """Read a claim, keeping the text of its input."""
         claim = cls.model_validate(value_of(text))
-        claim._input_text = raw_members(text)["input"]  # noqa: SLF001 - its own class
+        claim._text = text  # noqa: SLF001 - its own class
         return claim
 
     @property
     def input_text(self) -> str:
         """The input as it was submitted, byte for byte."""
-        return self._input_text or text_of(self.input)
+        return raw_members(self._text)["input"] if self._text else text_of(self.input)
+
+    @property
+    def cancelled(self) -> bool:
+        """Whether `TaskRunner` asks the function to stop: the task was cancelled, or this attempt was given up."""
+        return self._is_cancelled
 
     def __eq__(self, other: object) -> bool:
         """Compare the fields only, so that a claim equals its stored and restored copy."""
@@ -123,6 +129,11 @@ class TaskClaim(AnswerBody):
 
     def __hash__(self) -> int:
         return hash(self.attempt_id)
+
+
+def mark_cancelled(claim: TaskClaim) -> None:
+    """Make `claim.cancelled` true."""
+    claim._is_cancelled = True  # noqa: SLF001 - its own module  # pyright: ignore[reportPrivateUsage]
 
 
 class TaskClaims(AnswerBody):
@@ -143,10 +154,10 @@ class Receipt(AnswerBody):
     receipt_id: Id
     task_id: Id
     attempt_id: Id
-    task_state: Literal["queued", "succeeded", "failed", "needs_review"]
+    task_state: Literal["queued", "succeeded", "failed", "cancelled", "needs_review"]
     task_revision: Number
     event_id: Id
-    event_type: Literal["task.requeued", "task.succeeded", "task.failed", "task.needs_review"]
+    event_type: Literal["task.requeued", "task.succeeded", "task.failed", "task.cancelled", "task.needs_review"]
     sequence: Number | None
     confirmed_at: Time
 

@@ -177,7 +177,7 @@ class TaskCancel(RequestBody):
 
     bytes_max: ClassVar[int] = TASK_BODY_BYTES_MAX
 
-    expected_revision: Revision
+    expected_revision: Revision | None = Field(default=None, description="omitted: cancel any revision")
     reason: Note | None = None
 
 
@@ -219,7 +219,7 @@ class AttemptConfirm(RequestBody):
     bytes_max: ClassVar[int] = TASK_BODY_BYTES_MAX
 
     lease_secret: Secret
-    outcome: Literal["succeeded", "failed"]
+    outcome: Literal["succeeded", "failed", "cancelled"] = Field(description="cancelled: stopped without an effect")
     effect: Literal["none", "unknown"] | None = Field(default=None, description="omitted: none")
     retryable: bool | None = Field(default=None, description="omitted: false")
     result: ExactJson | None = Field(default=None, description="omitted: no result")

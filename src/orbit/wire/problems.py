@@ -47,10 +47,17 @@ class Problem(BaseModel):
     cursor_sequence: Sequence | None = Field(default=None, description="with EVENT_HISTORY_EXPIRED")
     retained_from_sequence: Sequence | None = Field(default=None, description="with EVENT_HISTORY_EXPIRED")
     last_sequence: Sequence | None = Field(default=None, description="with SEQUENCE_IN_FUTURE")
+    result_awaited: bool | None = Field(default=None, description="with ATTEMPT_LEASE_LOST: finish the work anyway")
 
 
 Extension = Literal[
-    "errors", "reasons", "current_revision", "cursor_sequence", "retained_from_sequence", "last_sequence"
+    "errors",
+    "reasons",
+    "current_revision",
+    "cursor_sequence",
+    "retained_from_sequence",
+    "last_sequence",
+    "result_awaited",
 ]
 _EXTENSIONS: Final = frozenset(get_args(Extension))
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections import Counter
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Any, Final, Generic, Never, TypeVar, cast
 
@@ -35,11 +35,21 @@ class Given(Generic[BodyT_co]):
 
     Attributes:
         body: the checked members.
-        fingerprint: SHA-256 in lower-case hexadecimal digits of what was sent, before defaults (IDM-10).
+        sent: the members as they were sent, before defaults.
     """
 
     body: BodyT_co
-    fingerprint: str
+    sent: dict[str, Any] = field(repr=False)
+
+    @property
+    def fingerprint(self) -> str:
+        """SHA-256 of what was sent, in lower-case hexadecimal digits (IDM-10). A confirmation needs none."""
+        marks = {
+            name: _sha256(value.encode()) if name in RAW_MEMBERS else value
+            for name, value in self.sent.items()
+            if name not in {"idempotency_key", "task_id"}  # a batch item has the fingerprint of the single request
+        }
+        return _sha256(_CANONICAL.encode(marks).encode())
 
 
 def read_request(model: type[BodyT_co], data: bytes) -> Given[BodyT_co]:
@@ -52,23 +62,21 @@ def read_request(model: type[BodyT_co], data: bytes) -> Given[BodyT_co]:
     members, fields = read_members(data), model.model_fields
     errors = [_unknown(name) for name in members if name not in fields][:ERRORS_MAX]
     values: dict[str, Any] = {}
-    marks: dict[str, Any] = {}
     for name in fields.keys() & members.keys():
         member = members[name]
         if name in RAW_MEMBERS:
-            marks[name] = _sha256(_exact(name, member).encode())
-            values[name] = member
+            values[name] = _exact(name, member)
+        elif member[0] == '"' and "\\" not in member:
+            values[name] = member[1:-1]
         elif member != "null":
-            marks[name] = values[name] = _decoded(member)
+            values[name] = _decoded(member)
     try:
         body = model.model_validate(values)
     except ValidationError as error:
         raise invalid(errors + _errors(error)) from None
     if errors:
         raise invalid(errors)
-    for name in ("idempotency_key", "task_id"):  # a batch item has the fingerprint of the single request
-        marks.pop(name, None)
-    return Given(body, _sha256(_CANONICAL.encode(marks).encode()))
+    return Given(body, values)
 
 
 def read_members(data: bytes, *, around: int = DEPTH_AROUND_RESULT) -> dict[str, str]:

@@ -24,18 +24,10 @@ from orbit.wire import answers
 from orbit.wire.answers import AnswerBody
 from tests.kit.tree import ROOT
 from tests.orbit.kit.callers import SUBSCRIPTIONS, Caller, HttpScene, done
-from tests.orbit.kit.documents import DOCUMENTS
 
 SEED = 20_261_201
 EXAMPLES = 8
 HEALTH_CHECKS = [HealthCheck.filter_too_much, HealthCheck.too_slow, HealthCheck.data_too_large]
-
-
-@pytest.mark.req("orbit:GEN-10")
-@pytest.mark.parametrize("name", DOCUMENTS)
-def test_the_committed_document_is_the_one_that_the_code_makes(name: str) -> None:
-    """`make orbit-docs` writes it again."""
-    assert (ROOT / "docs" / name).read_text(encoding="utf-8") == DOCUMENTS[name](), "run make orbit-docs"
 
 
 @pytest.mark.req("orbit:GEN-10", "orbit:API-01", "orbit:API-02")

@@ -24,7 +24,7 @@ VALID = {
 INVALID = {
     "task_submit_v1": {"queue": None, "effect_policy": "other", "max_attempts": 101},
     "task_resolve_v1": {"expected_revision": None, "outcome": None, "result_given": None, "reason": " "},
-    "task_claim_v1": {"worker_id": "", "max": 17, "secret_sha256": None},
+    "task_claim_v1": {"worker_id": "", "max": 65, "secret_sha256": None},
     "delivery_retry_v1": {"expected_revision": None, "reason": "", "additional_attempts": 0},
     "subscription_create_v1": {
         "name": "-",

@@ -18,7 +18,7 @@ COLUMNS: dict[str, tuple[str, ...]] = {
     "application_quotas": ("application_id", "max_open_tasks"),
     "credentials": (
         *("credential_id", "namespace_id", "application_id", "name", "token_sha256", "actions", "all_queues"),
-        *("queue_ids", "expires_at", "revoked_at", "rotated_from", "created_at"),
+        *("queue_ids", "expires_at", "revoked_at", "rotated_from", "created_at", "own_results"),
     ),
     "queues": (
         *("queue_id", "namespace_id", "name", "enabled", "max_running", "lease_seconds", "created_at"),
@@ -52,7 +52,7 @@ COLUMNS: dict[str, tuple[str, ...]] = {
     "event_subscriptions": (
         *("subscription_id", "namespace_id", "name", "created_at", "updated_at", "legacy", "status"),
         *("owner_credential_id", "queue_id", "types", "from_sequence", "cursor_sequence", "max_pending"),
-        *("max_attempts", "pending_count", "revision", "closed_at"),
+        *("max_attempts", "pending_count", "revision", "closed_at", "only_application_id"),
     ),
     "event_deliveries": (
         *("delivery_id", "namespace_id", "subscription_id", "event_id", "state", "attempts", "lease_epoch"),
@@ -66,6 +66,7 @@ COLUMNS: dict[str, tuple[str, ...]] = {
     "event_stream_locks": ("namespace_id", "retained_from_sequence", "created_at", "updated_at"),
     "result_events": (
         *("event_id", "namespace_id", "queue_id", "task_id", "type", "sequence", "snapshot_json", "created_at"),
+        "application_id",
     ),
 }
 """The tables of the specification, sections 21 and 23 (MIG-04)."""

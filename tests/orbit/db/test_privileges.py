@@ -24,7 +24,9 @@ SELECT: Final[dict[str, set[str]]] = {
 HISTORY: Final = {"history_journal_v1", "history_subscriptions_v1", "history_audit_v1"}
 ADMINISTRATION: Final = {
     "access_bootstrap_v1",
+    "access_bootstrap_v2",
     "credential_issue_v1",
+    "credential_issue_v2",
     "credential_rotate_v1",
     "credential_revoke_v1",
     "queue_create_v1",
@@ -67,7 +69,7 @@ RETENTION: Final = {
 }
 RECOVERY: Final = {"attempt_expired_v1", "attempt_recover_v1"}
 STATUS: Final = {f"status_{name}_v1" for name in ("deliveries", "queues", "subscriptions", "task", "tasks")}
-AUDITED: Final = HISTORY | STATUS | {"stream_head"}
+AUDITED: Final = HISTORY | STATUS | {"stream_head", "status_shared_v1"}
 """A view calls `stream_head` as its reader."""
 EXECUTE: Final[dict[str, set[str]]] = {
     "orbit_operator": AUDITED | ADMINISTRATION | RECOVERY | RETENTION | {"readiness_v1"},
@@ -190,7 +192,7 @@ def test_the_interface_runs_as_the_owner_with_its_search_path_pinned(scene: Scen
     [
         "select orbit.access_bootstrap_v1('n', 'a', '{q}', 'c', sha256('x'), '{tasks:read}')",
         "select orbit.credential_issue_v1('acme', 'shop', 'c', sha256('x'), '{tasks:read}', true, '{}')",
-        "select orbit.journal_append('e', 'n', 'q', 't', 'task.succeeded', '{}')",
+        "select orbit.journal_append('e', 'n', 'q', 't', 'task.succeeded', '{}', 'a')",
         "select orbit.audit_write('n', null, 'a', 'task', 't', '{}')",
         "select orbit.stream_head('n')",
         "select token_sha256 from orbit.credentials",

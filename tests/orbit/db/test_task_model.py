@@ -70,6 +70,7 @@ class TaskMachine(RuleBasedStateMachine):
     def begin(self) -> None:
         """Start in a namespace of its own."""
         self.platform = Platform(self.connection, found(self.connection))
+        self.cancelled: set[str | None] = set()
         self.known: list[Modelled] = []
         self.journal: list[tuple[int, str, str]] = []
         self.audits = dict.fromkeys(AUDITED.values(), 0)
@@ -122,7 +123,10 @@ class TaskMachine(RuleBasedStateMachine):
         held = task.held or (task.old[-1] if task.old else None)
         if held is None:
             return
-        if task.held is None:
+        is_awaited = (
+            task.state == "needs_review" and task.current == held.attempt_id and task.current not in task.receipts
+        )
+        if task.held is None and not (is_awaited and (outcome, effect) != ("failed", "unknown")):
             self._confirm_ended(task, held, said)
             return
         confirmed = self.platform.confirm(held, outcome, effect=effect, retryable=retryable, result=result)
@@ -132,6 +136,8 @@ class TaskMachine(RuleBasedStateMachine):
             self._end(task, "succeeded", result=result)
         elif effect == "unknown" and task.policy == "unsafe":
             self._end(task, "needs_review", uncertain=True, result=result)
+        elif held.attempt_id in self.cancelled:
+            self._end(task, "failed", result=result)
         elif (retryable or effect == "unknown") and task.attempts < task.max_attempts:
             self._end(task, "queued")
         else:
@@ -195,6 +201,7 @@ class TaskMachine(RuleBasedStateMachine):
             assert codes == ["OB014"]
         else:
             assert codes == []
+            self.cancelled.add(task.current)
             review = task.state == "running" and task.policy == "unsafe"
             review = review or task.uncertain  # a rerun that has not started
             self._end(task, "needs_review" if review else "cancelled", uncertain=review)

@@ -114,6 +114,9 @@ def test_a_lost_attempt_is_recovered_by_its_policy(
     assert platform.value("select state from orbit.task_attempts") == "EXPIRED"
     assert platform.value("select credential_id from orbit.audit_log where action = 'task.attempt.recovered'") is None
     assert platform.recover(held) == (False, None, None, None)
+    if event_type == "task.needs_review":
+        assert platform.confirm(held).body["task_state"] == "succeeded"
+        return
     with pytest.raises(psycopg.Error) as refused:
         platform.confirm(held)
     assert refused.value.sqlstate == "OB010"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable
+from contextlib import AsyncExitStack
 from typing import Any
 
 import pytest
@@ -31,7 +32,7 @@ class Counted:
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.claims = 0
         self.checks = 0
-        claim, waiting = Deliveries.claim, Deliveries.waiting
+        claim, waiting = Deliveries.claim, Deliveries.due
 
         async def counted_claim(*arguments: Any, **named: Any) -> Any:  # noqa: ANN401 - handed on
             found = await claim(*arguments, **named)
@@ -44,7 +45,7 @@ class Counted:
             return found
 
         monkeypatch.setattr(Deliveries, "claim", counted_claim)
-        monkeypatch.setattr(Deliveries, "waiting", counted_waiting)
+        monkeypatch.setattr(Deliveries, "due", counted_waiting)
 
 
 async def waiting_pull(client: EventClient, counted: Counted) -> str:
@@ -281,3 +282,42 @@ async def answered(client: EventClient, deliveries: Iterable[dict[str, Any]]) ->
     """Acknowledge every one."""
     for delivery in deliveries:
         assert (await client.ack(delivery))["duplicate"] is False
+
+
+@pytest.mark.req("orbit:WSS-08")
+async def test_idle_connections_share_one_probe_and_repeat_no_claim(
+    orbit_database: TestDatabase, orbit_scene: Scene, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A pull that continues a wait still finds another process's result, or reports a pause."""
+    scene, counted, loop = orbit_scene, Counted(monkeypatch), asyncio.get_running_loop()
+    subscriptions = [scene.subscribe(f"s{number}") for number in range(8)]
+    async with event_server(orbit_database.dsn, SessionLimits(repeat=1)) as events, AsyncExitStack() as stack:
+        clients = [await stack.enter_async_context(events.greeted(scene, one)) for one in subscriptions]
+        began = loop.time()
+        for _ in range(2):
+            await asyncio.gather(*(client.pull(1, 2000) for client in clients))
+        assert counted.claims == len(clients)
+        assert 0 < counted.checks <= loop.time() - began
+        scene.run(
+            "select orbit.subscription_pause_v1(%s, %s, 1, null, 'k', repeat('0', 64))",
+            scene.owner.sha256,
+            subscriptions[0],
+        )
+        scene.result()
+        pulled = await asyncio.gather(*(client.pull(1, 3000) for client in clients))
+    assert [done["reason"] for _, done in pulled] == ["PAUSED"] + ["DELIVERED"] * 7
+
+
+@pytest.mark.req("orbit:WSS-08", "orbit:MAT-13")
+async def test_an_idle_cursor_follows_the_results_of_other_queues(
+    orbit_database: TestDatabase, orbit_scene: Scene, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Otherwise it would hold back retention."""
+    monkeypatch.setattr("orbit.server.ws.pulling.IDLE_CURSOR_SECONDS", 0.5)
+    scene = orbit_scene
+    scene.add_queue("other")
+    async with event_server(orbit_database.dsn) as events, events.greeted(scene, scene.subscribe()) as client:
+        await client.pull(1, 1000)
+        await client.send("pull", max=1, wait_ms=30_000)
+        scene.result(queue="other")
+        await eventually_async(lambda: scene.value("select cursor_sequence from orbit.event_subscriptions") == 1)

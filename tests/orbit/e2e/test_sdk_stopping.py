@@ -46,7 +46,7 @@ async def test_claimed_tasks_are_given_back_unless_that_would_fail_them(
 
 @pytest.mark.req("orbit:SDK-01")
 async def test_a_runner_reports_abandoned_tasks(runner, orbit_scene, caplog):
-    """The log names them."""
+    """The server learns it at once, and the log names them."""
     started = []
 
     @runner.task(QUEUE)
@@ -57,7 +57,7 @@ async def test_a_runner_reports_abandoned_tasks(runner, orbit_scene, caplog):
     running = asyncio.create_task(runner.run_async())
     await eventually_async(lambda: len(started) == 3)
     runner.stop(grace=0.3)
-    assert await running == len(orbit_scene.rows("select from orbit.tasks where state = 'running'")) == 3
+    assert await running == len(orbit_scene.rows("select from orbit.tasks where state = 'needs_review'")) == 3
     assert all(task_id in caplog.text for task_id in started)
 
 

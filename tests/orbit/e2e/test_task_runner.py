@@ -115,7 +115,7 @@ async def test_stop_finishes_running_tasks_and_claims_no_more(runner_for, orbit_
 
 
 async def test_heartbeats_renew_the_lease_and_a_lost_lease_cancels(runner_for, orbit_scene, monkeypatch):
-    """A handler that swallows its cancellation, after a lost lease or the grace period, confirms nothing."""
+    """A handler that swallows its cancellation, after a lost lease or the grace period, has not succeeded."""
     monkeypatch.setattr(reporting, "HEARTBEAT_SECONDS_MIN", 0.02)
     monkeypatch.setattr(reporting, "HEARTBEAT_SECONDS_MAX", 0.02)
     started, cancelled = [], []
@@ -133,7 +133,7 @@ async def test_heartbeats_renew_the_lease_and_a_lost_lease_cancels(runner_for, o
         cancel = "select orbit.task_cancel_v1(%s, %s, 2, null, 'k', repeat('0', 64))"
         orbit_scene.run(cancel, orbit_scene.owner.sha256, started[0].task_id)
         await eventually_async(lambda: len(started) == 2)
-    assert (cancelled, states(orbit_scene)) == ([0, 1], ["needs_review", "running"])
+    assert (cancelled, states(orbit_scene)) == ([0, 1], ["needs_review"] * 2)
 
 
 async def test_a_disabled_queue_is_skipped_and_a_missing_one_is_an_error(runner_for, orbit_scene):
@@ -151,7 +151,8 @@ async def test_a_disabled_queue_is_skipped_and_a_missing_one_is_an_error(runner_
 
 PROGRAM = """
 import os, signal, sys, threading
-from orbit.sdk import EventConsumer, TaskRunner
+from orbit.sdk import EventConsumer, TaskRunner, runner as module
+module.GRACE_SECONDS = 0  # applies to stop(), and not to a signal
 signal.signal(signal.SIGINT, signal.default_int_handler)
 url, token, name = sys.argv[1:]
 def handler(item):
@@ -160,7 +161,7 @@ def handler(item):
     os.read(0, 1) if ends else threading.Event().wait()
 if name.startswith("sub_"):
     sys.exit(EventConsumer(url, token, name, handler).run())
-runner = TaskRunner(url, token, concurrency=2, grace_seconds=600, on_receipt=lambda _: os.write(1, b"confirmed\\n"))
+runner = TaskRunner(url, token, concurrency=2, on_receipt=lambda _: os.write(1, b"confirmed\\n"))
 runner.task(name)(handler)
 sys.exit(runner.run())
 """
@@ -182,16 +183,17 @@ def start(orbit_server, orbit_scene):
 
 
 def test_ctrl_c_stops_a_worker_gracefully_and_a_second_signal_at_once(start, runner_for, orbit_scene):
-    """The hung thread does not keep the process alive, and `run` counts its task as abandoned."""
+    """The hung thread does not keep the process alive, and its task is reported and counted."""
     runner_for(print, [1, 0, 1])
     process = start(QUEUE)
     assert process.stdout.readline() == b"started\n"
     process.send_signal(signal.SIGINT)
+    time.sleep(0.5)  # outlasts that grace
     process.stdin.close()
     assert process.stdout.readline() == b"confirmed\n"
     process.terminate()
     assert process.wait(30) == 1
-    assert states(orbit_scene) == ["succeeded", "running", "queued"]
+    assert states(orbit_scene) == ["succeeded", "needs_review", "queued"]
 
 
 @pytest.mark.req("orbit:SDK-09")

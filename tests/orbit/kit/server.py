@@ -65,6 +65,7 @@ class ServingProcess:
 @contextmanager
 def serving(dsn: str, **settings: Any) -> Generator[Serving]:
     """Serve in a thread on a free port until the block ends; `settings` are those of `ServerSettings`."""
+    settings.setdefault("recovery_delay_seconds", 0)  # tests age their leases instead of waiting
     ready: threading.Event = threading.Event()
     found: list[Serving] = []
     failures: list[BaseException] = []

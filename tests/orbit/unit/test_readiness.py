@@ -91,3 +91,14 @@ async def test_a_check_that_fails_is_a_reason_that_says_nothing_of_the_failure()
     async with probed() as (probe, readiness):
         probe.answer = RuntimeError("postgresql://user:hush@host")
         assert await readiness.reasons() == (UNREACHABLE,)
+
+
+@pytest.mark.req("orbit:TSK-12")
+async def test_the_time_of_readiness_restarts_after_a_failure_or_a_standstill() -> None:
+    """Recovery asks every 10 s."""
+    async with probed() as (probe, readiness):
+        seen: list[bool] = []
+        for seconds, probe.answer in [*[(10, ())] * 3, (10, REASON), *[(10, ())] * 3, (90, ()), *[(10, ())] * 2]:
+            probe.seconds += seconds
+            seen.append(await readiness.has_lasted(15))
+    assert seen == [False, False, True, False, False, False, True, False, False, True]

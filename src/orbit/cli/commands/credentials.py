@@ -27,6 +27,9 @@ app = typer.Typer(help="Issue, list, rotate and revoke credentials.", no_args_is
 
 CredentialArgument = Annotated[str, typer.Argument(metavar="CREDENTIAL_ID", help="Credential ID (`cred_…`).")]
 QueuesOption = Annotated[list[str] | None, typer.Option("--queue", metavar="Q", help="Queue name; repeatable.")]
+OwnResultsOption = Annotated[
+    bool, typer.Option("--own-results", help="Limit the credential to its own application's tasks and results.")
+]
 
 
 def bootstrap(
@@ -45,6 +48,7 @@ def bootstrap(
     ] = False,
     dsn: DsnOption = None,
     as_json: JsonOption = False,
+    own_results: OwnResultsOption = False,
 ) -> ExitCode:
     """Set up a namespace, application and queues with a development credential.
 
@@ -65,6 +69,7 @@ def bootstrap(
                     credential_name=credential_name,
                     max_open_tasks=max_open_tasks,
                     event_access=event_access,
+                    own_results=own_results,
                 ),
             )
         )
@@ -92,6 +97,7 @@ def issue(
     ] = None,
     dsn: DsnOption = None,
     as_json: JsonOption = False,
+    own_results: OwnResultsOption = False,
 ) -> ExitCode:
     """Issue a credential for the given actions and queues.
 
@@ -113,6 +119,7 @@ def issue(
                     actions=action,
                     queues=None if all_queues else queue,
                     expires_in_seconds=expires_in,
+                    own_results=own_results,
                 ),
             )
         )

@@ -30,7 +30,7 @@ from seapost.runtime.cli import Fields, Output, Table, write_stdout
 app = typer.Typer(help="List, inspect, cancel, resolve, rerun and recover tasks.", no_args_is_help=True)
 
 BATCH = 100
-_COLUMNS = ("task_id", "queue", "state", "revision", "attempt_count", "updated_at")
+_COLUMNS = ("task_id", "queue", "state", "revision", "attempt_count", "updated_at", "review_cause")
 
 TaskArgument = Annotated[str, typer.Argument(metavar="TASK_ID", help="Task ID (`task_…`).")]
 RevisionOption = Annotated[
@@ -97,7 +97,7 @@ def cancel(
     dsn: DsnOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Cancel a task. A running task that is unsafe to repeat becomes `needs_review`."""
+    """Cancel a task. A running task that is unsafe to repeat is in `needs_review` until its worker reports."""
     return report(dsn, as_json, lambda database: operator.cancel_task(database, task, reason=reason, revision=revision))
 
 

@@ -19,6 +19,7 @@ from orbit.server.services import Services
 from orbit.server.ws.channel import Channel
 from orbit.server.ws.connection import SessionLimits
 from orbit.server.ws.handshake import OriginRule, allow_origins, check_request, refuse
+from orbit.server.ws.probe import Probe
 from orbit.server.ws.session import Session
 from orbit.store.calls import call
 from orbit.subscriptions.bounds import Bounds
@@ -41,6 +42,8 @@ class EventEndpoint:
     def __init__(self, services: Services, *, limits: SessionLimits, origin_rule: OriginRule) -> None:
         self._services = services
         self._origin_rule = origin_rule
+        self._due = Probe(services.deliveries.due, limits.repeat)
+        self._denied = Probe(services.deliveries.denied, limits.check)
         self.bounds = Bounds()
         self.limits = limits
         self.connections_max = EVENT_CONNECTIONS_MAX
@@ -88,6 +91,8 @@ class EventEndpoint:
             wakes=services.wakes,
             bounds=self.bounds,
             limits=self.limits,
+            due=self._due,
+            denied=self._denied,
         )
 
 

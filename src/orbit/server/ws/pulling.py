@@ -1,7 +1,7 @@
 """Serves the pulls of a connection (WSS-07, WSS-08, WSS-15): claim and send, or wait and claim again.
 
 A delivery is sent only after its claim has committed (LSE-22), and a claim starts only after earlier ACKs are
-processed. A waiting pull claims again when it is woken, and polls every 500 ms with a query that takes no locks. The
+processed. A waiting pull claims again when it is woken, by a commit of this process or by the shared probe. The
 connection's lock is not held while frames are sent, so ACKs can be processed meanwhile.
 """
 
@@ -13,13 +13,15 @@ from collections.abc import Iterator, Sequence
 from orbit.access.token import new_secret
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
+from orbit.model.limits import IDLE_CURSOR_SECONDS
 from orbit.model.states import PullReason
 from orbit.server.ws import writing
 from orbit.server.ws.connection import Connection
 from orbit.server.ws.ending import Ended, ending_of
+from orbit.server.ws.probe import Probe
 from orbit.server.ws.settling import Settler
 from orbit.subscriptions.bounds import ConnectionBounds
-from orbit.subscriptions.deliveries import Ack, Claim, Deliveries
+from orbit.subscriptions.deliveries import Ack, Claim, Deliveries, WaitingPull
 from orbit.wire.frames import Pull
 
 
@@ -37,14 +39,15 @@ class Puller:
         deliveries: Deliveries,
         bounds: ConnectionBounds,
         settler: Settler,
-        *,
-        repeat_seconds: float,
+        probe: Probe[WaitingPull],
     ) -> None:
         self._connection = connection
         self._deliveries = deliveries
         self._bounds = bounds
         self._settler = settler
-        self._repeat_seconds = repeat_seconds
+        self._probe = probe
+        self._empty: Claim | None = None  # the last claim, if the last pull waited in vain
+        self._claimed_at = self._ended_at = 0.0
         self.open = False
         self.task: asyncio.Task[None] | None = None
 
@@ -59,11 +62,15 @@ class Puller:
 
     async def _pull(self, request: Pull) -> None:
         connection = self._connection
-        ends_at = connection.loop.time() + request.wait_ms / 1000
-        await connection.listener.wait(0)  # discard earlier wake-ups; the first claim covers them
+        now, wait = connection.loop.time(), request.wait_ms / 1000
+        woken = await connection.listener.wait(0)  # the first claim covers earlier wake-ups
+        # A long pull that directly follows an empty one continues its wait, and defers its first claim.
+        is_long = wait >= 2 * self._probe.seconds
+        known = self._empty if is_long and not woken and now - self._ended_at < self._probe.seconds else None
+        self._empty = None
         try:
-            claim, proofs = await self._claim(request.max)
-            while not claim.deliveries and await self._again(claim, ends_at):
+            claim, proofs = (known, ()) if known else await self._claim(request.max)
+            while not claim.deliveries and await self._again(claim, now + wait, is_deferred=claim is known):
                 claim, proofs = await self._claim(request.max)
         except OrbitError as error:
             if error.facts.close is not None or error.code is not ErrorCode.EVENT_HISTORY_EXPIRED:
@@ -71,6 +78,8 @@ class Puller:
             self.open = False
             await connection.channel.send([writing.error(request.request_id, error, fatal=False)])
             return
+        if is_long and claim.reason is PullReason.EMPTY:
+            self._empty, self._ended_at = claim, connection.loop.time()
         await connection.channel.send(self._frames(request.request_id, claim, proofs))
         self.open = False
 
@@ -94,23 +103,29 @@ class Puller:
         async with connection.turn:
             claim = await self._settler.settle_and_claim(lease)
             self._bounds.claimed(claim)
-            connection.confirmed()
+            self._claimed_at = connection.loop.time()
         return claim, [proof for proof, _ in secrets]
 
-    async def _again(self, claim: Claim, ends_at: float) -> bool:
+    async def _again(self, claim: Claim, ends_at: float, *, is_deferred: bool) -> bool:
         """Wait until another claim might find work; return False when the pull is over."""
         connection = self._connection
         # Still behind the head (MAT-17), or found nothing within bounds only (LSE-35).
         if claim.scan_again or self._bounds.again_at_once:  # MAT-17; LSE-35
             return not connection.stopping
         connection.waits_for_room = claim.reason in {PullReason.CAPACITY_FULL, PullReason.WINDOW_FULL}
+        pending = claim.pending_count if is_deferred else None
+        follows_head = connection.loop.time() - self._claimed_at >= IDLE_CURSOR_SECONDS
+
+        def pull() -> WaitingPull:
+            low = self._bounds.next()
+            return WaitingPull(connection.subscription_id, low.lease_floor, low.ready_floor, pending, follows_head)
+
         try:
-            while not connection.stopping and (left := ends_at - connection.loop.time()) > 0:
-                woken = await connection.listener.wait(min(left, self._repeat_seconds))
-                if connection.stopping:
-                    break
-                if (woken and not connection.waits_for_room) or await self._worth_a_claim():
-                    return True
+            with self._probe.watching(pull, connection.listener.wake):
+                while not connection.stopping and (left := ends_at - connection.loop.time()) > 0:
+                    woken = await connection.listener.wait(left) and not connection.stopping
+                    if woken and (not connection.waits_for_room or await self._worth_a_claim()):
+                        return True
         finally:
             connection.waits_for_room = False
         return False

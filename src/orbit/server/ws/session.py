@@ -2,7 +2,7 @@
 
 The database makes all decisions about deliveries, and each transaction checks the credential again (AUT-12); a session
 only relays requests. It first waits for `hello`. It then reads frames, with at most one task for a pull, one for ACKs,
-and one transaction at a time. An idle connection's authorization is checked every `check` seconds.
+and one transaction at a time. A connection's authorization is checked every `check` seconds.
 
 When closing, it starts no new work, finishes running transactions, and processes and answers the ACKs already received,
 before it sends the last frame and the close code. The first reason to close applies: a disconnect, an invalid frame,
@@ -24,11 +24,12 @@ from orbit.server.ws import writing
 from orbit.server.ws.channel import Channel, Gone, Heard
 from orbit.server.ws.connection import Connection, SessionLimits, noted_defect
 from orbit.server.ws.ending import BINARY_FRAME, LEFT, NO_HELLO, Ended, Ending, ending_of
+from orbit.server.ws.probe import Probe
 from orbit.server.ws.pulling import Puller
 from orbit.server.ws.reading import FrameRefused, read_frame
 from orbit.server.ws.settling import Settler
 from orbit.subscriptions.bounds import Bounds
-from orbit.subscriptions.deliveries import Deliveries
+from orbit.subscriptions.deliveries import Deliveries, WaitingPull
 from orbit.subscriptions.service import Subscriptions
 from orbit.wire.frames import Hello, Ping, Pull
 from orbit.wire.nack import Nack
@@ -48,6 +49,8 @@ class Session:
         wakes: WakeHub,
         bounds: Bounds,
         limits: SessionLimits,
+        due: Probe[WaitingPull],
+        denied: Probe[tuple[bytes, str]],
     ) -> None:
         self._channel = channel
         self._token = token
@@ -57,6 +60,8 @@ class Session:
         self._wakes = wakes
         self._bounds = bounds
         self._limits = limits
+        self._due = due
+        self._denied = denied
 
     async def run(self) -> None:
         """Serve until the connection has ended; raises nothing but a cancellation."""
@@ -120,7 +125,7 @@ class Session:
     async def _serve(self, connection: Connection) -> Ending:
         with self._bounds.connection(connection.subscription_id, connection.connection_id) as bounds:
             settler = Settler(connection, self._deliveries, bounds)
-            puller = Puller(connection, self._deliveries, bounds, settler, repeat_seconds=self._limits.repeat)
+            puller = Puller(connection, self._deliveries, bounds, settler, self._due)
             reader = asyncio.create_task(connection.guard(self._read(connection, puller, settler)))
             watch = asyncio.create_task(connection.guard(self._watch(connection)))
             try:
@@ -156,18 +161,17 @@ class Session:
                     assert_never(frame)
 
     async def _watch(self, connection: Connection) -> None:
-        """Periodically check the authorization of an idle connection."""
+        """End the connection with the exact error when the shared check finds that it has lost its authorization."""
         while True:
-            await asyncio.sleep(connection.checked_at + self._limits.check - connection.loop.time())
-            if connection.loop.time() < connection.checked_at + self._limits.check:
-                continue
+            suspected = asyncio.Event()
+            with self._denied.watching(lambda: (self._token.sha256, connection.subscription_id), suspected.set):
+                await suspected.wait()
             try:
                 async with connection.turn:
                     await self._subscriptions.hello(self._token, subscription_id=connection.subscription_id)
             except OrbitError as error:
                 if error.code not in {ErrorCode.SERVICE_BUSY, ErrorCode.SERVICE_NOT_READY}:
                     raise
-            connection.confirmed()  # also after a transient error, to delay the next try
 
     async def _close_gracefully(self, ending: Ending) -> None:
         if ending.code is None:

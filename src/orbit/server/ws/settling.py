@@ -86,7 +86,6 @@ class Settler:
         for _ in answers:
             self._waiting.popleft()
         self._room.set()
-        connection.confirmed()
         connection.freed()
         try:
             await connection.channel.send(answers)

@@ -14,7 +14,8 @@ grant execute on function orbit.access_check_v1 to orbit_server;
 
 grant execute on function
     orbit.access_bootstrap_v1, orbit.credential_issue_v1, orbit.credential_rotate_v1, orbit.credential_revoke_v1,
-    orbit.queue_create_v1, orbit.queue_create_v2, orbit.quota_set_v1
+    orbit.queue_create_v1, orbit.queue_create_v2, orbit.quota_set_v1, orbit.access_bootstrap_v2,
+    orbit.credential_issue_v2
     to orbit_operator;
 grant execute on function orbit.readiness_v1 to orbit_server, orbit_operator;
 grant select on orbit.subscription_status, orbit.stream_status
@@ -23,12 +24,13 @@ grant execute on function
     orbit.status_deliveries_v1, orbit.status_queues_v1, orbit.status_subscriptions_v1, orbit.status_task_v1,
     orbit.status_tasks_v1
     to orbit_operator, orbit_auditor;  -- `orbit console`
+grant execute on function orbit.status_shared_v1 to orbit_server, orbit_operator, orbit_auditor;
 
 grant execute on function
     orbit.subscription_create_v1, orbit.subscription_get_v1, orbit.subscription_list_v1, orbit.subscription_pause_v1,
     orbit.subscription_resume_v1, orbit.subscription_hello_v1, orbit.delivery_list_v1, orbit.delivery_get_v1,
     orbit.delivery_retry_v1, orbit.delivery_claim_v1, orbit.delivery_acknowledge_v1, orbit.delivery_waiting_v1,
-    orbit.subscription_create_v2
+    orbit.subscription_create_v2, orbit.delivery_probe_v1, orbit.subscription_denied_v1
     to orbit_server;
 
 grant execute on function

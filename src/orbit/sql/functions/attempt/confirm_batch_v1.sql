@@ -25,15 +25,17 @@ declare
     v_task_ids text[];
     v_attempt_ids text[];
     v_new integer[];
+    v_retryables boolean[];  -- one for each element of v_new
 begin
     if coalesce(cardinality(p_attempt_ids), 0) not between 1 and 64 then
         raise exception using errcode = 'OB026', message = 'items must have 1 to 64 elements';
     end if;
     for v_item in 1 .. cardinality(p_attempt_ids) loop
         if (p_outcomes[v_item] in ('succeeded', 'failed') and p_effects[v_item] in ('none', 'unknown')
-            and p_retryables[v_item] is not null) is not true then
-            raise exception using errcode = 'OB026',
-                message = 'outcome must be succeeded or failed, effect none or unknown, and retryable true or false';
+            or p_outcomes[v_item] = 'cancelled' and p_effects[v_item] = 'none') is not true
+            or p_retryables[v_item] is null then
+            raise exception using errcode = 'OB026', message = 'outcome must be succeeded or failed with effect none '
+                'or unknown, or cancelled with effect none; retryable must be true or false';
         end if;
         perform orbit.task_check_json('result', coalesce(p_results_json[v_item], 'null'));
         v_fingerprints[v_item] := orbit.attempt_fingerprint(
@@ -57,16 +59,21 @@ begin
     perform 1 from orbit.queues as q where q.queue_id = any(v_queue_ids) order by q.queue_id for update;
     perform 1 from orbit.tasks as t where t.task_id = any(v_task_ids) order by t.task_id for update;
     perform 1 from orbit.task_attempts as a where a.attempt_id = any(v_attempt_ids) order by a.attempt_id for update;
-    -- the first item of each attempt that is still running
-    v_new := array(
-        select array_position(v_attempt_ids, a.attempt_id::text) from orbit.task_attempts as a
-        where a.attempt_id = any(v_attempt_ids) and a.state = 'RUNNING'
-            and a.attempt_id = (select t.current_attempt_id from orbit.tasks as t where t.task_id = a.task_id));
+    -- the first item of each attempt that may confirm
+    select coalesce(array_agg(f.i), '{}'), array_agg(f.retryable) into v_new, v_retryables
+    from (
+        select distinct on (g.attempt_id) g.i, p_retryables[g.i] and a.state <> 'ABANDONED' as retryable
+        from unnest(v_attempt_ids) with ordinality as g (attempt_id, i),
+            lateral (select * from orbit.task_attempts as a where a.attempt_id = g.attempt_id limit 1) as a,
+            lateral (select * from orbit.tasks as t where t.task_id = a.task_id limit 1) as t
+        where orbit.attempt_may_confirm(
+            a.state, t.current_attempt_id = a.attempt_id, t.state, p_outcomes[g.i], p_effects[g.i])
+        order by g.attempt_id, g.i) as f;
     if cardinality(v_new) > 0 then
         perform orbit.attempt_settle_batch(v_credential, array_agg(v_attempt_ids[n.i]), array_agg(v_task_ids[n.i]),
-            array_agg(p_outcomes[n.i]), array_agg(p_effects[n.i]), array_agg(p_retryables[n.i]),
+            array_agg(p_outcomes[n.i]), array_agg(p_effects[n.i]), array_agg(n.retryable),
             array_agg(p_results_json[n.i]), array_agg(v_fingerprints[n.i]))
-        from (select u.i from unnest(v_new) as u (i) order by u.i) as n;
+        from (select * from unnest(v_new, v_retryables) as u (i, retryable) order by u.i) as n;
     end if;
     return query
         select case when r.request_sha256 = g.fingerprint then r.response_json end, g.i <> all(v_new),

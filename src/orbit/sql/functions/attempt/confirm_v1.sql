@@ -1,7 +1,7 @@
 -- Purpose: confirms the result of an attempt (TX-03, and TX-03b for a safe retry). Atomically writes the attempt,
 --   permit, task state and state event, then the sequence, snapshot, receipt and audit row (SRC-05, SRC-06). A repeated
---   confirmation returns the original receipt and writes nothing (SRC-08, TSK-11). An expired lease is accepted until
---   the attempt is recovered (TSK-10).
+--   confirmation returns the original receipt and writes nothing (SRC-08, TSK-11). A late result settles a task in
+--   `needs_review`, but never requeues a cancelled one (TSK-10).
 -- Locks: queue, task, attempt, permit, stream row last, for results only (LCK-01)
 -- Errors: OB001..OB004, OB026 a bound, 22P02 result, OB009, OB010 attempt ended or wrong secret, OB011
 create or replace function orbit.attempt_confirm_v1(
@@ -29,9 +29,10 @@ declare
     v_next record;
     v_new record;
 begin
-    if p_outcome is null or p_outcome not in ('succeeded', 'failed') or v_effect not in ('none', 'unknown') then
+    if (p_outcome in ('succeeded', 'failed') and v_effect in ('none', 'unknown')
+        or p_outcome = 'cancelled' and v_effect = 'none') is not true then
         raise exception using errcode = 'OB026',
-            message = 'outcome must be succeeded or failed, and effect must be none or unknown';
+            message = 'outcome must be succeeded or failed with effect none or unknown, or cancelled with effect none';
     end if;
     perform orbit.task_check_json('result', coalesce(p_result_json, 'null'));
     v_fingerprint := orbit.attempt_fingerprint(p_outcome, v_effect, v_retryable, p_result_json);
@@ -52,12 +53,13 @@ begin
         return;
     end if;
     select a.state into v_attempt_state from orbit.task_attempts as a where a.attempt_id = p_attempt_id;
-    if v_attempt_state <> 'RUNNING' or v_task.current_attempt_id is distinct from p_attempt_id then
+    if not orbit.attempt_may_confirm(
+        v_attempt_state, v_task.current_attempt_id = p_attempt_id, v_task.state, p_outcome, v_effect) then
         raise exception using errcode = 'OB010', message = format('attempt %s has ended', p_attempt_id);
     end if;
 
-    v_next := orbit.task_next_state(p_outcome, v_effect, v_retryable, v_task);
-    perform orbit.attempt_end(p_attempt_id, upper(p_outcome));
+    v_next := orbit.task_next_state(p_outcome, v_effect, v_retryable and v_attempt_state <> 'ABANDONED', v_task);
+    perform orbit.attempt_end(p_attempt_id, upper(replace(p_outcome, 'cancelled', 'abandoned')));
     v_new := orbit.task_settle(v_task.task_id, v_next.state, v_next.effect_uncertain,
         case when v_next.state <> 'queued' then p_result_json end, p_attempt_id);
     response_json := orbit.attempt_write_receipt(

@@ -1,7 +1,7 @@
 -- Purpose: sets the deadline of a running attempt to now + lease_seconds (TX-07, TSK-20), without an event, audit row
 --   or new revision. Every transaction that ends an attempt locks its row, so the state read under the lock is current.
 -- Locks: attempt row
--- Errors: OB001..OB004, OB009, OB010
+-- Errors: OB001..OB004, OB009, OB010, with result_awaited if the worker should finish although its lease has expired
 create or replace function orbit.attempt_heartbeat_v1(p_token_sha256 bytea, p_attempt_id text, p_secret_sha256 bytea)
 returns timestamptz
 language plpgsql
@@ -17,6 +17,12 @@ declare
     v_deadline timestamptz;
 begin
     select * into v_attempt from orbit.task_attempts as a where a.attempt_id = p_attempt_id for update;
+    if v_attempt.state = 'EXPIRED' and orbit.secret_equals(p_secret_sha256, v_attempt.lease_secret_sha256) and (
+            select t.state = 'needs_review' and t.current_attempt_id = p_attempt_id
+            from orbit.tasks as t where t.task_id = v_attempt.task_id) then
+        raise exception using errcode = 'OB010', detail = '{"result_awaited":true}',
+            message = format('the lease of attempt %s has expired, but its result is still accepted', p_attempt_id);
+    end if;
     if v_attempt.state <> 'RUNNING' or not orbit.secret_equals(p_secret_sha256, v_attempt.lease_secret_sha256)
         or p_attempt_id is distinct from (
             select t.current_attempt_id from orbit.tasks as t where t.task_id = v_attempt.task_id) then

@@ -1,4 +1,4 @@
--- Purpose: writes what attempt_confirm_v1 writes, for several running attempts, with one statement per table; a test
+-- Purpose: writes what attempt_confirm_v1 writes, for several attempts, with one statement per table; a test
 --   compares the rows of both. Results get consecutive sequences in the order of the arrays (JRN-18). The caller holds
 --   the queues, tasks and attempts.
 -- Locks: permit rows, then the stream row if there is a result
@@ -20,7 +20,8 @@ declare
     v_sequence bigint;
 begin
     update orbit.task_attempts as a
-    set state = upper(p_outcomes[array_position(p_attempt_ids, a.attempt_id::text)]), finished_at = v_now
+    set state = upper(replace(p_outcomes[array_position(p_attempt_ids, a.attempt_id::text)], 'cancelled', 'abandoned')),
+        finished_at = v_now
     where a.attempt_id = any(p_attempt_ids);
     delete from orbit.permits as p where p.attempt_id = any(p_attempt_ids);
     with changed as (
@@ -35,11 +36,11 @@ begin
                     orbit.task_next_state(p_outcomes[g.i], p_effects[g.i], p_retryables[g.i], t) as n)
         where t.task_id = any(p_task_ids)
         returning array_position(p_task_ids, t.task_id::text) as i, t.queue_id, t.state, t.revision,
-            orbit.task_snapshot(t) as snapshot)
+            t.application_id, orbit.task_snapshot(t) as snapshot)
     select array_agg(c.queue_id) as queue_ids, array_agg(c.state) as states, array_agg(c.revision) as revisions,
         array_agg(c.snapshot) as snapshots, array_agg(orbit.id_nth(v_event, c.i)) as event_ids,
         array_agg(case c.state when 'queued' then 'task.requeued' else 'task.' || c.state end) as types,
-        min(c.i) filter (where c.state <> 'queued') as first_result
+        min(c.i) filter (where c.state <> 'queued') as first_result, array_agg(c.application_id) as application_ids
     into v_new from (select * from changed order by changed.i) as c;
 
     insert into orbit.events (event_id, namespace_id, queue_id, task_id, attempt_id, type, task_revision, created_at)
@@ -50,7 +51,7 @@ begin
     if v_new.first_result is not null then
         v_sequence := orbit.journal_append(v_new.event_ids[v_new.first_result], p_credential.namespace_id,
             v_new.queue_ids[v_new.first_result], p_task_ids[v_new.first_result], v_new.types[v_new.first_result],
-            v_new.snapshots[v_new.first_result]);
+            v_new.snapshots[v_new.first_result], v_new.application_ids[v_new.first_result]);
     end if;
     with items as materialized (
         select g.*, orbit.id_nth(v_receipt, g.i) as receipt_id, case when g.task_state <> 'queued' then
@@ -59,9 +60,10 @@ begin
             v_new.states)
             with ordinality as g (event_id, queue_id, task_id, attempt_id, event_type, task_revision, task_state, i)),
     journal as (
-        insert into orbit.result_events (event_id, namespace_id, queue_id, task_id, type, sequence, snapshot_json)
+        insert into orbit.result_events (
+            event_id, namespace_id, queue_id, task_id, type, sequence, snapshot_json, application_id)
         select g.event_id, p_credential.namespace_id, g.queue_id, g.task_id, g.event_type, g.sequence,
-            v_new.snapshots[g.i]
+            v_new.snapshots[g.i], v_new.application_ids[g.i]
         from items as g where g.sequence > v_sequence),
     receipts as (
         insert into orbit.execution_receipts (

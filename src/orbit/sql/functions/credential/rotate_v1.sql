@@ -34,5 +34,5 @@ begin
     update orbit.credentials as c
     set expires_at = least(c.expires_at, v_now + make_interval(secs => p_grace_seconds))
     where c.credential_id = p_credential_id;
-    return orbit.credential_body(v_id);
+    return orbit.credential_mark(orbit.credential_body(v_id), v_old.own_results);
 end $$;

@@ -1,7 +1,7 @@
 -- Purpose: scans the journal after a subscription's cursor, creates the deliveries that fit the window, and updates
 --   cursor and pending_count (24.2, MAT-01 to MAT-16). Head, boundary and rows come from one snapshot (MAT-16). At most
 --   100 rows of the queue are examined, in sequence order, and none if the window is full. The scan stops before the
---   first matching row that does not fit; if all types match, it reads no further than that row. The cursor moves to
+--   first matching row that does not fit; if all rows match, it reads no further than that row. The cursor moves to
 --   the head only if every row fitted and the queue has no more (MAT-13). The first p_fresh new deliveries are created
 --   already leased, which saves a row version and its index entries (digests from p_secret_sha256[p_first]; p_audit as
 --   in orbit.delivery_lease). Returns the new cursor, the new pending_count, the head of the scan and the number
@@ -19,7 +19,8 @@ as $$
 declare
     v_room integer := p_subscription.max_pending - p_subscription.pending_count;
     v_limit integer := case when v_room <= 0 then 0
-                            when cardinality(p_subscription.types) = 4 then least(100, v_room + 1) else 100 end;
+                            when cardinality(p_subscription.types) = 4 and p_subscription.only_application_id is null
+                                then least(100, v_room + 1) else 100 end;
     v_id text := orbit.id_prefix('dlv', p_now);
     v_version tid;
     r record;
@@ -28,9 +29,11 @@ begin
         select v.last_sequence, v.retained_from_sequence from orbit.event_streams as v
         where v.namespace_id = p_subscription.namespace_id),
     examined as (
-        select e.sequence, e.event_id, e.type = any (p_subscription.types) as wanted
+        select e.sequence, e.event_id, e.type = any (p_subscription.types) and (
+            p_subscription.only_application_id is null or p_subscription.only_application_id
+                = orbit.journal_application(e.application_id, e.task_id)) is true as wanted
         from stream as s cross join lateral (
-            select j.sequence, j.event_id, j.type from orbit.result_events as j
+            select j.sequence, j.event_id, j.type, j.application_id, j.task_id from orbit.result_events as j
             where j.queue_id = p_subscription.queue_id and j.sequence > p_subscription.cursor_sequence
               and j.sequence <= s.last_sequence
             order by j.sequence limit v_limit) as e),

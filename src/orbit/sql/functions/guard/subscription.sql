@@ -7,10 +7,10 @@ returns trigger
 language plpgsql
 as $$
 begin
-    if (new.subscription_id, new.namespace_id, new.name, new.legacy,
+    if (new.subscription_id, new.namespace_id, new.name, new.legacy, new.only_application_id,
             new.queue_id, new.types, new.from_sequence, new.max_pending, new.max_attempts)
             is distinct from
-            (old.subscription_id, old.namespace_id, old.name, old.legacy,
+            (old.subscription_id, old.namespace_id, old.name, old.legacy, old.only_application_id,
             old.queue_id, old.types, old.from_sequence, old.max_pending, old.max_attempts)
         or new.cursor_sequence < old.cursor_sequence
         or new.revision <> old.revision + ((new.status, new.owner_credential_id, new.closed_at)

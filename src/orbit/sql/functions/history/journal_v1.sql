@@ -21,6 +21,7 @@ union all
 select json_build_object(
            'op', 'result', 'namespace', r.namespace_id, 'queue', r.queue_id, 'task', r.task_id, 'event', r.event_id,
            'event_type', r.type, 'sequence', r.sequence, 'snapshot', orbit.history_digest(r.snapshot_json),
+           'application', orbit.journal_application(r.application_id, r.task_id),
            'begin', orbit.time_text(coalesce(e.created_at, r.created_at)), 'end', orbit.time_text(r.created_at))::text
 from orbit.result_events as r
 left join orbit.events as e on e.event_id = r.event_id

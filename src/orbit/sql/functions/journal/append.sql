@@ -5,7 +5,8 @@
 -- Locks: the stream row, for no key update.
 -- Errors: 55000 at another isolation level than READ COMMITTED (JRN-15), 23514 without a stream row (JRN-16).
 create or replace function orbit.journal_append(
-    p_event_id text, p_namespace_id text, p_queue_id text, p_task_id text, p_type text, p_snapshot_json text
+    p_event_id text, p_namespace_id text, p_queue_id text, p_task_id text, p_type text, p_snapshot_json text,
+    p_application_id text
 )
 returns bigint
 language plpgsql
@@ -24,9 +25,10 @@ begin
         raise exception using errcode = '23514',
             message = format('orbit: namespace %s has no stream row', p_namespace_id);
     end if;
-    insert into orbit.result_events (event_id, namespace_id, queue_id, task_id, type, sequence, snapshot_json)
+    insert into orbit.result_events (
+        event_id, namespace_id, queue_id, task_id, type, sequence, snapshot_json, application_id)
     values (p_event_id, p_namespace_id, p_queue_id, p_task_id, p_type, orbit.stream_head(p_namespace_id) + 1,
-        p_snapshot_json)
+        p_snapshot_json, p_application_id)
     returning sequence into v_sequence;
     return v_sequence;
 end $$;

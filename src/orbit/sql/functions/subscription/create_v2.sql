@@ -82,6 +82,7 @@ begin
     v_new.subscription_id := orbit.id_new('sub');
     v_new.namespace_id := v_credential.namespace_id;
     v_new.name := p_name;
+    v_new.only_application_id := case when v_credential.own_results then v_credential.application_id end;
     v_new.legacy := false;
     v_new.status := 'ACTIVE';
     -- an explicit 0 means the whole journal, which after a cleanup starts at the boundary (MIG-17, A-29)

@@ -27,6 +27,8 @@ begin
         when not found then 'belong to the application of the current owner'
         when v_owner.revoked_at is not null or v_owner.expires_at <= clock_timestamp() then 'not be revoked or expired'
         when not orbit.access_queue_in_scope(v_owner, p_subscription.queue_id) then 'have the queue in its scope'
+        when v_owner.own_results <> (p_subscription.only_application_id is not null)
+            then 'have the same own_results setting as the current owner'
         when 'events:consume' <> all (v_owner.actions) then 'allow events:consume' end;
     if v_rule is not null then
         raise exception using errcode = 'OB026', message = 'new_credential_id: the credential must ' || v_rule;

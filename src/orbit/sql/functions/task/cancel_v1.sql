@@ -1,7 +1,7 @@
 -- Purpose: cancels a task (TX-04, TSK-13). A queued task, or a running one with the `safe` effect policy, is cancelled;
 --   any other running task needs review, with an uncertain effect, as does a rerun of such a task that has not started.
 --   The attempt is abandoned and its permit removed. A replay is answered before state and revision are checked
---   (IDM-09).
+--   (IDM-09). A null revision is not checked.
 -- Locks: idempotency identity, queue, task, attempt, permit, stream row last (A-26, A-27)
 -- Errors: OB001..OB004, OB008, OB026, OB015, OB012 state, OB014 revision
 create or replace function orbit.task_cancel_v1(
@@ -23,9 +23,8 @@ declare
     v_stored record;
     v_body text;
 begin
-    if p_expected_revision is null or char_length(p_reason) > 1000 then
-        raise exception using errcode = 'OB026',
-            message = 'expected_revision is required, and reason must be at most 1000 characters';
+    if char_length(p_reason) > 1000 then
+        raise exception using errcode = 'OB026', message = 'reason must be at most 1000 characters';
     end if;
     perform orbit.task_relax_commit();
     v_stored := orbit.idempotency_begin(v_credential, 'task.cancel', p_task_id, p_idempotency_key, p_request_sha256);

@@ -34,10 +34,10 @@ declare
     v_event text;
     v_audit text;
 begin
-    if p_max is null or p_max not between 1 and 16 or coalesce(cardinality(p_secret_sha256), 0) < p_max
+    if p_max is null or p_max not between 1 and 64 or coalesce(cardinality(p_secret_sha256), 0) < p_max
         or p_worker_id is null or char_length(p_worker_id) not between 1 and 128 then
         raise exception using errcode = 'OB026', message = case
-            when p_max is null or p_max not between 1 and 16 then 'max must be 1 to 16'
+            when p_max is null or p_max not between 1 and 64 then 'max must be 1 to 64'
             when coalesce(cardinality(p_secret_sha256), 0) < p_max then 'secret_sha256 must have at least max elements'
             else 'worker_id must be 1 to 128 characters' end;
     end if;
@@ -47,7 +47,8 @@ begin
     end if;
     select v_queue.max_running - count(*) into v_free from orbit.permits as p where p.queue_id = v_queue.queue_id;
     v_moment := clock_timestamp();
-    v_ids := orbit.task_choose(v_queue.queue_id, greatest(least(p_max, v_free), 0), p_available_from, v_moment);
+    v_ids := orbit.task_choose(v_queue.queue_id, greatest(least(p_max, v_free), 0), p_available_from, v_moment,
+        case when v_credential.own_results then v_credential.application_id end);
     perform 1 from orbit.tasks as t where t.task_id = any(v_ids) order by t.task_id for update;
     v_until := v_moment + make_interval(secs => v_queue.lease_seconds);
     if cardinality(v_ids) = 0 then

@@ -12,7 +12,7 @@ declare
     v_repeatable boolean := case p_effect when 'unknown' then p_task.effect_policy = 'safe' else p_retryable end;
 begin
     state := case
-        when p_outcome = 'succeeded' then 'succeeded'
+        when p_outcome in ('succeeded', 'cancelled') then p_outcome
         when p_effect = 'unknown' and not v_repeatable then 'needs_review'
         when v_repeatable and p_task.attempt_count < p_task.max_attempts then 'queued'
         else 'failed' end;

@@ -28,7 +28,7 @@ begin
     values (event_id, task.namespace_id, task.queue_id, task.task_id, p_attempt_id, event_type, task.revision,
         settled_at);
     if p_state <> 'queued' then
-        sequence := orbit.journal_append(
-            event_id, task.namespace_id, task.queue_id, task.task_id, event_type, orbit.task_snapshot(task));
+        sequence := orbit.journal_append(event_id, task.namespace_id, task.queue_id, task.task_id, event_type,
+            orbit.task_snapshot(task), task.application_id);
     end if;
 end $$;

@@ -6,8 +6,15 @@ returns text
 language plpgsql
 stable
 as $$
+declare
+    v_cause text;
 begin
+    if p_task.state = 'needs_review' then
+        v_cause := case (select a.state from orbit.task_attempts as a where a.attempt_id = p_task.current_attempt_id)
+            when 'EXPIRED' then 'lease_expired' when 'FAILED' then 'attempt_failed' else 'cancelled' end;
+    end if;
     p_task.result_json := null;
     return left(orbit.task_body(p_task), -length('"result":null}'))
-        || '"reason":' || coalesce(to_json(p_task.reason), 'null') || '}';
+        || '"review_cause":' || coalesce(to_json(v_cause), 'null')
+        || ',"reason":' || coalesce(to_json(p_task.reason), 'null') || '}';
 end $$;

@@ -1,0 +1,108 @@
+"""`python -m benchmarks.orbit.clients [COUNT...]`: the cost of idle consumers, and their return after a restart."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import resource
+import sys
+import tempfile
+import time
+from collections.abc import AsyncGenerator, Callable
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Final
+
+import psycopg
+
+from benchmarks.meters import peak_mib, scalar, server_cpu_seconds, tree_cpu_seconds
+from orbit.bench.stock import new_tenant, produce_results
+from orbit.sdk import AsyncEventConsumer, AsyncManagementClient, ReceivedEvent
+from orbit.store.schema import orbit_tree
+from seapost.database import EmbeddedServer, migrate
+from seapost.harness import free_port
+
+PER_NAMESPACE: Final = 50
+SETTLE_SECONDS: Final = 15
+"""PostgreSQL's counters lag by up to 10 s."""
+IDLE_SECONDS: Final = 40
+"""Two whole pulls."""
+TRANSACTIONS: Final = "select xact_commit + xact_rollback from pg_stat_database where datname = current_database()"
+
+
+@asynccontextmanager
+async def _serving(dsn: str, port: int) -> AsyncGenerator[int]:
+    program = ("-c", "from orbit.cli.main import main; main()", "serve", f"--port={port}")
+    quiet = asyncio.subprocess.DEVNULL
+    process = await asyncio.create_subprocess_exec(
+        sys.executable, *program, env={**os.environ, "ORBIT_DATABASE_URL": dsn}, stdout=quiet, stderr=quiet
+    )
+    try:
+        yield process.pid
+    finally:
+        process.terminate()
+        await process.wait()
+
+
+async def _seconds_until(condition: Callable[[], bool]) -> float:
+    began = time.monotonic()
+    async with asyncio.timeout(300):
+        while not condition():  # noqa: ASYNC110 - consumers signal no change of state
+            await asyncio.sleep(0.1)
+    return time.monotonic() - began
+
+
+async def _idle_cost(dsn: str, server: int) -> str:
+    await asyncio.sleep(SETTLE_SECONDS)
+    with psycopg.connect(dsn, autocommit=True) as connection:
+
+        def read() -> tuple[float, ...]:
+            return scalar(connection, TRANSACTIONS), server_cpu_seconds(connection), tree_cpu_seconds(server)
+
+        before = read()
+        await asyncio.sleep(IDLE_SECONDS)
+        rate, database, orbit = ((late - early) / IDLE_SECONDS for early, late in zip(before, read(), strict=True))
+    return f"{rate:.1f} transactions/s; of one core, PostgreSQL {database:.1%} and Orbit {orbit:.1%}"
+
+
+async def measure(dsn: str, count: int) -> None:
+    """Print the figures for so many consumers, each with its own subscription."""
+    port, received = free_port(), set[str]()
+    url = f"http://127.0.0.1:{port}"
+    tenants = {first: await new_tenant(dsn, f"n{first}", 1) for first in range(0, count, PER_NAMESPACE)}
+    consumers: list[AsyncEventConsumer] = []
+
+    async def handle(event: ReceivedEvent) -> None:
+        received.add(event.subscription_id)
+
+    async with _serving(dsn, port) as server:
+        for first, tenant in tenants.items():
+            async with AsyncManagementClient(url, tenant.token, max_retries=20) as client:
+                for number in range(first, min(first + PER_NAMESPACE, count)):
+                    made = await client.create_subscription(name=f"s{number}", queue=tenant.queue_names[0])
+                    consumers.append(AsyncEventConsumer(url, tenant.token, made.subscription_id, handle))
+        running = asyncio.gather(*(one.run() for one in consumers))
+        seconds = await _seconds_until(lambda: all(one.stats.connected for one in consumers))
+        print(f"{count} consumers connected at once in {seconds:.1f} s")
+        print(f"  idle: {await _idle_cost(dsn, server)}; {peak_mib(server):.0f} MiB", flush=True)
+    await _seconds_until(lambda: not any(one.stats.connected for one in consumers))
+    async with _serving(dsn, port) as server:
+        seconds = await _seconds_until(lambda: all(one.stats.connected for one in consumers))
+        print(f"  restart: all back in {seconds:.1f} s, for {tree_cpu_seconds(server):.1f} s of Orbit's CPU")
+        for tenant in tenants.values():
+            await asyncio.to_thread(produce_results, dsn, tenant, 1, "1")
+        await _seconds_until(lambda: len(received) == count)
+        print("  each then received a result", flush=True)
+        await asyncio.gather(running, *(one.stop() for one in consumers))
+
+
+if __name__ == "__main__":
+    logging.disable(logging.WARNING)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    for size in map(int, sys.argv[1:] or (200, 1000)):
+        with tempfile.TemporaryDirectory() as folder:
+            Path(folder).chmod(0o755)
+            with EmbeddedServer(Path(folder, "pg")) as postgres:
+                migrate(postgres.dsn(), tree=orbit_tree())
+                asyncio.run(measure(postgres.dsn(), size))

@@ -1,0 +1,28 @@
+-- Purpose: which of a server's waiting pulls should claim, as positions from 1 (WSS-08). A pull that has deferred its
+--   first claim passes the pending_count that it knows, and should also claim if the answer would now differ or, with
+--   p_follows_head, if the cursor would move.
+-- Locks: none
+-- Errors: none
+create or replace function orbit.delivery_probe_v1(
+    p_subscription_ids text[], p_lease_floors timestamptz[], p_ready_floors bigint[], p_pending_counts integer[],
+    p_follows_head boolean[]
+)
+returns setof bigint
+language plpgsql
+stable
+security definer
+set search_path = pg_catalog, pg_temp
+set enable_seqscan = off
+set plan_cache_mode = force_generic_plan
+set jit = off
+as $$
+begin
+    return query select g.i
+        from unnest(p_subscription_ids, p_lease_floors, p_ready_floors, p_pending_counts, p_follows_head)
+            with ordinality as g (id, lease_floor, ready_floor, pending_count, follows_head, i)
+        where orbit.delivery_waiting_v1(g.id, g.lease_floor, g.ready_floor) or g.pending_count is not null and (
+            select s.status = 'ACTIVE' and s.pending_count = g.pending_count and s.cursor_sequence >= (
+                select case when g.follows_head then v.last_sequence else v.retained_from_sequence - 1 end
+                from orbit.event_streams as v where v.namespace_id = s.namespace_id)
+            from orbit.event_subscriptions as s where s.subscription_id = g.id) is not true;
+end $$;

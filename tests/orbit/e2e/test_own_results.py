@@ -1,0 +1,113 @@
+"""Customers on one queue are kept apart by credentials with `--own-results`."""
+
+import json
+
+import psycopg
+import pytest
+
+from orbit.console import create_console
+from orbit.sdk import TaskClient, TaskResult
+from seapost.console import Access
+from tests.kit.commands import orbit
+from tests.kit.eventually import eventually_async
+from tests.kit.html_pages import mounted, read
+from tests.orbit.kit.scene import QUEUE, Credential
+from tests.orbit.kit.server import serving
+
+pytestmark = pytest.mark.req("orbit:AUT-15")
+
+
+@pytest.fixture
+def cli(orbit_database, tmp_path):
+    """Run a command that must succeed, and give its output."""
+
+    def run(line):
+        done = orbit(*line.split(), folder=tmp_path, env={"ORBIT_DATABASE_URL": orbit_database.dsn})
+        assert done.code == 0, done
+        return done.stdout
+
+    return run
+
+
+def holder(output):
+    """The credential that a command printed."""
+    body = json.loads(output)
+    return Credential(body["credential_id"], body["token"])
+
+
+@pytest.fixture
+def customer(cli, orbit_scene):
+    """A limited credential of a second application."""
+    place = f"--namespace {orbit_scene.namespace} --application customer --queue {QUEUE}"
+    return holder(cli(f"bootstrap {place} --event-access --own-results"))
+
+
+def received(scene, subscription, credential):
+    """The results of one claim."""
+    return [json.loads(one.snapshot_json)["result"] for one in scene.lease(subscription, credential=credential).leases]
+
+
+def test_a_customer_receives_only_its_own_results(orbit_scene, orbit_server, customer, cli):
+    """Also after a rotation, and after retention has deleted the tasks. An unmarked subscription receives all."""
+    scene = orbit_scene
+    before = scene.subscribe("before", credential=customer)
+    for number in range(6):
+        scene.submit(str(number), credential=customer if number % 2 == 0 else None)
+    with TaskClient(orbit_server.base_url, scene.owner.token) as worker:
+        for one in worker.claim(QUEUE, max=2):
+            worker.confirm(one, outcome="succeeded", result=one.input)
+        worker.confirm_many(
+            TaskResult(one, outcome="succeeded", result=one.input) for one in worker.claim(QUEUE, max=4)
+        )
+    scene.run("update orbit.retention_policy set tasks_seconds = 0")
+    assert scene.value("select orbit.retention_tasks_v1()") == 6
+    rotated = holder(cli(f"credentials rotate {customer.credential_id} --rebind"))
+    for subscription in (before, scene.subscribe("after", credential=rotated)):
+        assert received(scene, subscription, rotated) == [0, 2, 4]
+    assert received(scene, scene.subscribe(), scene.owner) == list(range(6))
+    cli("events export facts.jsonl")
+    cli("events verify facts.jsonl")
+
+
+def test_results_from_before_the_upgrade_are_kept_apart(orbit_scene, customer):
+    """Their rows name no application."""
+    scene = orbit_scene
+    scene.result("1")
+    scene.submit(credential=customer)
+    scene.confirm(*scene.claim(), "2")
+    with scene._unguarded():
+        scene.run("update orbit.result_events set application_id = null")
+    assert received(scene, scene.subscribe(credential=customer), customer) == [2]
+
+
+def test_no_other_path_leads_to_foreign_data(orbit_scene, customer, cli):
+    """Neither a claim nor a rebinding does; and a foreign result does not keep a subscription from closing."""
+    scene = orbit_scene
+    scene.result()
+    scene.submit()
+    worker = holder(
+        cli("credentials issue --application customer --name w --action tasks:work --all-queues --own-results")
+    )
+    own = scene.submit(credential=customer)
+    assert [one.task_id for one in scene.claim(count=2, credential=worker)] == [own]
+    plain = scene.issue(application="customer")
+    limited = scene.subscribe("limited", credential=customer)
+    for subscription, heir in ((scene.subscribe(credential=plain), customer), (limited, plain)):
+        with pytest.raises(psycopg.Error, match="own_results"):
+            scene.run("select orbit.admin_rebind_subscription_v1(%s, %s, 'r')", subscription, heir.credential_id)
+    cli(f"subscriptions close {limited} --reason done")
+
+
+async def test_a_subscription_to_a_shared_queue_is_warned_of(orbit_database, orbit_scene, customer, cli, caplog):
+    """In the status, the console and the server's log, from the other application's first task on."""
+    scene, warning = orbit_scene, "acme/whole receives other applications"
+    whole = scene.subscribe("whole")
+    scene.subscribe("limited", credential=customer)
+    scene.submit()
+    assert json.loads(cli("events status --json"))["warnings"] == []
+    scene.submit(credential=customer)
+    assert warning in cli("events status")
+    console = mounted(create_console(orbit_database.dsn, access=Access(), role="orbit_auditor"))
+    assert warning in await read(console, f"/subscriptions/{whole}")
+    with serving(orbit_database.dsn, recovers=True, role="orbit_server"):
+        await eventually_async(lambda: "orbit.results_shared" in caplog.text)
