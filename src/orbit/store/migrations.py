@@ -6,7 +6,7 @@ status report. It never repairs a migration history.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final
@@ -83,7 +83,7 @@ class HistoryDirty(MigrationRefused):
 
 
 class HistoryDiffers(MigrationRefused):
-    """A file was changed, a version is missing, or the database is newer (MIG-21)."""
+    """A file was changed, a version is missing, or the database no longer serves this release (MIG-21)."""
 
     exit_code = EXIT_HISTORY
 
@@ -113,7 +113,12 @@ class MigrationStatus:
 
 
 def up(
-    dsn: str, *, allow_active_writers: bool = False, tree: SqlTree | None = None, roles: str | None = None
+    dsn: str,
+    *,
+    allow_active_writers: bool = False,
+    tree: SqlTree | None = None,
+    roles: str | None = None,
+    post: bool = False,
 ) -> MigrationReport:
     """Migrate the database to this release, one step at a time. Safe to repeat.
 
@@ -122,6 +127,7 @@ def up(
         allow_active_writers: continue even if `orbit serve` is connected, and keep the obsolete objects.
         tree: SQL files to use instead of the packaged ones, for tests.
         roles: install with, or convert to, `separate` roles or a `single` one.
+        post: drop the obsolete objects even if that ends the rollback to an earlier release.
 
     Raises:
         WritersActive, HistoryDirty, HistoryDiffers: refused; nothing was changed.
@@ -132,7 +138,11 @@ def up(
     if not allow_active_writers:
         _refuse_writers(dsn)
     try:
-        return migrate(dsn, tree=tree, roles=roles, post=not allow_active_writers)
+        report = migrate(dsn, tree=tree, roles=roles, post=post)
+        if allow_active_writers or report.plan.allows_rollback or not report.plan.post_pending:
+            return report
+        last = migrate(dsn, tree=tree, post=True).plan  # no earlier release runs, or could start
+        return replace(report, plan=replace(report.plan, after=last.after, dropped=last.dropped, post_pending=()))
     except MigrationDirty as error:
         (dirty, *_) = [one for one in status(dsn, tree=tree) if one.state is MigrationState.DIRTY]
         raise HistoryDirty(_how_to_resolve(dirty)) from error
@@ -176,10 +186,11 @@ def verify(dsn: str, *, tree: SqlTree | None = None) -> list[str]:
     """What differs between the files and the database, one sentence each; empty when nothing does (OPS-02)."""
     bundle = read_tree(tree or orbit_tree())
     state = _read(dsn, bundle)
+    is_served = state.serves_as_newer(bundle)
     faults = [
         f"migration {_label(one)} is {one.state}"
         for one in status(dsn, tree=bundle.tree)
-        if one.state is not MigrationState.APPLIED
+        if one.state is not MigrationState.APPLIED and not (is_served and one.version > bundle.number)
     ]
     try:
         refuse_gap(bundle, state)
@@ -188,7 +199,7 @@ def verify(dsn: str, *, tree: SqlTree | None = None) -> list[str]:
     if state.roles == SINGLE_ROLE_CHECKSUM:
         bundle = without_roles(bundle)
     stale = changes(bundle.objects, recorded=state.recorded, existing=state.existing, schema=bundle.tree.schema)
-    if state.migrations:
+    if state.migrations and not is_served:
         faults.extend(f"the {one.label} is missing or does not match this release" for one in stale)
     return faults
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from importlib.metadata import version
 from importlib.resources import files
 from typing import TYPE_CHECKING, Final
 
@@ -17,4 +18,4 @@ OWNER: Final = "orbit_owner"
 def orbit_tree(root: Traversable | None = None) -> SqlTree:
     """Return Orbit's packaged SQL, or the SQL below `root`, which tests use for shorter or damaged histories."""
     root = files("orbit").joinpath("sql") if root is None else root
-    return SqlTree(root, SCHEMA, OWNER, stepwise=True, allows_single_role=True)
+    return SqlTree(root, SCHEMA, OWNER, stepwise=True, allows_single_role=True, version=version("seapost"))

@@ -224,11 +224,16 @@ def test_a_gap_in_the_database_is_refused(orbit_empty_database: TestDatabase, hi
 
 
 @pytest.mark.req("orbit:MIG-21", "orbit:T-M04")
-def test_a_newer_database_is_refused(orbit_database: TestDatabase, history_up_to: HistoryUpTo) -> None:
-    """A database that a newer release has migrated: exit 5."""
+async def test_a_newer_database_is_refused_after_post(orbit_database: TestDatabase, history_up_to: HistoryUpTo) -> None:
+    """It serves this release until the newer one has migrated it with `post`; then exit 5."""
     history = history_up_to(NEWEST)
     history.write(NEWEST + 1, "later", "create table orbit.later (a int);\n")
     migrations.up(orbit_database.dsn, tree=history.tree)
+    assert not migrations.up(orbit_database.dsn).changed
+    assert migrations.verify(orbit_database.dsn) == []
+    async with await psycopg.AsyncConnection.connect(orbit_database.dsn, options="-c role=orbit_server") as server:
+        assert await migrations.schema_faults(server) == ()
+    migrations.up(orbit_database.dsn, tree=history.tree, post=True)
     with pytest.raises(HistoryDiffers) as caught:
         migrations.up(orbit_database.dsn)
     assert caught.value.exit_code == 5

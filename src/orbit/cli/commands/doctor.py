@@ -19,7 +19,9 @@ def doctor(audit: AuditOption = True, dsn: DsnOption = None, as_json: JsonOption
 
     async def look() -> Examination:
         async with await connect_async(part_dsn(dsn_of(dsn), "doctor", program="orbit"), autocommit=True) as connection:
-            return await examine(connection, tree=orbit_tree(), batch=0, data=audit, post_command="orbit migrate up")
+            return await examine(
+                connection, tree=orbit_tree(), batch=0, data=audit, post_command="orbit migrate up --post"
+            )
 
     examination = asyncio.run(look())
     document = examination.to_json()

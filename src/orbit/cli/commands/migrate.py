@@ -28,6 +28,9 @@ def up(
     roles: Annotated[
         RoleMode | None, typer.Option("--roles", help="Install with, or convert to, separate roles or a single role.")
     ] = None,
+    post: Annotated[
+        bool, typer.Option("--post", help="Also drop what only earlier releases need. They can then no longer start.")
+    ] = False,
 ) -> ExitCode:
     """Apply pending migrations.
 
@@ -38,7 +41,7 @@ def up(
     output = Output(as_json=as_json)
     address = dsn_of(dsn)
     with output.progress("migrating"):
-        report = migrations.up(address, allow_active_writers=allow_active_writers, roles=roles)
+        report = migrations.up(address, allow_active_writers=allow_active_writers, roles=roles, post=post)
     document = {
         "database": redact_dsn(address),
         "changed": report.changed,
@@ -46,7 +49,7 @@ def up(
         "version_after": report.number_after,
         "steps": [step.title for step in report.plan.steps()],
     }
-    output.emit(document, report.to_text())
+    output.emit(document, report.to_text().replace("seapost migrate --post", "orbit migrate up --post"))
     return ExitCode.DONE
 
 
@@ -77,7 +80,7 @@ def status(dsn: DsnOption = None, as_json: JsonOption = False) -> ExitCode:
 
 @app.command("verify")
 def verify(dsn: DsnOption = None, as_json: JsonOption = False) -> ExitCode:
-    """Check that the database schema matches this release.
+    """Check that the database schema matches this release, or is a newer one that still serves it.
 
     Exits with 0 if it matches, 4 if a migration is dirty (interrupted), 5 if the migration history differs, and 7 if
     `orbit migrate up` has changes to apply.
