@@ -48,14 +48,24 @@ AnyNamespaceOption = Annotated[
     str | None, typer.Option("--namespace", metavar="N", help="Limit to this namespace. Default: all.")
 ]
 ReasonOption = Annotated[str, typer.Option("--reason", metavar="TEXT", help="Reason, recorded in the audit log.")]
+
+
+def _writable_directory(given: Path | None) -> Path | None:
+    """Tolerates the line ending that an environment file from Windows leaves."""
+    if not (name := str(given or "").rstrip("\r")):
+        return None
+    if not (Path(name).is_dir() and os.access(name, os.W_OK)):
+        raise typer.BadParameter(f"{name} does not exist, or is not a writable directory")
+    return Path(name)
+
+
 AuditDirectoryOption = Annotated[
     Path | None,
     typer.Option(
         "--audit-directory",
         envvar="ORBIT_AUDIT_DIRECTORY",
-        exists=True,
         file_okay=False,
-        writable=True,
+        callback=_writable_directory,
         help="Directory to which retention exports audit rows. Without it they are never deleted.",
     ),
 ]
@@ -67,7 +77,10 @@ def dsn_of(given: str | None) -> str:
     Raises:
         InvalidSetting: it is missing or malformed. The message never includes it.
     """
-    found = given or os.environ.get(DATABASE_VARIABLE) or fallback_dsn(os.environ)
+    found = given or os.environ.get(DATABASE_VARIABLE, "").strip() or fallback_dsn(os.environ)
     if not found:
-        raise InvalidSetting(f"No database is configured; set {DATABASE_VARIABLE} or pass --dsn.")
+        message = f"No database is configured; set {DATABASE_VARIABLE} or pass --dsn."
+        if os.environ.get("DATABASE_URL", "").strip():
+            message += " DATABASE_URL is set but cannot be used: it must start with postgresql://, without quotes."
+        raise InvalidSetting(message)
     return check_dsn(found)

@@ -144,7 +144,7 @@ def read_history(*paths: Path) -> History:
 
     def lines() -> Iterable[AnyLine]:
         for path in paths:
-            with path.open(encoding="utf-8", errors="replace") as file:
+            with path.open(encoding="utf-8-sig", errors="replace") as file:
                 number = 0
                 while text := file.readline(LINE_BYTES_MAX):
                     number += 1

@@ -39,7 +39,7 @@ class Access:
     @classmethod
     def of(cls, base_url: str, token: str, ca: CertificateAuthority = None, *, allow_http: object = False) -> Access:
         """Check the arguments; ValueError names what is wrong, without the token."""
-        parts = urlsplit(base_url)
+        parts, token = urlsplit(base_url), token.rstrip("\r")
         if parts.scheme not in {"http", "https"} or not parts.hostname:
             raise ValueError("base_url must be http:// or https:// with a host")
         if parts.username is not None or parts.password is not None or parts.query or parts.fragment:

@@ -98,7 +98,7 @@ def test_no_other_path_leads_to_foreign_data(orbit_scene, customer, cli):
     cli(f"subscriptions close {limited} --reason done")
 
 
-async def test_a_subscription_to_a_shared_queue_is_warned_of(orbit_database, orbit_scene, customer, cli, caplog):
+async def test_a_subscription_to_a_shared_queue_is_warned_of(orbit_database, orbit_scene, customer, cli, capsys):
     """In the status, the console and the server's log, from the other application's first task on."""
     scene, warning = orbit_scene, "acme/whole receives other applications"
     whole = scene.subscribe("whole")
@@ -110,4 +110,4 @@ async def test_a_subscription_to_a_shared_queue_is_warned_of(orbit_database, orb
     console = mounted(create_console(orbit_database.dsn, access=Access(), role="orbit_auditor"))
     assert warning in await read(console, f"/subscriptions/{whole}")
     with serving(orbit_database.dsn, recovers=True, role="orbit_server"):
-        await eventually_async(lambda: "orbit.results_shared" in caplog.text)
+        await eventually_async(lambda: "orbit.results_shared" in capsys.readouterr().err)

@@ -57,7 +57,7 @@ def dev(
         directory.mkdir(parents=True)
         (directory / ".gitignore").write_text("*\n", encoding="utf-8")
     data, file = directory / "postgres", directory / "token"
-    saved = file.read_text(encoding="utf-8", errors="replace").strip() if file.exists() else ""
+    saved = file.read_text(encoding="utf-8-sig", errors="replace").strip() if file.exists() else ""
     if saved and digest_of(saved) is None:
         raise InvalidSetting(
             f"--directory: {file} holds something other than an Orbit token; choose another directory."
