@@ -102,7 +102,7 @@ def test_the_inventory_of_tables_and_columns_is_this_list(orbit_scene: Scene) ->
     """A new table or column fails here until somebody has written it down."""
     assert _columns(orbit_scene, "r") == COLUMNS | INSTALLER
     assert len(COLUMNS) == 17
-    assert sum(map(len, COLUMNS.values())) == 150
+    assert sum(map(len, COLUMNS.values())) == 153
 
 
 @pytest.mark.req("orbit:T-M05", "orbit:MIG-01", "orbit:MIG-04", "orbit:MIG-19", "orbit:JRN-20")
