@@ -62,7 +62,7 @@ def forward(level: int, line: Mapping[str, Any], error: BaseException | None, *,
     for handler in handlers:
         if is_printed and is_console(getattr(handler, "stream", None)):
             handler.addFilter(_is_not_printed)
-    extra = {"seapost": dict(line), "_seapost_printed": is_printed}
+    extra = {"seapost": dict(line), "seapost_printed": is_printed}
     log = partial(logger.log, level, template, _one_line(["", *rest]), exc_info=exc_info, extra=extra)
     # Sentry sends the local variables of the stack that logs, which hold the event and the withheld exception.
     # A library's record stays on its stack, where the lock of a handler may be held.
@@ -76,7 +76,7 @@ def is_console(stream: object) -> bool:
 
 
 def _is_not_printed(record: logging.LogRecord) -> bool:
-    return not getattr(record, "_seapost_printed", False)
+    return not getattr(record, "seapost_printed", False)
 
 
 def _succeeds(log: Callable[[], None], *, in_thread: bool) -> bool:
