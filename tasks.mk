@@ -36,6 +36,28 @@ $(LOWEST)/.installed: requirements/lowest.txt pyproject.toml | $(BIN)/python
 	@$(LOWEST)/bin/pip -qq install --no-deps --no-build-isolation --editable .
 	@touch $@
 
+NEWEST := build/newest
+NEWEST_PYTHON ?= python3.14
+NEWEST_LOCK := $(if $(UNLOCKED),build/unlocked.txt,requirements/newest.txt)
+NEWEST_TESTS := tests/newest tests/django_tasks tests/e2e/test_django_test_case.py \
+	tests/e2e/test_django_app.py::test_migrate_installs_and_upgrades_and_the_worker_delivers \
+	$(addprefix tests/conformance/test_,django.py django_connections.py django_databases.py sqlalchemy.py uncommitted.py) \
+	tests/db/test_quick_replies.py tests/db/test_spans.py tests/orbit/e2e/test_conformance.py \
+	$(addprefix tests/unit/,inbox test_spellings.py)
+
+.PHONY: build/unlocked.txt
+build/unlocked.txt: $(UV)
+	@$(NEWEST_COMPILE) --upgrade -o $@
+
+# The stamp has the lock's name, so that a locked run never reuses an unlocked environment.
+$(NEWEST)/.$(notdir $(NEWEST_LOCK)): $(NEWEST_LOCK) pyproject.toml
+	@command -v $(NEWEST_PYTHON) >/dev/null || { echo "$(NEWEST_PYTHON) is not installed; set NEWEST_PYTHON" >&2; exit 2; }
+	@echo "setting up $(NEWEST)"
+	@$(NEWEST_PYTHON) -m venv --clear $(NEWEST)
+	@$(NEWEST)/bin/pip -qq install --no-compile --require-hashes --no-deps --only-binary :all: -r $<
+	@$(NEWEST)/bin/pip -qq install --no-deps --no-build-isolation --editable .
+	@touch $@
+
 PROVIDERS := build/providers
 
 $(PROVIDERS)/.installed: requirements/providers.txt pyproject.toml | $(BIN)/python
@@ -98,6 +120,11 @@ test-pgbouncer: venv ##verify Run append, inbox and dispatcher through PgBouncer
 
 test-lowest: $(LOWEST)/.installed ##verify Run a selection of the tests with the declared minimum of every dependency
 	@$(TEST_ENV) $(LOWEST)/bin/python -m pytest -n $(WORKERS) -m 'not alone' $(PYTEST_ARGS) $(LOWEST_TESTS)
+
+# Loading ddtrace's pytest plugin would start its telemetry, also in the runs of pytest that tests start.
+test-newest: $(NEWEST)/.$(notdir $(NEWEST_LOCK)) ##verify Run a selection on Python 3.14 with the newest libraries and two tracers (NEWEST_PYTHON=..., UNLOCKED=1)
+	@PYTEST_ADDOPTS=-pno:ddtrace $(TEST_ENV) $(NEWEST)/bin/python -m pytest -n $(WORKERS) -m 'not alone' --sample=behaviours \
+		$(PYTEST_ARGS) $(NEWEST_TESTS)
 
 test-install: venv $(TWINE)/.installed ##verify Build and check dist/, install the wheel, the sdist and a git URL, and run the first tutorial or `seapost demo` on each
 	@.ci/install

@@ -37,7 +37,7 @@ jobs:
       - name: List the parts and the Python versions
         id: list
         run: |
-          parts=$(.ci/run --list | grep -vx trace | jq -Rnc '[inputs]')
+          parts=$(.ci/run --list | grep -vxE 'trace|newest' | jq -Rnc '[inputs]')
           pythons=$(grep -oP 'Programming Language :: Python :: \K3\.\d+' pyproject.toml | jq -Rnc '[inputs]')
           printf 'parts=%s\npythons=%s\n' "$parts" "$pythons" >>"$GITHUB_OUTPUT"
 
@@ -49,6 +49,8 @@ jobs:
       matrix:
         python: ${{ fromJSON(needs.plan.outputs.pythons) }}
         part: ${{ fromJSON(needs.plan.outputs.parts) }}
+        include:
+          - { python: "3.14", part: newest }
     runs-on: ubuntu-latest
     timeout-minutes: 120
     # Debian 12 packages PostgreSQL 15 and every program that .ci/run installs, which it does only as root.

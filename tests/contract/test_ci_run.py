@@ -16,7 +16,7 @@ SLOW = "test-slow PYTEST_ARGS=--sample=behaviours --durations=40"
 @pytest.fixture
 def run(tmp_path):
     """Run the script; give the finished process and the recorded calls."""
-    programs = {f"bin/{name}": "" for name in SERVERS}
+    programs = {f"bin/{name}": "" for name in (*SERVERS, "python3.14", "micromamba")}
     programs |= {"bin/make": MAKE, ".venv/bin/python": "", ".ci/orbit-typescript": "echo typescript >>calls"}
     for name, code in programs.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
@@ -65,6 +65,14 @@ def test_an_unknown_part_is_refused_before_anything_runs(run, part):
     """It would otherwise pass without a step."""
     done, calls = run("fast", part)
     assert (done.returncode, calls, "the parts are: checks fast" in done.stderr) == (2, [], True)
+
+
+def test_a_missing_python_3_14_is_a_named_skip(run, tmp_path):
+    """A version manager's shim may exist without that version."""
+    assert run("newest")[1] == ["venv", "test-newest NEWEST_PYTHON=python3.14"]
+    (tmp_path / "bin/python3.14").write_text("#!/bin/sh\nexit 127\n")
+    done, calls = run("newest")
+    assert (done.returncode, calls, "skipped: test-newest (Python 3.14 is not" in done.stdout) == (0, ["venv"], True)
 
 
 def test_a_named_python_is_used(run, tmp_path):

@@ -10,6 +10,7 @@ from uuid import UUID
 
 import django
 from django import db
+from django.apps import apps
 from django.conf import settings
 from django.db import transaction
 
@@ -21,6 +22,7 @@ from tests.kit.drivers.urls import parts_of
 
 if not settings.configured:
     settings.configure(USE_TZ=True, INSTALLED_APPS=(), DATABASES={})  # pyright: ignore[reportUnknownMemberType]
+if not apps.ready:  # a tracer may have configured the settings
     django.setup()
 
 from seapost.adapters.django import append, append_many

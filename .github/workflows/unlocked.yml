@@ -1,0 +1,26 @@
+# Runs the part `newest` of .ci/run with the latest releases that pyproject.toml allows. It blocks no change.
+name: Unlocked
+
+on:
+  schedule:
+    - cron: "17 5 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  newest:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.14"
+      - run: make verify WHAT=newest UNLOCKED=1
+      - name: Show what differs from the lock
+        if: failure()
+        run: diff <(grep '^[a-z]' requirements/newest.txt) <(grep '^[a-z]' build/unlocked.txt)
