@@ -122,7 +122,7 @@ def test_one_odd_task_among_new_ones_gets_the_outcome_it_would_have_alone(worker
 
 def test_a_refused_result_does_not_affect_its_batch(worker, orbit_server, orbit_scene):
     """Wrong secrets, unknown, foreign and lost attempts, and repetitions within the batch."""
-    worker.submit_many([NewTask(QUEUE, 1), NewTask(QUEUE, 2)])
+    worker.submit_many([NewTask(QUEUE, 1), NewTask(QUEUE, 2, effect_policy="safe", max_attempts=1)])
     good, lost = worker.claim(QUEUE, max=2)
     orbit_scene.age_attempt(lost.attempt_id)
     assert worker.claim(QUEUE) == []
