@@ -79,18 +79,18 @@ class Workers:
         install(self._dsn)
         if self._workload.is_django:
             self._environment["BENCH_DJANGO_APP"] = "seapost.django"
-            return self._start(sys.executable, "-m", "django", "seapost_worker")
+            return self.start(sys.executable, "-m", "django", "seapost_worker")
         if self._workload.transport == "in process":
-            return self._start(PROGRAM, "dispatch", "--app", APP)
+            return self.start(PROGRAM, "dispatch", "--app", APP)
         if self._workload.transport == "NATS":
             self._start_consumer(broker_nodes)
         else:
             self._start_receiver()
-        return self._start(PROGRAM, "dispatch")
+        return self.start(PROGRAM, "dispatch")
 
     def start_pgqueuer(self) -> int:
         """Start the worker and wait until it has installed its schema; returns its process id."""
-        process_id = self._start(RIVAL_PYTHON, "-m", "benchmarks.handlers.pgqueuer_app")
+        process_id = self.start(RIVAL_PYTHON, "-m", "benchmarks.handlers.pgqueuer_app")
         self.wait_for_start(lambda: INSTALLED.encode() in (self._folder / "log").read_bytes())
         return process_id
 
@@ -98,10 +98,10 @@ class Workers:
         """Run Django's migrations and start the worker; returns its process id."""
         self._environment["BENCH_DJANGO_APP"] = "procrastinate.contrib.django"
         manage = (RIVAL_PYTHON, "-m", "django")
-        _ = self._start(*manage, "migrate")
+        _ = self.start(*manage, "migrate")
         if self._processes.pop().wait(START_SECONDS_MAX):
             raise self.failure("could not migrate")
-        return self._start(*manage, "procrastinate", "worker", f"--concurrency={PROCRASTINATE_CONCURRENCY}")
+        return self.start(*manage, "procrastinate", "worker", f"--concurrency={PROCRASTINATE_CONCURRENCY}")
 
     def append_seapost(self, connection: meters.Connection, numbers: range) -> None:
         """Append these events in one transaction."""
@@ -153,7 +153,7 @@ class Workers:
             with socket.socket() as client:
                 return client.connect_ex((host, port)) == 0
 
-        self.consumer_id = self._start(PROGRAM, "serve", APP)
+        self.consumer_id = self.start(PROGRAM, "serve", APP)
         self.wait_for_start(is_listening)
 
     def _start_consumer(self, broker_nodes: int) -> None:
@@ -161,7 +161,7 @@ class Workers:
         cluster = self._stack.enter_context(NatsCluster(self._folder / "nats", broker_nodes))
         self.broker_ids = meters.children(os.getpid()) - others
         self._configure(f'url = "{cluster.url}"')
-        self.consumer_id = self._start(PROGRAM, "consume", APP)
+        self.consumer_id = self.start(PROGRAM, "consume", APP)
         self.wait_for_start(lambda: LogEvent.SERVER_STARTED.encode() in (self._folder / "log").read_bytes())
 
     def _configure(self, destination: str, receiver: str = "") -> None:
@@ -173,7 +173,8 @@ class Workers:
             encoding="utf-8",
         )
 
-    def _start(self, *command: str | Path) -> int:
+    def start(self, *command: str | Path) -> int:
+        """Start any program; returns its process id."""
         with (self._folder / "log").open("ab") as log:
             process = subprocess.Popen(command, cwd=self._folder, env=self._environment, stdout=log, stderr=log)
         self._processes.append(self._stack.enter_context(process))

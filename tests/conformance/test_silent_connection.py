@@ -1,13 +1,16 @@
 """A connection that a proxy has forgotten is replaced long before the handler's timeout."""
 
+import sys
+
 import pytest
 
-from tests.conformance.inbox_rig import KINDS, ids, rig_of
+from tests.conformance.inbox_rig import INBOXES, ids, rig_of
 from tests.kit.proxy import Proxy
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="needs socket filters")
 @pytest.mark.req("DLV-23")
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", INBOXES)
 async def test_the_event_runs_on_a_new_connection(database, kind, monkeypatch):
     """It gets no failure on the way."""
     with Proxy.before_database(database.dsn) as proxy:

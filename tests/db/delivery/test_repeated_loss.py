@@ -49,13 +49,13 @@ def test_jobs_that_die_together_count_no_failure_before_a_backoff(kernel, clock,
         clock.advance(300)
 
 
-def test_status_names_the_event_while_it_waits_and_while_it_runs(kernel, clock, tmp_path):
+def test_status_names_the_event_while_it_waits_and_while_it_runs(kernel, clock, each_guard_database, tmp_path):
     """One loss is an ordinary crash."""
     [event_id] = kernel.append_new()
 
     def is_named():
         kernel.rows("select seapost.dispatcher_report_v1(%s, 'w', 'h', 1, 4, 'running', 0, 0, '{}', null)", BILLING)
-        found = seapost("status", "--json", "--dsn", kernel.connection.info.dsn, folder=tmp_path).stdout
+        found = seapost("status", "--json", "--dsn", each_guard_database.dsn, folder=tmp_path).stdout
         assert BILLING in found
         return f"times in a row during {PLACED} {event_id}" in found
 
