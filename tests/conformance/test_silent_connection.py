@@ -4,7 +4,8 @@ import sys
 
 import pytest
 
-from tests.conformance.inbox_rig import INBOXES, ids, rig_of
+from tests.conformance.inbox_rig import ids, rig_of
+from tests.kit.drivers.inboxes import INBOXES
 from tests.kit.proxy import Proxy
 
 

@@ -42,7 +42,6 @@ from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
 RECORD_AGAIN_SECONDS: Final = 1.0
-PUMP_SECONDS: Final = 0.1
 SAMPLE_SECONDS: Final = 1.0
 FULL_SAMPLES: Final = 60
 WARN_AGAIN_SECONDS: Final = 3_600.0
@@ -139,8 +138,8 @@ class Effects:
         self._performed: dict[Pending, NewReceipt] = {}
         self._admitting: set[asyncio.Task[None]] = set()
         self._recorder: asyncio.Task[None] | None = None
-        self._timer: asyncio.TimerHandle | None = None
         self._is_closed = False
+        scheduler.on_progress = self._pump_all
 
     @property
     def is_busy(self) -> bool:
@@ -168,8 +167,6 @@ class Effects:
     async def aclose(self) -> None:
         """Abandon the running functions, and receipts that are not written yet."""
         self._is_closed = True
-        if self._timer is not None:
-            self._timer.cancel()
         for queue in self._queues.values():
             while queue.running:
                 ended, run = queue.running.popitem()
@@ -198,9 +195,6 @@ class Effects:
             self._pump_all()
 
     def _pump_all(self) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
         for queue in self._queues.values():
             self._pump(queue)
 
@@ -216,8 +210,6 @@ class Effects:
                 event.answer(self._answers.failed(event.item.delivery, HandlerTimedOut()))
             else:
                 self._start(queue, event, now)
-        if is_held and queue.waiting and self._timer is None and not self._is_closed:
-            self._timer = asyncio.get_running_loop().call_later(PUMP_SECONDS, self._pump_all)
 
     def _start(self, queue: _Queue, event: Pending, now: float) -> None:
         event.start(now)

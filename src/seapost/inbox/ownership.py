@@ -71,9 +71,7 @@ class Ownership:
                     event.answer(outcome)
         if events[0].call.runs:
             _defer_followers(events)
-        if retried or events[0].call.runs:
-            own = [event for event in own if event.state is State.QUEUED]
-        self._start(own)
+        self._start([event for event in own if event.state is State.QUEUED])
 
     def release(self, events: Sequence[Pending]) -> None:
         """Their call has ended. Forget these events, except those whose function goes on in this process."""

@@ -96,14 +96,6 @@ class Running:
     def _stall_seconds(self) -> float:
         return min(BATCH_STALL_SECONDS if self.transaction.is_batch else STALL_SECONDS, self.call.timeout_seconds / 3)
 
-    def overlap(self, other: Running) -> None:
-        """Record that both transactions ran at the same time."""
-        self.overlapped = other.overlapped = True
-
-    def keep_callback_event(self) -> None:
-        """After the commit, drop all events except the one whose commit callback is still running."""
-        self.events = [self.events[self.transaction.keep_callback_position()]]
-
     def measure(self) -> None:
         """Tell each handler's pace what the transaction observed."""
         if isinstance(pace := self.events[0].pace, BatchPace):

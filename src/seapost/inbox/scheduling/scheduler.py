@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from functools import partial
 from time import monotonic
 from typing import Final
@@ -57,8 +57,8 @@ class Scheduler:
         self._reduced_at = self._settled_at = -math.inf
         self._open_failures = 0
         self._timer: asyncio.TimerHandle | None = None
-        self._is_pump_due = False
         self._is_closed = False
+        self.on_progress: Callable[[], None] = lambda: None  # `is_behind` may have ended
 
     @property
     def is_busy(self) -> bool:
@@ -122,9 +122,7 @@ class Scheduler:
     def prepared(self, event: Pending) -> None:
         """Queue an event whose `prepare` has returned. Those that return together can share a transaction."""
         self._backlog.add(event.call, [event])
-        if not self._is_pump_due:
-            self._is_pump_due = True
-            asyncio.get_running_loop().call_soon(self._pump)
+        asyncio.get_running_loop().call_soon(self._pump)
 
     def withdraw(self, call: Call, outcome: Outcome) -> None:
         """Give `outcome` to the events of an ending call that have not started, unless the database is to blame."""
@@ -169,7 +167,6 @@ class Scheduler:
 
     def _pump(self) -> None:
         """Start transactions while there are events, and more concurrency would help."""
-        self._is_pump_due = False
         while self._backlog and len(self._running) < self._limit and not self._is_closed:
             busy = self._busy_partitions()
             first = self._backlog.first(busy)
@@ -181,6 +178,7 @@ class Scheduler:
             events = self._backlog.take(first.call, busy)
             if first.call.is_closed:
                 self._backlog.prune(first.call)
+                self.on_progress()
             if not (events := startable(events, first.call)):
                 continue
             transaction, ended = self._launcher.start(
@@ -191,7 +189,7 @@ class Scheduler:
             )
             running = Running(events, transaction, ended, self._answers, first.pace.is_serial)
             if self._running:
-                running.overlap(self._running[0])
+                running.overlapped = self._running[0].overlapped = True
             self._running.append(running)
             ended.add_done_callback(partial(self._ended, running))
         if self._running and self._timer is None and not self._is_closed:
@@ -201,12 +199,9 @@ class Scheduler:
             self._timer = None
 
     def _busy_partitions(self) -> set[Hashable]:
-        if isinstance(self._inbox, DecidingInbox):
-            now = monotonic()
-            return {event.partition for one in self._running if not one.is_overdue(now) for event in one.events} - {
-                None
-            }
-        return {event.partition for one in self._running if one.call.runs for event in one.events} - {None}
+        now, is_deciding = monotonic(), isinstance(self._inbox, DecidingInbox)
+        holders = (one for one in self._running if (not one.is_overdue(now) if is_deciding else one.call.runs))
+        return {event.partition for one in holders for event in one.events} - {None}
 
     def _ended(self, running: Running, ended: Ended) -> None:
         if running.transaction.is_aborted:
@@ -257,13 +252,10 @@ class Scheduler:
             return
         elif self._open_failures > 1 or not isinstance(error, NotOpened):  # one stale connection is no outage
             self._limit = self._launcher.concurrency
-            self._fail_backlog(error)
-
-    def _fail_backlog(self, error: Exception) -> None:
-        if events := self._backlog.take_all():
             outcome = self._answers.unavailable(error)
-            for event in events:
+            for event in self._backlog.take_all():
                 event.answer(outcome)
+            self.on_progress()
 
     def _watch(self) -> None:
         self._timer, now = None, monotonic()
@@ -288,7 +280,7 @@ class Scheduler:
         if running.transaction.results:
             running.measure()
             self._settle(running, None)
-            running.keep_callback_event()
+            running.events = [running.events[running.transaction.keep_callback_position()]]
 
     def _abort(self, running: Running) -> None:
         if not running.transaction.is_aborted:
