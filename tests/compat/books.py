@@ -2,6 +2,8 @@
 
 from datetime import date
 
+import httpx
+
 from tests.kit.eventually import eventually
 
 USAGE = "time,input_tokens,team\n2025-01-10T08:00:00Z,3,red\n2025-01-10T08:00:01Z,4,red\n2025-01-11T09:30:00Z,5,blue\n"
@@ -13,6 +15,12 @@ def import_usage(site, account):
     (site.folder / "usage.csv").write_text(USAGE, encoding="utf-8")
     line = f"oceanway import usage.csv --account {account} --price-book model --tag team=team --json"
     return site.run(line, OCEANWAY_API_KEY=site.client["key"]).document
+
+
+def post(site, path, **body):
+    """Call a route for which the client has no method."""
+    url, headers = f"{site.env['OCEANWAY_API_URL']}/v1/{path}", {"authorization": f"Bearer {site.client['key']}"}
+    return httpx.post(url, json=body, headers=headers, timeout=60, trust_env=False).raise_for_status().json()
 
 
 def post_windows(site, pipeline):

@@ -5,13 +5,15 @@ from datetime import UTC, date, datetime
 import pytest
 
 from oceanway.api.balances import BalanceWatch
+from oceanway.api.stripe_endpoint import StripeEndpoint
 from oceanway.client import ApiError, Conflict, InsufficientFunds, LimitExceeded, UsageRecord
 from oceanway.installation.layout import Database
 from tests.compat import since
-from tests.compat.books import answers, import_usage, post_windows
+from tests.compat.books import answers, import_usage, post, post_windows
 from tests.compat.installation import restored, unchanged
 from tests.compat.services import oceanway_api
 from tests.kit.eventually import eventually
+from tests.oceanway.kit.stripe_events import refunded
 
 FACTS = ("api.price_book", "api.period", "api.statement", "api.import", "api.record", "billing.ledger_entry")
 KEEP_OPEN = "update api.call set expires_at = now() + interval '1 hour' where call_id = 'open' returning 1"
@@ -84,7 +86,7 @@ def _check_imports_and_months(site, pipeline, client):
     assert client.price_book("model", at=date(2024, 11, 30)).version == "1"
 
 
-def _check_limits_and_stripe(site, connect, client):
+def _check_limits_and_stripe(site, connect, client, release):
     """The interim report is billed at its expiry, the limit holds, and the dispute and the early payment go on."""
     eventually(lambda: client.runs(["streamed"])[0].total == 16, what="the interim report's bill")
     with pytest.raises(LimitExceeded):
@@ -96,10 +98,24 @@ def _check_limits_and_stripe(site, connect, client):
     assert client.account("disputed").balance == 60
     assert client.reverse_chargeback("disputed", "dispute").balance == 100
     assert [one.cause for one in client.unbooked_payments()] == ["account_unknown"]
-    assert client.create_account("newcomer").balance == 0  # a reference books to no later account by itself
-    client.book_payment("pi_2", "newcomer")
+    balance = client.create_account("newcomer").balance
+    if release == "0.4.0":  # its checkout has a reference, which books to no later account by itself; metadata does
+        assert balance == 0
+        client.book_payment("pi_2", "newcomer")
     assert [client.account(name).balance for name in ("payer", "newcomer")] == [40, 7]
     assert client.unbooked_payments() == []
+
+
+def _check_reviews_and_tax(site, pipeline, client):
+    """A refund takes its share of cash and credit, the review is billed, and the chosen price book stays first."""
+    taxed = client.account("taxed")
+    assert (taxed.balance, taxed.available) == (100, 80)
+    site.run("oceanway review reviewed --bill", OCEANWAY_API_KEY=site.client["key"])
+    post_windows(site, pipeline)
+    StripeEndpoint(pipeline.pools[Database.BILLING]).take(refunded("pi_3", 2_400))
+    assert client.account("taxed").available == 100 - 6 - 25
+    client.publish_prices("preferred", {"input_tokens": 1})
+    assert post(site, "price-books/choose", names=["preferred", "model"]) == ["model", "preferred"]
 
 
 @pytest.mark.timeout(300)
@@ -116,7 +132,9 @@ def test_oceanway_keeps_the_books_and_continues_them(release):
             _check_work_in_flight(site, pipeline, client)
             _check_payments(site, pipeline, client)
             if release in since("0.4.0"):
-                _check_limits_and_stripe(site, connect, client)
+                _check_limits_and_stripe(site, connect, client, release)
+            if release in since("0.5.0"):
+                _check_reviews_and_tax(site, pipeline, client)
             _check_imports_and_months(site, pipeline, client)
             closed = released["statements"][:2]
             assert _released_part(answers(client)["statements"][:2], closed) == closed

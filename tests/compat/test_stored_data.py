@@ -86,7 +86,7 @@ def test_seapost_verifies_and_restores_the_archive(shop, release):
 
     envelopes = "select event_id, event_envelope from seapost.outbox_events"
     assert set(shop.rows("postgres", envelopes)) < set(shop.rows("outbox", envelopes))
-    assert shop.deliveries("postgres") == {"acknowledged": {"0.1.0": 4, "0.2.0": 8, "0.3.0": 8, "0.4.0": 8}[release]}
+    assert shop.deliveries("postgres") == {"acknowledged": 4 if release == "0.1.0" else 8}
 
 
 def test_orbit_finishes_tasks_and_delivers_unacknowledged_results(release):

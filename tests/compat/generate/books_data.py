@@ -6,6 +6,7 @@ from importlib import import_module
 from pathlib import Path
 
 from oceanway.client import UsageRecord
+from tests.compat import since
 from tests.compat.books import answers, import_usage, post_windows
 from tests.compat.installation import empty
 from tests.compat.services import oceanway_api
@@ -82,6 +83,8 @@ def write(site, release):
         _write_history(site, pipeline, client)
         if release != "0.3.0":
             import_module(f"{__package__}.payments_data").write(site, pipeline, client)
+        if release in since("0.5.0"):
+            import_module(f"{__package__}.payments_data").write_reviews_and_tax(site, pipeline, client)
         site.client["answers"] = answers(client)
         client.correct("raised", {"input_tokens": 11})
         client.correct("lowered", {"input_tokens": 9})
@@ -91,7 +94,7 @@ def write(site, release):
             client.admit("busy", "model", reserve=20, run_id=name, tags={"stage": name})
         client.report("reported", {"input_tokens": 3})
     close = """update api.spending_window set state = 'closed', due_at = now()
-    where state = 'open' and month = '2025-02-01' returning 1"""
+    where state = 'open' and account = 'busy' and month = '2025-02-01' returning 1"""
     assert len(site.rows("oceanway_billing", close)) == 1
 
 

@@ -4,6 +4,7 @@ from oceanway.api.stripe_endpoint import StripeEndpoint
 from oceanway.cli.composition import release
 from oceanway.installation.layout import Database
 from oceanway.installation.release import activate_release, version_of
+from tests.compat.books import post
 from tests.oceanway.kit.stripe_events import checkout, refunded
 
 
@@ -25,3 +26,14 @@ def write(site, pipeline, client):
     for event in (checkout("pi_1", "payer", 5_000), refunded("pi_1", 1_000), checkout("pi_2", "newcomer", 700)):
         endpoint.take(event)
     assert client.account("payer").balance == 40
+
+
+def write_reviews_and_tax(site, pipeline, client):
+    """Leave `taxed` with a discounted, taxed payment and a call in review, and a deployment with its price book."""
+    client.create_account("taxed")
+    details = {"amount_discount": 2_000, "amount_tax": 1_600}
+    paid = checkout("pi_3", "taxed", 10_000, amount_total=9_600, total_details=details)
+    StripeEndpoint(pipeline.pools[Database.BILLING]).take(paid)
+    client.admit("taxed", "model", reserve=20, run_id="reviewed")
+    post(site, "runs/reviewed/review", cause="unpriced", detail="a search", usage={"input_tokens": 3})
+    assert post(site, "price-books/choose", names=["preferred", "model"]) == ["model"]

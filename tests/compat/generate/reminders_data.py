@@ -9,11 +9,14 @@ import psycopg
 
 import seapost
 from seapost.runtime import apply_routes
+from tests.compat import since
 from tests.compat.installation import empty
 from tests.compat.reminders import ACME, ReminderDue, application, worker
 from tests.kit.eventually import eventually_async
 
 CLAIM = "select tenant from seapost.delivery_claim_v3('mail', 10, 'crashed', '1 second')"
+HOLD = """select seapost.inbox_hold_v1('mail', gen_random_uuid(), array[event_id], '{null}', '1 minute')
+from seapost.delivery_lease"""
 
 
 async def _deliver(site):
@@ -21,7 +24,7 @@ async def _deliver(site):
         await eventually_async(lambda: site.deliveries("outbox") == {"acknowledged": 1, "quarantined": 1})
 
 
-def write(site):
+def write(site, release):
     """Leave one reminder in each state. All but `waiting` are due by now."""
     site.run("seapost init")
     apply_routes(application(), site.dsn("outbox"))
@@ -41,9 +44,11 @@ def write(site):
         assert seapost.cancel(connection, name="cancelled")
         assert seapost.replace(connection, ReminderDue(text="replacement"), name="replaced", not_before=soon).previous
     assert site.rows("outbox", CLAIM) == [("organization/acme",)]
+    if release in since("0.5.0"):  # the crashed process also owned the event's function
+        assert len(site.rows("outbox", HOLD)) == 1
 
 
 if __name__ == "__main__":
     with empty() as installation:
-        write(installation)
+        write(installation, Path(sys.argv[1]).name)
         installation.save(Path(sys.argv[1], "reminders.tar.xz"))

@@ -10,7 +10,7 @@ from importlib import import_module
 from pathlib import Path
 
 from seapost.testing.databases import serve_databases
-from tests.compat import interfaces
+from tests.compat import interfaces, since
 from tests.compat.python_names import describe, is_ours, members, resolve
 
 HEADER = "# Release {}, written by `python -m tests.compat.generate`. Do not edit."
@@ -46,16 +46,19 @@ def _importable_modules():
     allowed = [line.split()[-1] for rule in rules if rule["id"] == "public" for line in rule.get("ignore_imports", [])]
     for pattern in [*allowed, "seapost.*"]:
         for path in Path("src").glob(pattern.replace(".", "/") + ".py"):
-            if path.stem not in {"__init__", "models"}:  # Django's models need a configured project
+            if path.stem not in {"__init__", "models", "tasks"}:  # these need a configured project, or Django 6
                 yield ".".join(path.with_suffix("").parts[1:])
 
 
-def _public_names():
+def _public_names(*, has_internals=False):
+    """Listings up to 0.4.0 also have importable modules that have no `__all__` and are not in the manual."""
     modules = {*DOCUMENTED_MODULES, *_importable_modules()}
     for path in Path("src").rglob("*.py"):
         is_package = path.stem == "__init__"
         if "__all__" in path.read_text(encoding="utf-8") if is_package else path.parent.name in {"adapters", "testing"}:
             modules.add(".".join((path.parent if is_package else path.with_suffix("")).parts[1:]))
+    documented = {*DOCUMENTED_MODULES, *re.findall(r"[\w.]*\w", _manual())}
+    modules = {one for one in modules if has_internals or one in documented or hasattr(import_module(one), "__all__")}
     names = set(DOCUMENTED_NAMES)
     for module, imported in IMPORT.findall(_manual()):
         for alias in ast.parse(f"from {module} import {imported}").body[0].names:
@@ -66,8 +69,8 @@ def _public_names():
     return sorted(names.union(*map(_exports, modules)), key=lambda name: name.split(":"))
 
 
-def _python_lines():
-    values = {name: resolve(name) for name in _public_names()}
+def _python_lines(release):
+    values = {name: resolve(name) for name in _public_names(has_internals=release not in since("0.5.0"))}
     classes = {value: name for name, value in reversed(values.items()) if inspect.isclass(value) and is_ours(value)}
     for name, value in values.items():
         if name not in classes.values():
@@ -96,7 +99,7 @@ def _public_sql():
 
 def main(folder):
     """Write one file for each kind of interface."""
-    listings = {"python": _python_lines()}
+    listings = {"python": _python_lines(folder.name)}
     for kind, entries in {
         "commands": interfaces.commands(),
         "settings": interfaces.settings(),
