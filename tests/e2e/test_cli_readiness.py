@@ -17,8 +17,8 @@ def test_a_dispatcher_without_access_is_alive_but_not_ready(shop):
     ):
         dispatcher.logged("dispatcher.started")
         eventually(lambda: client.get("/readyz").status_code == 200)
-        shop.connection.execute("alter function seapost.delivery_claim_v4 rename to away")
+        shop.connection.execute("alter function seapost.delivery_claim_v5 rename to away")
         eventually(lambda: "claim billing: UndefinedFunction" in client.get("/readyz").json()["obstacles"])
         assert [client.get(path).status_code for path in ("/readyz", "/livez")] == [503, 200]
-        shop.connection.execute("alter function seapost.away rename to delivery_claim_v4")
+        shop.connection.execute("alter function seapost.away rename to delivery_claim_v5")
         eventually(lambda: client.get("/readyz").status_code == 200)

@@ -128,6 +128,7 @@ EXECUTE: dict[str, set[str]] = {
         "delivery_claim_v2",
         "delivery_claim_v3",
         "delivery_claim_v4",
+        "delivery_claim_v5",
         "delivery_quarantine_v1",
         "delivery_quarantine_v2",
         "delivery_quarantine_v3",

@@ -24,7 +24,7 @@ from seapost.dispatcher.context import Context
 from seapost.dispatcher.link import InvalidAnswers, Link
 from seapost.dispatcher.runs import want_of
 from seapost.dispatcher.supplies import SUPPLIES
-from seapost.model.causes import NO_RESULTS, SENT, STALLED, failure_of, is_skipped
+from seapost.model.causes import NO_RESULTS, SENT, STALLED, failure_of, is_given_back, is_skipped, typed
 from seapost.model.delivery import Claim
 from seapost.model.failure import Blame, Failure, Want
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
@@ -48,7 +48,7 @@ class Call:
 
     Args:
         store: stores outcomes while the call runs, and raises nothing. Without it, the call asks for no reports.
-        on_started: called when the consumer has started or finished every event.
+        on_report: gets the events that a report shows as started, and whether any still waits.
         is_repeat: the previous call has answered that the functions of these claims still run.
 
     Attributes:
@@ -62,12 +62,12 @@ class Call:
         link: Link,
         batch: Batch,
         store: Callable[[Outcomes], Awaitable[None]] | None = None,
-        on_started: Callable[[], None] = lambda: None,
+        on_report: Callable[[Sequence[UUID], bool], None] = lambda _started, _is_waiting: None,
         *,
         is_repeat: bool = False,
     ) -> None:
         self._context, self._link, self._settings, self.batch = context, link, link.settings, batch
-        self._store, self._on_started, self.is_repeat = store, on_started, is_repeat
+        self._store, self._on_report, self.is_repeat = store, on_report, is_repeat
         self.claims, self.started_at, self.seconds = batch.held(), context.clock(), 0.0
         self.outcomes: Outcomes = []
         self.answers: Outcomes = []
@@ -198,7 +198,7 @@ class Call:
         observer = self._link.on_outcome
         for claim, outcome in runs.in_order(self._round, self._round_answers):
             event_id = claim.fence.event_id
-            if observer is not None and event_id not in self._known and want_of(outcome) not in {Want.TURN, Want.TIME}:
+            if observer is not None and event_id not in self._known and _was_tried(outcome):
                 try:
                     observer(claim, outcome)
                 except Exception as error:  # noqa: BLE001 - an observer changes no outcome
@@ -221,7 +221,7 @@ class Call:
         if self._is_over or self._store is None:
             return
         self._is_slow, is_waiting, settled = True, False, self.batch.settled
-        self._finished(progress.finished)
+        self._finished({event_id: typed(answer) for event_id, answer in progress.finished.items()})
         self._started.update(progress.started)
         for claim in self.batch.held():
             outcome = self._known.get(event_id := claim.fence.event_id)
@@ -231,8 +231,7 @@ class Call:
                 settled.add(event_id)
                 self._ready.append((claim, outcome))
         self.batch.changed.set()
-        if not is_waiting:
-            self._on_started()
+        self._on_report(progress.started, is_waiting)
 
     def _read(self, task: asyncio.Task[None], claims: list[Claim]) -> list[Outcome]:
         """The outcomes of the claims that were to be sent. If the call returned none, all share one log record."""
@@ -257,7 +256,11 @@ class Call:
             deliveries=len(claims),
             exc_info=error,
         )
-        return [retry] * len(claims)
+        return [typed(retry)] * len(claims)
+
+
+def _was_tried(outcome: Outcome) -> bool:
+    return want_of(outcome) not in {Want.TURN, Want.TIME} and not is_given_back(outcome)
 
 
 def _is_general(outcome: Outcome) -> bool:

@@ -1,4 +1,4 @@
-"""Claims the deliveries of one destination with `delivery_claim_v4`, which commits before any call (CLM-04).
+"""Claims the deliveries of one destination with `delivery_claim_v5`, which commits before any call (CLM-04).
 
 A low-water hint for each tenant shard, the `available_at` of its last claimed row, skips the dead index entries that an
 old snapshot keeps. Correctness does not depend on it (AMB-48): a sweep without the hint runs at startup, after the
@@ -20,15 +20,18 @@ from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.runs import RunLength
 from seapost.dispatcher.settings import DestinationSettings
-from seapost.model.delivery import Claim
+from seapost.model.delivery import Claim, Quota
 from seapost.model.turns import DEFAULT_TENANT, SHARED_LIMIT, Turns
 from seapost.store import delivery
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
 SWEEP_PAUSE_FACTOR: Final = 20.0
+PASS_PAUSE_FACTOR: Final = 10.0
 
 _LOG: Final = get_logger("seapost.dispatcher")
+
+Lows = Sequence[datetime | None] | None
 
 
 class SweepTimer:
@@ -74,7 +77,7 @@ class Hint:
             return None
         return [self._lows.get(lane) for lane in range(max(self._lows) + 1)]
 
-    def claimed(self, low: Sequence[datetime | None] | None, claims: Sequence[Claim], duration_seconds: float) -> None:
+    def claimed(self, low: Lows, claims: Sequence[Claim], duration_seconds: float) -> None:
         """Record the result of a claim that started from `low`, oldest first.
 
         A shard's hint moves to its last claimed row, also backwards after a sweep. A shard without rows keeps its hint.
@@ -107,6 +110,7 @@ class Claimer:
         self._suspects_last = False
         self._has_warned = self.has_more = False
         self._first_lanes = {False: 0, True: 0}  # of ordinary claims and of suspects
+        self._passed, self._pass_at = frozenset[int](), 0.0
 
     def sweep(self) -> None:
         """Make the next claim a sweep, because notifications may have been lost (F72)."""
@@ -117,20 +121,31 @@ class Claimer:
         """Record that another query has found no suspect that is due."""
         self._suspects.swept(0.0)
 
-    async def run_once(self, limit: int, *, probing: bool = False, unfailed: bool = False) -> Batch | None:
+    def given_back(self, claims: Sequence[Claim]) -> None:
+        """These deliveries are in their old places, before the hints. One of their shards keeps its turn."""
+        self._hint.timer.force()
+        self._first_lanes[False] = self._context.rng.choice(claims).lane
+
+    def wait_seconds(self, quota: Quota | None) -> float:
+        """A claim past full types reads their backlog. Those that reach its end get a tenth of the time."""
+        return self._pass_at - self._context.clock() if quota and self._passed <= quota.full else 0.0
+
+    async def run_once(
+        self, limit: int, quota: Quota | None = None, *, probing: bool = False, unfailed: bool = False
+    ) -> Batch | None:
         """Claim up to `limit` deliveries, alternating between ordinary ones and suspects; None if nothing is due.
 
         A probe prefers an ordinary delivery to a suspect. With `unfailed`, it takes the newest that has not failed.
         """
         self.has_more = False
         if unfailed:
-            return self._batch(*await self._claim(1, None, suspects=False, unfailed=True), suspects=False)
+            return self._batch(*await self._claim(1, None, None, suspects=False, unfailed=True), suspects=False)
         suspects_first = self._suspects.due() and not self._suspects_last and not probing
-        if suspects_first and (batch := await self._claim_suspects(limit)) is not None:
+        if suspects_first and (batch := await self._claim_suspects(limit, quota)) is not None:
             return batch
-        batch = await self._claim_ordinary(limit)
+        batch = await self._claim_ordinary(limit, quota or Quota({}, limit))
         if batch is None and not suspects_first and self._suspects.due():
-            batch = await self._claim_suspects(limit)
+            batch = await self._claim_suspects(limit, quota)
         if batch is not None:
             batch.probing = probing
         return batch
@@ -143,26 +158,34 @@ class Claimer:
     def _note_more(self) -> None:
         self.has_more = True
 
-    async def _claim_ordinary(self, limit: int) -> Batch | None:
-        if (low := self._hint.low()) is None:
+    async def _claim_ordinary(self, limit: int, quota: Quota) -> Batch | None:
+        limit, full = min(limit, max(quota.others, sum(quota.members.values()))), quota.full
+        if (low := None if full else self._hint.low()) is None and not full:
             self._hint.timer.begin()
-        sent_at, claims = await self._claim(limit, low, suspects=False)
-        self._hint.claimed(low, claims, self._context.clock() - sent_at)
+        sent_at, claims = await self._claim(limit, quota, low, suspects=False)
+        seconds, is_cut = self._context.clock() - sent_at, quota.is_reached(claims)
+        is_partial = len(claims) < limit and not is_cut
+        if not full:  # a hint must not pass the rows that the quota has left out
+            self._hint.claimed(low, claims[::-1] if is_cut else claims, seconds)
+        elif is_partial and not self.has_more:
+            self._passed, self._pass_at = full, sent_at + PASS_PAUSE_FACTOR * seconds
         if self.has_more and low is None:
             self._hint.timer.force()  # the rest may lie before the hint
         self._suspects_last = False
-        return self._batch(sent_at, claims, suspects=False)
+        if batch := self._batch(sent_at, claims, suspects=False):
+            batch.is_partial = is_partial
+        return batch
 
-    async def _claim_suspects(self, limit: int) -> Batch | None:
+    async def _claim_suspects(self, limit: int, quota: Quota | None) -> Batch | None:
         self._suspects.begin()
-        sent_at, claims = await self._claim(limit, None, suspects=True)
+        sent_at, claims = await self._claim(limit, quota, None, suspects=True)
         self._suspects_last = bool(claims)
         if not claims and not self.has_more:  # otherwise there may be more, so the timer stays due
             self._suspects.swept(self._context.clock() - sent_at)
         return self._batch(sent_at, claims, suspects=True)
 
     async def _claim(
-        self, limit: int, low: Sequence[datetime | None] | None, *, suspects: bool, unfailed: bool = False
+        self, limit: int, quota: Quota | None, low: Lows, *, suspects: bool, unfailed: bool = False
     ) -> tuple[float, list[Claim]]:
         async with self._context.session() as connection:
             sent_at = self._context.clock()
@@ -173,6 +196,7 @@ class Claimer:
                 owner=self._context.owner,
                 lease_seconds=self._settings.lease_seconds,
                 low=low,
+                quota=quota,
                 suspects=suspects,
                 members=self._context.members,
                 first_lane=self._first_lanes[suspects],

@@ -9,12 +9,12 @@ from collections import defaultdict
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from dataclasses import dataclass, field
+from typing import Final
 
 from seapost.contracts.receipt_registry import ReceiptRegistry
 from seapost.dispatcher.readiness import Readiness
 from seapost.dispatcher.session import Connection, Pool, hang_up, session
 from seapost.dispatcher.settings import DispatcherSettings
-from seapost.dispatcher.sizing import CLAIM_BYTES_MAX
 from seapost.dispatcher.stopping import Stopping
 from seapost.dispatcher.tally import Tally
 from seapost.model.delivery_set import Member
@@ -24,6 +24,10 @@ from seapost.telemetry.metrics import PROCESS, Metrics
 def new_owner() -> str:
     """A new lease owner for each start, so that a restarted process is not mistaken for its predecessor (F15)."""
     return f"dispatcher-{secrets.token_hex(6)}"
+
+
+PROCESS_BYTES_MAX: Final = 16 * 2**20  # in equal shares for all slots, so that no destination waits for another
+CLAIM_BYTES_MAX: Final = 4 * 2**20
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -17,7 +17,7 @@ from typing import Final
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, ReceiptRegistry
 from seapost.database.listener import Listener
 from seapost.dispatcher.batch import Cancelled
-from seapost.dispatcher.context import Context, new_owner
+from seapost.dispatcher.context import CLAIM_BYTES_MAX, PROCESS_BYTES_MAX, Context, new_owner
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.heartbeat import Heartbeat
 from seapost.dispatcher.liveness import SLACK_SECONDS, LoopStatus
@@ -27,7 +27,6 @@ from seapost.dispatcher.recover import Recoverer
 from seapost.dispatcher.renew import Renewer
 from seapost.dispatcher.session import Pool, backoff_seconds, is_transient
 from seapost.dispatcher.settings import DispatcherSettings
-from seapost.dispatcher.sizing import claim_bytes_max
 from seapost.dispatcher.stopping import Stopping
 from seapost.model.errors import InvalidSetting, UnsupportedDatabase
 from seapost.store import delivery_set
@@ -91,7 +90,7 @@ class Dispatcher:
             metrics=metrics,
             clock=clock,
             rng=random.Random(),
-            claim_bytes_max=claim_bytes_max(sum(destination.settings.lanes for destination in destinations)),
+            claim_bytes_max=min(CLAIM_BYTES_MAX, PROCESS_BYTES_MAX // sum(one.settings.lanes for one in destinations)),
         )
         self._listener = self._make_listener(listen_dsn, listen_role)
         self._renewer = Renewer(self._context, min(one.settings.renew_every_seconds for one in destinations))

@@ -10,14 +10,14 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.liveness import LoopStatus
 from seapost.dispatcher.receipt_check import ReceiptCheck
-from seapost.model.causes import failure_of
+from seapost.model.causes import failure_of, typed
 from seapost.model.delivery import Claim
 from seapost.model.failure import Blame
 from seapost.model.outcome import OUTCOMES, Acknowledged, Outcome, Retryable
@@ -44,6 +44,7 @@ class Link:
 
     Attributes:
         keeps_order: whether the transport may get this claim together with others of its key.
+        batch_sizes: for each event type that its consumer starts in batches, their size.
         calls: the tasks that use the transport, including those that ignore their cancellation.
     """
 
@@ -61,8 +62,9 @@ class Link:
     def _use(self, destination: Destination) -> None:
         """Read the transport's optional abilities. Nothing wraps it, so none can be lost on the way."""
         self._transport = transport = destination.transport
-        self._reports = "on_progress" in (getattr(transport.deliver, "__kwdefaults__", None) or ())
+        self.reports = "on_progress" in (getattr(transport.deliver, "__kwdefaults__", None) or ())
         self.keeps_order: Callable[[Claim], bool] = getattr(transport, "keeps_order", None) or (lambda _: False)
+        self.batch_sizes: Mapping[str, int] = getattr(transport, "batch_sizes", {})
         self.check.lookup = destination.lookup
 
     async def send(self, claims: Sequence[Claim], seconds: float, on_progress: OnProgress | None) -> Sequence[Outcome]:
@@ -70,9 +72,9 @@ class Link:
         if self.check.must_precede_request():
             deadline = self._context.clock() + seconds
             if (obstacle := await self.check.obstacle(seconds / 2)) is not None:
-                return [obstacle] * len(claims)
+                return [typed(obstacle)] * len(claims)
             seconds = max(deadline - self._context.clock(), seconds / 4)
-        options: dict[str, Any] = {"on_progress": on_progress} if self._reports else {}
+        options: dict[str, Any] = {"on_progress": on_progress} if self.reports else {}
         is_acknowledged = False
         try:
             answers = await self._transport.deliver(claims, timeout_seconds=seconds, **options)
@@ -82,7 +84,7 @@ class Link:
             is_acknowledged = any(isinstance(answer, Acknowledged) for answer in answers)
         finally:
             self.check.record(is_acknowledged=is_acknowledged)
-        return answers
+        return list(map(typed, answers))
 
     def observe(self, answers: Sequence[Outcome], seconds: float) -> None:
         """Judge a call that has just ended. Of calls that overlap, one counts: a pause makes all of them late."""

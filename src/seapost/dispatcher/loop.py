@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import asyncio
 import math
+from collections.abc import Sequence
 from functools import partial
 from typing import Final
+from uuid import UUID
 
 from seapost.dispatcher import policy, spans
 from seapost.dispatcher.batch import Batch
@@ -17,6 +19,7 @@ from seapost.dispatcher.breaker import Breaker, BreakerState, is_early
 from seapost.dispatcher.call import CANCEL_SECONDS_MAX, Call, Outcomes
 from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.context import Context
+from seapost.dispatcher.demand import Demand
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.link import Link
 from seapost.dispatcher.liveness import LoopHeartbeat, LoopStatus
@@ -25,9 +28,9 @@ from seapost.dispatcher.renew import Renewer
 from seapost.dispatcher.runs import want_of
 from seapost.dispatcher.session import backoff_seconds
 from seapost.dispatcher.settle import Settler
-from seapost.dispatcher.sizing import ClaimSize
 from seapost.dispatcher.slots import Slots
 from seapost.dispatcher.wake import Sleeper, Wake
+from seapost.model.causes import is_given_back
 from seapost.model.delivery import Claim
 from seapost.model.failure import Want
 from seapost.model.outcome import Acknowledged, Retryable
@@ -38,7 +41,7 @@ from seapost.transport.deadline import NOT_SENT
 
 PAUSE_SECONDS_MAX: Final = 1.0
 YIELD_SECONDS: Final = 0.05
-"""Under a limit per tenant, a call that has run this long offers its slot to other tenants."""
+"""A call that has run this long offers its slot, if its tenant's limit or its full window bounds such calls."""
 REPEAT_SECONDS: Final = 1.0
 """The least time between the starts of two calls for a function that still runs."""
 STOPPING_REPEAT_SECONDS: Final = 0.1
@@ -73,7 +76,8 @@ class DestinationLoop:
             on_answer=self._wake.nudge,
         )
         self.link, self.slots = Link(context, destination), Slots(context, settings)
-        self._claimer, self._size = Claimer(context, settings), ClaimSize(settings)
+        self._claimer = Claimer(context, settings)
+        self._demand = Demand(settings, self.link.batch_sizes, context.clock, self.nudge, reports=self.link.reports)
         rate = settings.rate_per_second
         self._bucket = None if rate is None else TokenBucket(rate_per_second=rate, clock=context.clock)
         self._heartbeat = LoopHeartbeat(f"{settings.name}/claim", context.clock)
@@ -127,11 +131,15 @@ class DestinationLoop:
             await self._wake.pause(min(wait_seconds, PAUSE_SECONDS_MAX))
             return None
         await self._wake.linger(self._linger_until - context.clock())
+        quota = self._demand.quota() if breaker.state is BreakerState.CLOSED else None
+        if (wait_seconds := self._claimer.wait_seconds(quota)) > 0:
+            await self._wake.wait(min(wait_seconds, PAUSE_SECONDS_MAX))
+            return None
         epoch = breaker.begin()
         try:
             with context.watching(f"claim {settings.name}"):
                 is_probe = breaker.state is BreakerState.HALF_OPEN
-                claiming = self._claimer.run_once(limit, probing=is_probe, unfailed=is_early(epoch))
+                claiming = self._claimer.run_once(limit, quota, probing=is_probe, unfailed=is_early(epoch))
                 batch = await spans.claim(settings.name, claiming)
         except Exception as error:  # noqa: BLE001 - no error may stop the destination
             breaker.abandoned(epoch)
@@ -147,10 +155,11 @@ class DestinationLoop:
                 await self._wake.rest()
             return None
         batch.epoch = epoch
-        if len(batch.claims) < limit:  # partial if it could hold another delivery like its largest
+        self._demand.claimed(batch)
+        if batch.is_partial:  # only if it could hold another delivery like its largest
             sizes = [len(claim.envelope) for claim in batch.claims]
             is_partial = sum(sizes) + max(sizes) <= context.claim_bytes_max
-            batch.is_partial = is_partial and not (batch.suspects or is_probe or is_early(epoch))
+            batch.is_partial = is_partial and not is_probe
             if settings.linger_seconds and is_partial:
                 self._linger_until = context.clock() + settings.linger_seconds
         if self._bucket is not None:
@@ -159,7 +168,7 @@ class DestinationLoop:
 
     def _allowed(self) -> tuple[int, float]:
         """How many deliveries may be claimed now, and if none, how long to wait."""
-        limit = min(self._size.limit, self.breaker.allowance())
+        limit = self.breaker.allowance()
         if limit == 0:
             return 0, self.breaker.wait_seconds()
         if self._bucket is None:
@@ -168,8 +177,9 @@ class DestinationLoop:
 
     async def process(self, batch: Batch, slot: int) -> None:
         """Deliver and settle a claimed batch, and release its slot."""
-        offer = partial(self.slots.offer, slot, batch, is_started=False)
-        timer = asyncio.get_running_loop().call_later(YIELD_SECONDS, offer) if batch.has_tenant_limit else None
+        offer = partial(self.slots.offer, slot, batch)
+        may_yield = batch.has_tenant_limit or self._demand.is_filled_by(batch)
+        timer = asyncio.get_running_loop().call_later(YIELD_SECONDS, offer) if may_yield else None
         try:
             if self.breaker.held:  # the hold began while this batch was being claimed
                 self.breaker.abandoned(batch.epoch)
@@ -184,6 +194,7 @@ class DestinationLoop:
         finally:
             if timer is not None:
                 timer.cancel()
+            self._demand.forget(batch)
             self.slots.release(slot)
             self._claimer.finished(batch)
             if batch.suspects:
@@ -192,16 +203,22 @@ class DestinationLoop:
     async def _deliver(self, batch: Batch, slot: int) -> Outcomes:
         """Call until no function runs any more, and return the outcomes that are not stored yet."""
         context, is_repeat = self._context, False
-        store, offer = partial(self._settle, batch, slot), partial(self.slots.offer, slot, batch)
+        store = partial(self._settle, batch, slot)
+
+        def on_report(started: Sequence[UUID], is_waiting: bool) -> None:  # noqa: FBT001
+            self._demand.reported(batch, started)
+            if not is_waiting:
+                self.slots.offer(slot, batch)
+
         while True:
             self.slots.heartbeats[slot].expect(self.settings.call_seconds_max + CANCEL_SECONDS_MAX)
-            call = Call(context, self.link, batch, store, offer, is_repeat=is_repeat)
+            call = Call(context, self.link, batch, store, on_report, is_repeat=is_repeat)
             outcomes = await spans.deliver(call, call.run())
             self._judge(call)
             running = [pair for pair in outcomes if want_of(pair[1]) is Want.TIME]
             if not running or batch.cancelled:
                 return outcomes
-            offer()
+            on_report([claim.fence.event_id for claim, _ in running], is_waiting=False)
             ended = [pair for pair in outcomes if want_of(pair[1]) is not Want.TIME]
             batch.settled.update(claim.fence.event_id for claim, _ in ended)
             await store(ended)
@@ -213,7 +230,7 @@ class DestinationLoop:
             is_repeat = True
 
     def _judge(self, call: Call) -> None:
-        """Tell the link, the circuit breaker and the sizes of later claims what a call has shown."""
+        """Tell the link, the circuit breaker and the length of later runs what a call has shown."""
         batch, breaker, name = call.batch, self.breaker, self.settings.name
         if not call.answers:
             breaker.abandoned(batch.epoch)
@@ -229,16 +246,14 @@ class DestinationLoop:
         if seconds := policy.hold_seconds(self.settings, answers, self._context.rng):
             breaker.hold(seconds)
             _LOG.warning(LogEvent.DESTINATION_HELD, destination=name, seconds=round(seconds, 3))
-        elif not call.is_repeat:
-            ended = [answer for answer in answers if want_of(answer) is not Want.TIME]
-            self._size.observe(ended, call.seconds, suspects=batch.suspects)
-            if not batch.suspects:
-                self._claimer.run_length.observe(call.outcomes, call.seconds)
+        elif not (call.is_repeat or batch.suspects):
+            self._claimer.run_length.observe(call.outcomes, call.seconds)
 
     async def _settle(self, batch: Batch, slot: int, outcomes: Outcomes) -> None:
         """Store outcomes, during a call or after it. After an error their leases expire."""
         heartbeat = self.slots.heartbeats[slot]
         retries = [(claim, one) for claim, one in outcomes if isinstance(one, Retryable)]
+        self._demand.ended(batch, outcomes)
         try:
             if any(isinstance(outcome, Acknowledged) for _, outcome in outcomes):
                 await self.link.check.before_acknowledgement((batch.expires_at - self._context.clock()) / 2)
@@ -250,6 +265,8 @@ class DestinationLoop:
         except Exception as error:  # noqa: BLE001 - a running call goes on
             await self._failed(error)
         heartbeat.expect(self.settings.call_seconds_max + CANCEL_SECONDS_MAX)
+        if returned := [claim for claim, one in retries if is_given_back(one)]:
+            self._claimer.given_back(returned)
         if batch.has_tenant_limit or retries:  # its tenants may be below the limit now; a retry notifies no dispatcher
             self._wake.restart()
         elif batch.has_runs:

@@ -17,7 +17,7 @@ from seapost.contracts.receipt_registry import WEBHOOK_RECEIPT
 from seapost.dispatcher.settings import YEARS_SECONDS_MAX, DestinationSettings
 from seapost.model.causes import CONSUMER_CODES, NO_HANDLER, NO_RESULTS, RELEASE_CODES, failure_of
 from seapost.model.delivery import Claim
-from seapost.model.failure import INVALID_ANSWER, Blame, Failure, Want
+from seapost.model.failure import INVALID_ANSWER, Blame, Contact, Failure, Want
 from seapost.model.outcome import (
     NON_RETRYABLE_CODES,
     RETRYABLE_CODES,
@@ -81,9 +81,9 @@ def is_consumer_failure(outcome: Outcome) -> bool:
 
     A handler's own retry concerns its event alone, so many of them are not an outage.
     """
-    if not isinstance(outcome, Retryable) or not failure_of(outcome).is_general:
+    if not isinstance(outcome, Retryable) or not (failure := failure_of(outcome)).is_general:
         return False
-    return outcome.code in CONSUMER_CODES or not (outcome.answered and outcome.reached)
+    return outcome.code in CONSUMER_CODES or failure.contact is not Contact.BOTH
 
 
 def decide(
@@ -116,8 +116,8 @@ def decide(
             delay = delay_seconds(settings, claim.attempt_number - 1, wish, rng)
         return RetryDecision(delay, code, reference, counted=False, lost=lost, failure=failure)
     counted = code not in UNCOUNTED_CODES if outcome.counted is None else outcome.counted
-    lost = not outcome.answered and failure.is_general
-    if not outcome.reached and failure.is_general and claim.lost_count > 0:
+    lost = Contact.ANSWERED not in failure.contact and failure.is_general
+    if Contact.REACHED not in failure.contact and failure.is_general and claim.lost_count > 0:
         # A suspect may have crashed the consumer. Until that is back, it stays a suspect and uses no attempt (F20).
         counted, lost = False, True
     # As in the database, an attempt without an answer counts only if the delivery was claimed alone.

@@ -18,7 +18,7 @@ from seapost.contracts.verification import LocalVerifier, verify_acknowledgement
 from seapost.dispatcher.policy import SKIPPED
 from seapost.model.causes import failure_of, is_in_doubt, is_skipped
 from seapost.model.delivery import Claim
-from seapost.model.failure import Want
+from seapost.model.failure import Contact, Want
 from seapost.model.outcome import Acknowledged, Outcome, Retryable
 from seapost.transport.deadline import NOT_SENT, UNFINISHED
 
@@ -71,7 +71,7 @@ def in_order(sent: Sequence[Claim], answers: Mapping[UUID, Outcome]) -> Iterator
             unanswered.add(run or event_id)
             continue
         if not isinstance(answer, Acknowledged):
-            may_have_crashed = isinstance(answer, Retryable) and not answer.answered
+            may_have_crashed = isinstance(answer, Retryable) and Contact.ANSWERED not in failure_of(answer).contact
             if run is not None and not may_have_crashed and (run in failed or answer == NOT_SENT):
                 answer = UNFINISHED if is_in_doubt(answer) else SKIPPED
             failed.add(run or event_id)

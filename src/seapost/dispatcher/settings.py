@@ -39,7 +39,7 @@ class DestinationSettings:
 
     Attributes:
         name: the destination's name in the delivery set.
-        batch_size: maximum deliveries per claim and call; reduced when events are large or calls run out of time.
+        batch_size: maximum deliveries per claim and call; reduced when events are large or slow to start.
         lanes: maximum number of concurrent batches, and so of concurrent calls. If it is not set, a call that only
             waits for slow events is not counted.
         lease_seconds: duration of a lease without renewal.

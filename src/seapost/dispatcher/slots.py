@@ -1,8 +1,6 @@
 """Limits the concurrent calls of one destination to `lanes`, without those that only wait for slow events (DLV-21).
 
-A call whose events wait for the consumer's capacity keeps its slot, so a destination claims no more than its consumer
-can start, plus one batch per slot. Under a limit per tenant calls are small, and one tenant's could hold every slot.
-Such calls give up their slots too, up to `batch_size` deliveries in all.
+A call whose events wait for the consumer's capacity keeps its slot, unless another limit bounds such calls.
 """
 
 from __future__ import annotations
@@ -30,17 +28,17 @@ class Slots:
     def __init__(self, context: Context, settings: DestinationSettings) -> None:
         self._context, self._settings = context, settings
         self.heartbeats: dict[int, LoopHeartbeat] = {}
-        self._slow: dict[int, tuple[int, int]] = {}  # with the batch's bytes, and its events that may wait to start
+        self._slow: dict[int, int] = {}  # with the batch's bytes
         self._changed = asyncio.Event()
 
     @property
     def has_free(self) -> bool:
         """Whether another batch may be claimed."""
-        calls = size = waiting = 0
-        for its_size, its_waiting in self._slow.values():
+        calls = size = 0
+        for its_size in self._slow.values():
             fits = not calls or size + its_size <= self._settings.lanes * self._context.claim_bytes_max
-            if fits and calls < SLOW_CALLS_MAX and waiting + its_waiting <= self._settings.batch_size:
-                calls, size, waiting = calls + 1, size + its_size, waiting + its_waiting
+            if fits and calls < SLOW_CALLS_MAX:
+                calls, size = calls + 1, size + its_size
         return len(self.heartbeats) - calls < self._settings.lanes
 
     async def wait(self) -> None:
@@ -55,11 +53,10 @@ class Slots:
         self.heartbeats[number] = LoopHeartbeat(f"{self._settings.name}/{number}", self._context.clock)
         return number
 
-    def offer(self, number: int, batch: Batch, *, is_started: bool = True) -> None:
+    def offer(self, number: int, batch: Batch) -> None:
         """Stop counting a slow call, as far as the limits allow. An explicit `lanes` limits all calls."""
-        if not self._settings.has_fixed_lanes and (is_started or number not in self._slow):
-            size = sum(len(claim.envelope) for claim in batch.claims)
-            self._slow[number] = size, 0 if is_started else len(batch.claims)
+        if not self._settings.has_fixed_lanes and number not in self._slow:
+            self._slow[number] = sum(len(claim.envelope) for claim in batch.claims)
             self._changed.set()
 
     def release(self, number: int) -> None:

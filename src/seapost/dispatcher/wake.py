@@ -106,10 +106,10 @@ class Wake:
         self._rested = True
         if self._stage < len(self._poll_seconds):
             self._stage += 1
-            await self._wait(self._poll_seconds[self._stage - 1] * self._rng.uniform(1.0 - POLL_JITTER, 1.0))
+            await self.wait(self._poll_seconds[self._stage - 1] * self._rng.uniform(1.0 - POLL_JITTER, 1.0))
         else:
             self.is_idle = True
-            await self._wait(None)
+            await self.wait(None)
             self.is_idle = False
 
     async def claimed(self, *, lanes_left: bool, is_partial: bool = False) -> None:
@@ -130,7 +130,7 @@ class Wake:
     async def pause(self, seconds: float) -> None:
         """Wait for a reason other than an empty queue; appends need not notify meanwhile."""
         await self.withdraw()
-        await self._wait(seconds)
+        await self.wait(seconds)
 
     async def linger(self, seconds: float) -> None:
         """Wait for more deliveries to become due. Only a stop ends this early."""
@@ -172,7 +172,8 @@ class Wake:
             return False
         return self._refusals < DECLARATIONS_MAX
 
-    async def _wait(self, seconds: float | None) -> None:
+    async def wait(self, seconds: float | None) -> None:
+        """Wait for a nudge, or at most so long."""
         if self._stopping.requested.is_set():
             return
         timer = None if seconds is None else asyncio.get_running_loop().call_later(seconds, self._nudged.set)

@@ -6,9 +6,10 @@ A reference's label is for people. Its marks are still written, because releases
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from typing import Final
 
-from seapost.model.failure import Blame, Failure, Want
+from seapost.model.failure import Blame, Contact, Failure, Want
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
 
 NO_HANDLER: Final = "no_handler"
@@ -64,6 +65,7 @@ _BLAMED: Final = (
 RELEASE_CODES: Final = frozenset({ErrorCode.DEFERRED, ErrorCode.WORKER_STOPPED})
 CONSUMER_CODES: Final = frozenset({ErrorCode.CAPACITY_PROTECTED, ErrorCode.ACK_INVALID, ErrorCode.DEFERRED})
 
+_UNTRIED: Final = Failure(Blame.NONE)
 _TIMED_OUT: Final = "handler-HandlerTimedOut"
 _CODES: Final = {
     "ack_invalid": "The consumer's answer had no valid receipt; check its latest deployment.",
@@ -155,6 +157,14 @@ def failure_of(outcome: Retryable | NonRetryable) -> Failure:
     return Failure(_blame(outcome, reference), is_unknown or re.search(IN_DOUBT, f"{code} {reference}") is not None)
 
 
+def typed(answer: Outcome) -> Outcome:
+    """A transport's answer with its whole meaning in `failure`, which is all that the dispatcher decides by."""
+    if not isinstance(answer, Retryable):
+        return answer
+    contact = Contact(Contact.REACHED.value * answer.reached | Contact.ANSWERED.value * answer.answered)
+    return replace(answer, failure=replace(failure_of(answer), contact=contact))
+
+
 def _blame(outcome: Retryable, reference: str) -> Blame:
     if outcome.per_endpoint:
         return Blame.ENDPOINT
@@ -176,6 +186,11 @@ def is_in_doubt(outcome: Outcome) -> bool:
 def is_skipped(outcome: Outcome) -> bool:
     """Whether the delivery was released untried, because an earlier event of its run did not finish."""
     return isinstance(outcome, Retryable) and failure_of(outcome).wants is Want.TURN
+
+
+def is_given_back(outcome: Outcome) -> bool:
+    """Whether the consumer had no place for the event, and did not try it."""
+    return isinstance(outcome, Retryable) and outcome.code is ErrorCode.DEFERRED and outcome.failure == _UNTRIED
 
 
 def has_failed(code: str, reference: str | None, failure: Failure | None) -> bool:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
@@ -78,6 +80,24 @@ class Claim:
     def batch_size(self) -> int:
         """Deliveries claimed in the same call, this one included."""
         return self.company
+
+
+@dataclass(frozen=True, slots=True)
+class Quota:
+    """The most deliveries that one claim takes of each member, by ID, and of each member that is not listed."""
+
+    members: Mapping[int, int]
+    others: int
+
+    @property
+    def full(self) -> frozenset[int]:
+        """The members that the claim passes over."""
+        return frozenset(member_id for member_id, number in self.members.items() if not number)
+
+    def is_reached(self, claims: Sequence[Claim]) -> bool:
+        """Whether these claims use up the quota of one of their members."""
+        numbers = Counter([claim.member.member_id for claim in claims])
+        return any(number >= self.members.get(member_id, self.others) for member_id, number in numbers.items())
 
 
 @dataclass(frozen=True, slots=True)

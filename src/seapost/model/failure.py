@@ -6,8 +6,8 @@ The code in which a failure arises sets this. `seapost.model.causes.failure_of` 
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
-from enum import StrEnum
+from dataclasses import dataclass, field
+from enum import Flag, StrEnum, auto
 from typing import Final, Self
 
 
@@ -47,6 +47,14 @@ class Want(StrEnum):
     """End the delivery."""
 
 
+class Contact(Flag):
+    """How far a call got. Only its dispatcher knows that, so it is neither sent nor stored."""
+
+    REACHED = auto()
+    ANSWERED = auto()
+    BOTH = REACHED | ANSWERED
+
+
 _TEXT: Final = re.compile(
     rf"({'|'.join(Blame)})( may_have_applied)?(?: ({'|'.join(Want)})(?:=([0-9]{{1,16}}))?)?(?: [a-z0-9_= ]*)?"
 )
@@ -60,6 +68,7 @@ class Failure:
     may_have_applied: bool = False
     wants: Want | None = None
     revision: int | None = None
+    contact: Contact = field(default=Contact.BOTH, compare=False, repr=False)
 
     @property
     def is_general(self) -> bool:

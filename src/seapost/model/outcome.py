@@ -156,7 +156,8 @@ class Retryable:
     @property
     def holds_destination(self) -> bool:
         """Whether the endpoint itself needs a pause, as after 429 or 503 with `Retry-After`."""
-        return self.code is ErrorCode.CAPACITY_PROTECTED and not self.reached and (self.retry_after_seconds or 0) > 0
+        is_refused = not (self.reached or self.per_endpoint)
+        return self.code is ErrorCode.CAPACITY_PROTECTED and is_refused and (self.retry_after_seconds or 0) > 0
 
 
 @dataclass(frozen=True, slots=True)

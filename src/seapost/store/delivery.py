@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, LiteralString, NamedTuple
 from uuid import UUID
 
-from seapost.model.delivery import Claim, Fence, Refusal
+from seapost.model.delivery import Claim, Fence, Quota, Refusal
 from seapost.store import delivery_set
 from seapost.store.arrays import (
     BooleanArray,
@@ -90,6 +90,7 @@ async def claim(
     unfailed: bool = False,
     on_more: Callable[[], None] = lambda: None,
     attempts_max: int | None = None,
+    quota: Quota | None = None,
 ) -> list[Claim]:
     """Lease due deliveries of one destination, oldest first (CLM-01..03).
 
@@ -103,7 +104,8 @@ async def claim(
     """
     rows = await call_often(
         connection,
-        "select * from seapost.delivery_claim_v4(%b, %b::int, %b, %b, %b, %b, %b::int, %b::bigint, %b::int, %b)",
+        "select * from seapost.delivery_claim_v5("
+        "%b, %b::int, %b, %b, %b, %b, %b::int, %b::bigint, %b::int, %b, %b::int[], %b::int[], %b::int[], %b::int)",
         (
             destination,
             limit,
@@ -115,6 +117,10 @@ async def claim(
             bytes_max,
             run_max,
             unfailed,
+            Int8Array(quota.full if quota else ()),
+            Int8Array(quota.members if quota else ()),
+            Int8Array(quota.members.values() if quota else ()),
+            quota.others if quota else limit,
         ),
     )
     if rows and rows[0][0] is None:

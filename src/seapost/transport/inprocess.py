@@ -31,6 +31,7 @@ class InProcessTransport:
     def __init__(self, receiver: Receiver, *, keeps_order: Callable[[Claim], bool] | None = None) -> None:
         self._receiver = receiver
         self.keeps_order = keeps_order
+        self.batch_sizes: dict[str, int] = {}  # of the receiver's batch handlers, by event type
 
     async def deliver(
         self, claims: Sequence[Claim], *, timeout_seconds: float, on_progress: OnProgress | None = None

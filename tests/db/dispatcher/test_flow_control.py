@@ -83,7 +83,7 @@ async def test_deferred_events_follow_at_once_in_smaller_claims(database, outbox
     settings = replace(LONG_BACKOFF, batch_size=24, max_attempts=1, breaker_failures=1, breaker_open_seconds=100)
     async with serving(database, (settings, transport), settings=NO_POLLING, listening=False):
         await all_acknowledged(outbox, 24)
-    assert [len(call) for call in transport.calls[:2]] == [24, 6]
+    assert [len(call) for call in transport.calls[:2]] == [24, 8]
 
 
 async def test_a_call_that_defers_everything_backs_off(database, outbox):
@@ -159,8 +159,8 @@ async def test_all_lanes_share_one_byte_budget(database, outbox):
     ("damage", "repair", "obstacle"),
     [
         (
-            "revoke execute on function seapost.delivery_claim_v4 from seapost_dispatcher",
-            "grant execute on function seapost.delivery_claim_v4 to seapost_dispatcher",
+            "revoke execute on function seapost.delivery_claim_v5 from seapost_dispatcher",
+            "grant execute on function seapost.delivery_claim_v5 to seapost_dispatcher",
             "claim billing: InsufficientPrivilege",
         ),
         ("begin; lock seapost.delivery_ready", "rollback", "claim billing: no answer"),

@@ -211,7 +211,7 @@ async def test_a_dispatcher_reports_its_work_and_its_problems(database, lean_ker
     assert any(point.p95_seconds for point in points)
     async with serving(database, (replace(QUICK, breaker_failures=1_000), transport)):
         await reaches("backing_off", "as a whole")
-    lean_kernel.run("revoke execute on function seapost.delivery_claim_v4 from seapost_dispatcher")
+    lean_kernel.run("revoke execute on function seapost.delivery_claim_v5 from seapost_dispatcher")
     async with serving(database, (QUICK, transport)):
         await reaches("dispatcher_stuck")
 

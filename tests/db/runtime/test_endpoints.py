@@ -17,7 +17,7 @@ from standardwebhooks import Webhook, WebhookVerificationError
 import seapost
 from seapost import runtime, testing
 from seapost.adapters.sqlalchemy import SessionTransactions
-from seapost.dispatcher import gates
+from seapost.dispatcher.webhooks import gates
 from seapost.model.errors import InvalidSetting
 from seapost.telemetry import logging
 from tests.kit.eventually import eventually_async

@@ -82,8 +82,7 @@ class _Batch:
     def record(self, claim: Claim, outcome: Outcome) -> None:
         """Store an outcome, in a form that affects no other endpoint."""
         if isinstance(outcome, Retryable):
-            reached = outcome.code is not ErrorCode.TIMEOUT  # or it would shrink the batches of all endpoints
-            outcome = replace(outcome, reached=reached, gone=False, per_endpoint=True)
+            outcome = replace(outcome, gone=False, per_endpoint=True)
         self.outcomes[claim.fence.event_id] = outcome
 
 
@@ -104,6 +103,7 @@ class EndpointsTransport:
         self._settings, self._finders, self._client, self._options = settings, finders, client, options
         self._on_gone: OnGone = "retry" if options.on_gone == "retry" else "pause"
         self._rng = random.Random()
+        self.batch_sizes = {name: settings.lanes * settings.batch_size for name, _ in finders}  # the gates limit claims
         self._lookups = Capacity(settings, running_max=options.lookups_max, window_first=1, window_max=REQUESTS_FIRST)
         requests = Capacity(
             settings, running_max=REQUESTS_MAX, window_first=REQUESTS_FIRST, window_max=options.concurrency

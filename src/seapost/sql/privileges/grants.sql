@@ -24,7 +24,8 @@ grant execute on function
     seapost.delivery_retry_v1, seapost.delivery_quarantine_v1, seapost.delivery_recover_v1,
     seapost.delivery_retry_v2, seapost.delivery_quarantine_v2, seapost.delivery_claim_v3, seapost.delivery_recover_v2,
     seapost.delivery_retry_v3, seapost.delivery_quarantine_v3, seapost.delivery_retire_v1,
-    seapost.dispatcher_sleep_v1, seapost.dispatcher_wake_v1, seapost.dispatcher_due_v1, seapost.delivery_claim_v4
+    seapost.dispatcher_sleep_v1, seapost.dispatcher_wake_v1, seapost.dispatcher_due_v1, seapost.delivery_claim_v4,
+    seapost.delivery_claim_v5
     to seapost_dispatcher;
 grant select on seapost.delivery_set_versions, seapost.delivery_set_members, seapost.destination_status,
     seapost.schema_versions to seapost_dispatcher;

@@ -2,12 +2,12 @@
 -- with due deliveries gets an equal share, oldest first. Further rounds divide the remainder among the shards that have
 -- more, and resume where the previous round ended, so no row is read twice. If the limit is too small for all shards,
 -- they are served starting at `p_first_lane`, which the caller rotates. The result interleaves the shards, so that a
--- byte limit affects them equally.
+-- byte limit affects them equally. The members in `p_full` are passed over.
 -- Locks: the chosen delivery_ready rows, SKIP LOCKED.
 -- Errors: none.
 create or replace function seapost.delivery_choose_fairly(
     p_destination text, p_limit int, p_suspects boolean, p_lanes int, p_first_lane int,
-    p_low timestamptz[], p_moment timestamptz
+    p_low timestamptz[], p_moment timestamptz, p_full int[]
 )
 returns tid[]
 language plpgsql
@@ -39,7 +39,7 @@ begin
                 select r.ctid as row_id, r.available_at, r.created_at, r.event_id
                 from seapost.delivery_ready as r
                 where r.destination = p_destination and r.suspect = p_suspects and r.lane = h.lane
-                  and r.available_at <= p_moment and not r.blocked and not r.scheduled
+                  and r.available_at <= p_moment and not r.blocked and not r.scheduled and r.member_id <> all (p_full)
                   and (r.available_at, r.created_at, r.event_id) > (h.available_at, h.created_at, h.event_id)
                 order by r.available_at, r.created_at, r.event_id
                 limit v_share

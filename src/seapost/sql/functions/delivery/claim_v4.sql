@@ -1,19 +1,6 @@
--- Purpose: leases due deliveries of one destination, oldest first, and starts an attempt for each. Commit before
--- calling the consumer. Each tenant shard (fair lane) with due deliveries gets an equal share; `p_first_lane` goes
--- first if the limit is too small for all. `p_low` has one timestamp per shard, from shard 0, at which the last claim
--- ended. It only skips dead index entries: claim without it periodically to find rows that committed late. `p_suspects`
--- claims deliveries whose last attempts got no response. `p_bytes_max` limits the total envelope size (null: no limit);
--- the first delivery is claimed regardless of its size. A destination returns nothing while it is paused, or ordered
--- with lost receipts to reconcile. An ordered one returns up to `p_run_max` deliveries per key: first all heads, then
--- their followers in order, whose `run` is the head's event ID. The caller must not start a follower before its
--- predecessor is applied. With `tenant_concurrency`, there are no followers, tenants below that limit take turns, and
--- `tenant` is the kind and ID; otherwise it is null. A single row of nulls means that the claim is empty but has not
--- yet seen every due delivery: call again. `p_unfailed` claims only the newest delivery that has not failed, as a
--- probe for an open circuit breaker (CLM-01..03, CLM-04, KEY-08, F23, F29, AMB-48).
--- Locks: the advisory lock "destination", shared; those of delivery_prepare_claim; for suspects, the advisory lock
--- "suspects" of the destination; up to p_limit delivery_ready rows, SKIP LOCKED; with `tenant_concurrency`, those of
--- tenant_enqueue, tenant_choose and tenant_pass_turn; with ticks, those of schedule_release and schedule_admit.
--- Errors: SP012 wrong isolation level (suspects, ordered destinations, `tenant_concurrency`), SP013 invalid argument.
+-- Purpose: delivery_claim_v5 without a quota for each member (CLM-01..03).
+-- Locks: those of delivery_claim_v5.
+-- Errors: those of delivery_claim_v5.
 create or replace function seapost.delivery_claim_v4(
     p_destination text, p_limit int, p_owner text, p_lease interval,
     p_low timestamptz[] default null, p_suspects boolean default false, p_first_lane int default 0,
@@ -26,129 +13,8 @@ returns table (
 language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
-set enable_seqscan = off
-set plan_cache_mode = force_generic_plan  -- otherwise every call is replanned for its array lengths
-set timezone = 'UTC'  -- makes an interval of one day 24 hours in any session time zone
 as $$
-#variable_conflict use_column
-declare
-    v_now timestamptz := seapost.clock_now();
-    -- Random: a restored or promoted database must not reissue an old worker's token.
-    v_token uuid := gen_random_uuid();
-    v_setting constant seapost.destination_setting := seapost.destination_read_setting(p_destination);
-    v_lanes int := coalesce(v_setting.lanes_claimed, 1);
-    v_low timestamptz;
-    v_limit int := p_limit;
-    v_row_ids tid[];
-    v_has_more boolean;
-    v_follower_rows tid[];
-    v_followers uuid[];
-    v_heads uuid[];
-    v_problem text := case
-        when p_destination is null then 'p_destination must not be null'
-        when p_owner is null then 'p_owner must not be null'
-        when p_suspects is null then 'p_suspects must not be null'
-        when p_limit is null or p_limit not between 1 and 10000 then 'p_limit must be 1 to 10000'
-        when p_lease is null or p_lease not between interval '100 milliseconds' and interval '1 day'
-            then 'p_lease must be 100 ms to 1 day'
-        when p_first_lane is null or p_first_lane not between 0 and 10000 then 'p_first_lane must be 0 to 10000'
-        when p_run_max is null or p_run_max < 1 then 'p_run_max must be at least 1'
-        when p_bytes_max < 1 then 'p_bytes_max must be at least 1, or null' end;
 begin
-    if v_problem is not null then
-        raise exception using errcode = 'SP013', message = v_problem;
-    elsif v_setting.paused_at is not null or v_setting.ordered and v_setting.receipts_lost_at is not null then
-        return;
-    elsif v_setting.tick_members is not null then
-        p_low := seapost.schedule_release(p_destination, p_low, v_now);
-    end if;
-    p_low := seapost.delivery_prepare_claim(p_destination, v_setting.ordered, p_low, v_now);
-    v_low := coalesce(p_low[1], '-infinity');
-    if v_setting.tenant_concurrency is not null then
-        v_has_more := seapost.tenant_enqueue(v_setting, p_suspects, p_low, v_now);
-        v_row_ids := seapost.tenant_choose(v_setting, p_limit, p_suspects);
-        if v_has_more and cardinality(v_row_ids) = 0 then
-            return next;  -- nulls
-            return;
-        end if;
-        v_lanes := 0;  -- the shards offer nothing more
-    end if;
-    if p_suspects then
-        v_limit := seapost.delivery_suspects_allowed(p_destination, p_limit, v_lanes, v_row_ids[1], v_now);
-        if v_limit = 0 then
-            return;
-        end if;
-    end if;
-    if p_unfailed then
-        v_row_ids := seapost.delivery_choose_unfailed(p_destination, v_setting, v_now);
-    elsif v_lanes = 0 then
-        v_row_ids := v_row_ids[:v_limit];
-    elsif v_lanes > 1 then
-        v_row_ids := seapost.delivery_choose_fairly(
-            p_destination, v_limit, p_suspects, v_lanes, p_first_lane, p_low, v_now);
-    else
-        v_row_ids := array(
-            select r.ctid from seapost.delivery_ready as r
-            where r.destination = p_destination and r.suspect = p_suspects and r.lane = 0
-              and not r.blocked and not r.scheduled and r.available_at <= v_now and r.available_at >= v_low
-            order by r.available_at, r.created_at, r.event_id
-            limit v_limit
-            for update skip locked);
-    end if;
-    if v_setting.tick_members is not null then
-        v_row_ids := seapost.schedule_admit(v_setting, v_row_ids, v_now);
-    end if;
-    if cardinality(v_row_ids) = 0 then
-        return;
-    elsif v_setting.ordered and p_run_max > 1 and 2 * cardinality(v_row_ids) <= p_limit
-          and v_lanes > 0 and not p_suspects then
-        select f.row_ids, f.event_ids, f.heads into v_follower_rows, v_followers, v_heads
-        from seapost.ordering_followers(
-            p_destination, v_row_ids, least(p_run_max, p_limit / cardinality(v_row_ids)) - 1, v_now) as f;
-        v_row_ids := v_row_ids || v_follower_rows;
-    end if;
-    if cardinality(v_row_ids) > 1 and p_bytes_max is not null then
-        v_row_ids := array(
-            select s.row_id
-            from (select u.row_id, u.ordinal, sum(e.bytes) over (rows unbounded preceding) as bytes
-                  from unnest(v_row_ids) with ordinality as u (row_id, ordinal)
-                  cross join lateral (
-                      select r.event_id from seapost.delivery_ready as r where r.ctid = u.row_id limit 1) as r
-                  left join seapost.delivery_envelope(r.event_id, p_destination) as e on true) as s
-            where s.ordinal = 1 or (s.bytes > p_bytes_max) is not true);
-    end if;
-    if v_lanes = 0 then
-        perform seapost.tenant_pass_turn(p_destination, p_suspects, v_row_ids);
-    elsif v_followers is not null then  -- each holds the key until it is settled
-        insert into seapost.ordering_head (event_id, revision, destination, order_key)
-        select r.event_id, r.revision, p_destination, r.order_key
-        from seapost.delivery_ready as r where r.ctid = any (v_row_ids) and r.blocked;
-    end if;
-    return query
-    with taken as (  -- by ctid, since the rows are locked; page order gives the inserts their locality
-        delete from seapost.delivery_ready as r where r.ctid = any (v_row_ids)
-        returning r.event_id, r.available_at, r.created_at, r.member_id, r.attempt_count + 1 as attempt_number,
-            r.failure_count, r.lost_count, r.event_digest, r.tenant, r.endpoint,
-            array_position(v_followers, r.event_id) as place,
-            greatest(r.lane, -1 - r.lane)::smallint as lane, nextval('seapost.attempt_id') as attempt_id),
-    leased as (
-        insert into seapost.delivery_lease (event_id, attempt_id, token, expires_at, created_at, member_id,
-            attempt_count, failure_count, lost_count, company, event_digest, destination, lane, tenant, endpoint)
-        select t.event_id, t.attempt_id, v_token, v_now + p_lease, t.created_at, t.member_id,
-            t.attempt_number, t.failure_count, t.lost_count, cardinality(v_row_ids),
-            t.event_digest, p_destination, t.lane, t.tenant, t.endpoint
-        from taken as t),
-    started as (
-        insert into seapost.delivery_attempt_start (event_id, attempt_id, token, started_at,
-            attempt_number, destination, owner)
-        select t.event_id, t.attempt_id, v_token, v_now, t.attempt_number, p_destination, p_owner from taken as t)
-    select t.event_id, t.attempt_id, v_token,
-        t.attempt_number - case when t.attempt_number > 1 and v_setting.ordered
-            then seapost.ordering_skipped(t.event_id, p_destination) else 0 end,
-        t.failure_count, t.lost_count, cardinality(v_row_ids), t.member_id, t.event_digest, e.envelope, t.available_at,
-        t.lane, t.tenant, v_heads[t.place]
-    -- The envelopes are read after the sort, which would copy them.
-    from (select * from taken as t order by t.place nulls first, t.available_at, t.created_at, t.event_id) as t
-    cross join seapost.delivery_envelope(t.event_id, p_destination) as e
-    order by t.place nulls first, t.available_at, t.created_at, t.event_id;
+    return query select * from seapost.delivery_claim_v5(
+        p_destination, p_limit, p_owner, p_lease, p_low, p_suspects, p_first_lane, p_bytes_max, p_run_max, p_unfailed);
 end $$;

@@ -114,15 +114,16 @@ begin
             and coalesce(u.state = any (p_states), p_states && '{pending,retrying}')
           order by u.event_id offset 0) as d
     left join lateral (
-        select f.error_code, f.error_ref, s.attempt_id
+        select f.error_code, f.error_ref, f.outcome, s.attempt_id
         from (select s.attempt_id from seapost.delivery_attempt_start as s
               where d.attempt_count > 0 and s.event_id = d.event_id
-                and s.destination = p_destination and s.attempt_number = d.attempt_count limit 1) as s
+                and s.destination = p_destination and s.attempt_number <= d.attempt_count
+              order by s.attempt_number desc) as s
         cross join lateral (
-            select f.error_code, f.error_ref from seapost.delivery_attempt_finish as f
+            select f.error_code, f.error_ref, f.outcome from seapost.delivery_attempt_finish as f
             where f.event_id = d.event_id and f.attempt_id = s.attempt_id
-              and (f.outcome in (2, 4) or d.state = 'retired') limit 1) as f
-        offset 0) as f on true
+              and (f.error_code, f.failure) is distinct from ('deferred', 'none') limit 1) as f  -- it was tried
+        limit 1) as f on f.outcome in (2, 4) or d.state = 'retired'
     cross join lateral (
         -- An attempted delivery without counted failures is either an uncounted retry or a redelivery.
         select coalesce(d.state, case when x.code is null then 'pending' else 'retrying' end) as state, x.code, x.ref,

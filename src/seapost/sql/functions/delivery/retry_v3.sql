@@ -5,7 +5,8 @@
 -- `p_messages`, the attempts appear in marked_attempts. `p_failures` may be null; it says what each failure means, and
 -- allows delays above 30 days. `p_endpoints` may be null; it has the webhook endpoint that each delivery waits for.
 -- A known one is kept if the item is empty, or if it is null and the delivery was only released or postponed (WHK-07).
--- Locks: the delivery_lease rows in event order; those of ordering_retried.
+-- A delivery that is `deferred` with the failure `none` was not tried. It keeps its place and its count of lost attempts.
+-- Locks: the delivery_lease rows in event order; those of ordering_retried and tenant_return_turn.
 -- Errors: SP011 a lease was settled twice, SP013 invalid argument, 23505 duplicate delivery in the call, 23514 a
 -- reference does not match [A-Za-z0-9_-]{1,64}; each rolls back the whole call.
 create or replace function seapost.delivery_retry_v3(
@@ -28,6 +29,7 @@ declare
     v_held int;
     v_events uuid[];
     v_gaps uuid[];
+    v_tenant text;
 begin
     p_event_ids := seapost.delivery_checked_ids(p_destination, p_event_ids, cardinality(p_attempt_ids),
         cardinality(p_tokens), cardinality(p_delays), cardinality(p_codes), cardinality(p_refs),
@@ -50,11 +52,12 @@ begin
         order by event_id),
     held as materialized (
         select g.*, l.created_at, l.member_id, l.attempt_count, l.failure_count, l.lost_count, l.company,
-            l.event_digest, l.lane, l.endpoint as known
+            l.event_digest, l.lane, l.endpoint as known, l.due_at, l.tenant,
+            g.code = 'deferred' and g.failure = 'none' and g.delay = interval '0' as is_untried
         from given as g
         cross join lateral (
             select l.created_at, l.member_id, l.attempt_count, l.failure_count, l.lost_count, l.company,
-                l.event_digest, l.lane, l.endpoint
+                l.event_digest, l.lane, l.endpoint, l.due_at, l.tenant
             from seapost.delivery_lease as l
             where l.event_id = g.event_id and l.destination = p_destination
               and l.attempt_id = g.attempt_id and l.token = g.token
@@ -72,20 +75,26 @@ begin
     waiting as (
         insert into seapost.delivery_ready (event_id, available_at, created_at, member_id, attempt_count,
             failure_count, lost_count, event_digest, destination, lane, endpoint)
-        select h.event_id, v_now + h.delay, h.created_at, h.member_id, h.attempt_count,
+        select h.event_id, coalesce(case when h.is_untried then h.due_at end, v_now + h.delay),
+            h.created_at, h.member_id, h.attempt_count,
             h.failure_count + (h.counted and (not h.lost or h.company = 1))::int,
-            case when h.lost then h.lost_count + 1 else 0 end, h.event_digest, p_destination, h.lane,
+            case when h.is_untried then h.lost_count when h.lost then h.lost_count + 1 else 0 end,
+            h.event_digest, p_destination, h.lane,
             case when coalesce(h.endpoint = '', h.code in ('deferred', 'worker_stopped', 'capacity_protected'))
                 then coalesce(h.known, h.endpoint) else left(h.endpoint, 200) end
         from held as h)
     select (select array_agg(m.attempt_id) from moved as m), count(*), array_agg(h.event_id),
-        array_agg(h.event_id) filter (where h.code = 'revision_gap')
-    into v_done, v_held, v_events, v_gaps from held as h;
+        array_agg(h.event_id) filter (where h.code = 'revision_gap'),
+        (array_agg(h.tenant order by random()) filter (where h.is_untried))[1]
+    into v_done, v_held, v_events, v_gaps, v_tenant from held as h;
     if coalesce(cardinality(v_done), 0) <> v_held then
         raise exception using errcode = 'SP011', message = 'a lease was settled more than once',
             detail = 'destination ' || p_destination;
     end if;
     perform seapost.ordering_retried(p_destination, v_events, v_gaps);
+    if v_tenant is not null then
+        perform seapost.tenant_return_turn(p_destination, v_tenant);
+    end if;
     if v_held < cardinality(p_event_ids) then
         return query
         select * from seapost.delivery_refused(p_destination, p_event_ids, p_attempt_ids, p_tokens, v_done);

@@ -24,7 +24,8 @@ as $$
                 where r.destination = p_destination and not r.suspect and r.tenant = t.tenant and not r.blocked
                 order by r.available_at limit 1) as r
             order by t.tenant),
-        (select min(w.available_at) from seapost.tenant_waiting(p_destination, p_concurrency, false, '', 10000) as w
+        (select min(w.available_at)
+         from seapost.tenant_waiting(p_destination, p_concurrency, false, '', 10000, '{}') as w
          where not exists (
              select from seapost.delivery_ready as r
              where r.destination = p_destination and not r.suspect and r.tenant = w.tenant collate "C" and not r.blocked

@@ -33,7 +33,7 @@ begin
                       order by r.available_at offset 0)
            or s.tenant_concurrency is not null and exists (
                select from (values (false), (true)) as k (suspect)
-               cross join lateral seapost.tenant_waiting(d.destination, s.tenant_concurrency, k.suspect, '', 1))
+               cross join lateral seapost.tenant_waiting(d.destination, s.tenant_concurrency, k.suspect, '', 1, '{}'))
            or s.tick_members is not null and seapost.schedule_next(d.destination, v_now) <> '{}'
            or s.ordered and exists (select from seapost.ordering_signal as g
                                     where g.destination = d.destination offset 0));

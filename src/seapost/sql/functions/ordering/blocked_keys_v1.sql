@@ -39,7 +39,7 @@ begin
         where l.event_id = h.event_id and l.destination = p_destination
         limit 1) as p on true
     where h.destination = p_destination and h.order_key > p_after
-      and (p.attempts is null or p.attempts > 0 and p.attempts > seapost.ordering_skipped(h.event_id, p_destination)
+      and (p.attempts is null or p.attempts > 0 and p.attempts > seapost.delivery_untried(h.event_id, p_destination)
            or p.scheduled and exists (
           select from seapost.delivery_ready as r
           where r.destination = p_destination and r.order_key = h.order_key offset 0))

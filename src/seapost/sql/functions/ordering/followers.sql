@@ -36,9 +36,9 @@ begin
             select l.ctid as row_id from seapost.delivery_ready as l
             where l.event_id = n.event_id and l.destination = p_destination and l.blocked and not l.scheduled
               and l.available_at <= p_moment and l.member_id = any (v_members)
-              and (l.attempt_count = 0 or l.attempt_count = seapost.ordering_skipped(l.event_id, p_destination))
+              and (l.attempt_count = 0 or l.attempt_count = seapost.delivery_untried(l.event_id, p_destination))
             for update skip locked) as l on true
         window next as (order by n.revision, n.event_id)) as f
     where r.ctid = any (p_head_rows) and r.member_id = any (v_members) and f.is_unbroken
-      and (r.attempt_count = 0 or r.attempt_count = seapost.ordering_skipped(r.event_id, p_destination));
+      and (r.attempt_count = 0 or r.attempt_count = seapost.delivery_untried(r.event_id, p_destination));
 end $$;

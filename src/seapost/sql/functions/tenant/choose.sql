@@ -1,12 +1,12 @@
 -- Purpose: chooses and locks up to `p_limit` queued deliveries so that no tenant exceeds the destination's
 -- `tenant_concurrency`. Up to 256 tenants, from the one whose turn it is, get an equal share, oldest first. The result
 -- interleaves them. A tenant's waiting suspect keeps one slot free while it could be claimed, or the tenant's backlog
--- would starve it (CLM-01, F23).
+-- would starve it. The members in `p_full` are passed over (CLM-01, F23).
 -- Locks: those of tenant_turn_of; the advisory lock "tenant" of each chosen tenant, without waiting;
 -- the chosen delivery_ready rows, SKIP LOCKED.
 -- Errors: SP012 not READ COMMITTED: an older snapshot could miss the leases of the previous lock holder.
 create or replace function seapost.tenant_choose(
-    p_setting seapost.destination_setting, p_limit int, p_suspects boolean
+    p_setting seapost.destination_setting, p_limit int, p_suspects boolean, p_full int[]
 )
 returns tid[]
 language plpgsql
@@ -33,9 +33,10 @@ begin
     end if;
     v_tenants := array(
         select w.tenant
-        from seapost.tenant_waiting(v_destination, v_concurrency, p_suspects, v_last, v_tenants_max) as w
+        from seapost.tenant_waiting(v_destination, v_concurrency, p_suspects, v_last, v_tenants_max, p_full) as w
         union all  -- wraps round, and runs only if the first branch has too few
-        select w.tenant from seapost.tenant_waiting(v_destination, v_concurrency, p_suspects, '', v_tenants_max) as w
+        select w.tenant
+        from seapost.tenant_waiting(v_destination, v_concurrency, p_suspects, '', v_tenants_max, p_full) as w
         where w.tenant <= v_last collate "C"
         limit v_tenants_max);
     v_tenants := array(
@@ -58,7 +59,7 @@ begin
             select k.row_id, row_number() over () as place
             from (select r.ctid as row_id from seapost.delivery_ready as r
                   where r.destination = v_destination and r.suspect = p_suspects and r.tenant = t.tenant collate "C"
-                    and not r.blocked
+                    and not r.blocked and r.member_id <> all (p_full)
                   order by r.available_at, r.created_at, r.event_id
                   limit greatest(0, least(f.slots, p_limit / greatest(1, cardinality(v_tenants))))
                   for update skip locked) as k) as q

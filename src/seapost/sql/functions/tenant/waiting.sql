@@ -1,9 +1,10 @@
 -- Purpose: up to `p_limit` tenants after `p_after`, in order, that have a queue and are below their limit, each with
--- the due time of its oldest delivery. It reads one index entry of each queue, whatever its length.
+-- the due time of its oldest delivery. It reads one index entry of each queue, whatever its length, after those
+-- of the members in `p_full`.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.tenant_waiting(
-    p_destination text, p_concurrency int, p_suspects boolean, p_after text, p_limit int
+    p_destination text, p_concurrency int, p_suspects boolean, p_after text, p_limit int, p_full int[]
 )
 returns table (tenant text, available_at timestamptz)
 language plpgsql
@@ -25,6 +26,7 @@ begin
         cross join lateral (
             select r.tenant, r.available_at from seapost.delivery_ready as r
             where r.destination = p_destination and r.suspect = p_suspects and r.tenant > h.tenant and not r.blocked
+              and r.member_id <> all (p_full)
             order by r.tenant, r.available_at limit 1) as n)
     select h.tenant, h.available_at from heads as h
     where h.available_at is not null

@@ -1,0 +1,18 @@
+-- Purpose: how many attempts of a delivery were released untried, because the consumer had no place or an earlier
+-- event of their run did not finish. They stay in the history, but neither handlers nor the backoff count them (KEY-08).
+-- Locks: none.
+-- Errors: none.
+create or replace function seapost.delivery_untried(p_event_id uuid, p_destination text)
+returns int
+language plpgsql
+stable
+set search_path = pg_catalog, pg_temp
+set enable_seqscan = off
+as $$
+begin
+    return (
+        select count(*) from seapost.delivery_attempt_start as s
+        join seapost.delivery_attempt_finish as f on f.event_id = p_event_id and f.attempt_id = s.attempt_id
+        where s.event_id = p_event_id and s.destination = p_destination
+          and f.error_code = 'deferred' and coalesce(f.failure in ('none', 'none turn'), f.error_ref = 'earlier_event'));
+end $$;

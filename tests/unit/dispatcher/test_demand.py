@@ -1,0 +1,154 @@
+"""A type's window follows what its consumer starts in about a second."""
+
+from dataclasses import replace
+from uuid import uuid4
+
+import pytest
+
+from seapost.dispatcher.batch import Batch
+from seapost.dispatcher.demand import Demand
+from seapost.dispatcher.settings import DestinationSettings
+from seapost.model.causes import typed
+from seapost.model.delivery import Fence
+from seapost.model.outcome import Acknowledged, ErrorCode, Retryable
+from seapost.transport.deadline import BUSY
+from tests.kit import contracts
+from tests.kit.monotonic import ManualClock
+
+pytestmark = pytest.mark.req("CLM-01")
+
+CLAIM = contracts.claim()
+DONE = Acknowledged(b"", b"")
+DEFERRED = Retryable(ErrorCode.DEFERRED)
+SILENT = Retryable(ErrorCode.TIMEOUT, answered=False)
+
+
+class Backlog:
+    """An endless backlog of one type, at the shipped settings."""
+
+    def __init__(self, batch_size=None, *, reports=True):
+        self.clock, self.woken = ManualClock(), []
+        sizes = {CLAIM.member.event_type: batch_size} if batch_size else {}
+        settings = DestinationSettings(name="billing")
+        self.demand = Demand(settings, sizes, self.clock, lambda: self.woken.append(1), reports=reports)
+
+    @property
+    def free(self):
+        """What the next claim may take."""
+        quota = self.demand.quota()
+        return quota.members.get(CLAIM.member.member_id, quota.others)
+
+    def claim(self, most=500, *, suspects=False):
+        """Claim all that is allowed."""
+        claims = [replace(CLAIM, fence=Fence(uuid4(), 1, CLAIM.fence.token)) for _ in range(min(most, self.free))]
+        batch = Batch(claims, self.clock(), 60, 20, suspects)
+        self.demand.claimed(batch)
+        return batch
+
+    def start(self, batch, claims, after):
+        """Report these claims as started."""
+        self.clock.advance(after)
+        self.demand.reported(batch, [one.fence.event_id for one in claims])
+
+    def end(self, batch, claims, outcome, after=0):
+        """Give these claims an outcome."""
+        self.clock.advance(after)
+        self.demand.ended(batch, [(one, typed(outcome)) for one in claims])
+
+
+def test_quick_calls_reach_full_batches_and_an_idle_type_starts_afresh():
+    """The next burst may be a slow one."""
+    backlog, sizes = Backlog(), []
+    for _ in range(8):
+        batch = backlog.claim()
+        sizes.append(len(batch.claims))
+        backlog.end(batch, batch.claims, DONE, 0.05)
+    assert sizes == [8, 16, 32, 64, 128, 256, 500, 500]
+    backlog.clock.advance(61)
+    assert backlog.free == 8
+
+
+def test_lone_events_do_not_grow_the_window():
+    """They show no capacity for more."""
+    backlog = Backlog()
+    for _ in range(50):
+        batch = backlog.claim(1)
+        backlog.end(batch, batch.claims, DONE, 0.01)
+    assert backlog.free == 8
+
+
+def test_a_full_function_gets_one_event_for_each_that_ends():
+    """And a probe after ten seconds, since a place may become free for another reason."""
+    backlog = Backlog()
+    batch = backlog.claim()
+    backlog.start(batch, batch.claims[:2], 0.2)
+    backlog.end(batch, batch.claims[2:], BUSY, 1.5)
+    assert (backlog.free, backlog.woken) == (0, [])
+    backlog.end(batch, batch.claims[:1], DONE, 3)
+    assert (backlog.free, backlog.woken) == (1, [1])
+    batch = backlog.claim()
+    backlog.end(batch, batch.claims, BUSY, 1.5)
+    backlog.clock.advance(9)
+    assert backlog.free == 0
+    backlog.clock.advance(1.1)
+    assert backlog.free == 1
+
+
+@pytest.mark.parametrize("rate", [2, 20, 200])
+def test_a_consumer_that_reports_is_given_a_second_of_work(rate):
+    """It starts events at a fixed rate."""
+    backlog = Backlog()
+    for _ in range(12):
+        batch = backlog.claim()
+        backlog.start(batch, batch.claims[:1], 0)
+        backlog.start(batch, batch.claims[1:], len(batch.claims) / rate)
+        backlog.end(batch, batch.claims, DONE)
+    assert rate / 2 <= backlog.free <= max(8, 1.3 * rate)
+
+
+@pytest.mark.parametrize("rate", [0.1, 1, 10])
+def test_a_consumer_without_reports_is_given_what_fits_its_deadline(rate):
+    """Its calls stay large, because each may have a fixed cost."""
+    backlog, capacity = Backlog(reports=False), round(27 * rate)
+    for call in range(20):
+        batch = backlog.claim()
+        assert call < 6 or capacity / 2 <= len(batch.claims) <= capacity
+        done = batch.claims[:capacity]
+        backlog.end(batch, done, DONE, len(done) / rate)
+        backlog.end(batch, batch.claims[capacity:], DEFERRED)
+
+
+def test_reports_that_a_proxy_has_buffered_show_no_wait():
+    """They arrive together, at the end of the call."""
+    backlog = Backlog()
+    batch = backlog.claim()
+    backlog.start(batch, batch.claims[:4], 5)
+    backlog.start(batch, batch.claims[4:], 0)
+    backlog.end(batch, batch.claims, DONE)
+    assert backlog.free == 16
+
+
+def test_a_slow_batch_handler_keeps_full_batches():
+    """Also after a batch has found no place."""
+    backlog = Backlog(100)
+    batch = backlog.claim()
+    backlog.end(batch, batch.claims, BUSY, 1.5)
+    backlog.clock.advance(1)
+    assert (len(batch.claims), backlog.free) == (100, 100)
+
+
+@pytest.mark.req("F20")
+@pytest.mark.parametrize(("suspects", "expected"), [(False, 2), (True, 8)])
+def test_silence_shrinks_the_window_unless_a_suspect_may_be_its_cause(suspects, expected):
+    """A poison event's call fails every time."""
+    backlog = Backlog()
+    batch = backlog.claim(suspects=suspects)
+    backlog.end(batch, batch.claims, SILENT, 30)
+    assert backlog.free == expected
+
+
+def test_lost_leases_free_their_places():
+    """They get no outcome."""
+    backlog = Backlog()
+    backlog.demand.forget(backlog.claim())
+    assert backlog.free >= 8
