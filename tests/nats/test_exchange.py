@@ -10,7 +10,7 @@ from nats.js.api import DiscardPolicy
 
 from seapost.dispatcher import DestinationSettings, policy
 from seapost.model import ErrorCode, NonRetryable, Retryable
-from seapost.model.causes import is_in_doubt
+from seapost.model.causes import is_in_doubt, typed
 from seapost.testing import transport_checks
 from seapost.transport import encode_response
 from seapost.transport.deadline import RUNNING
@@ -42,7 +42,9 @@ class Held(Recorder):
 
 def is_free(outcome):
     """Whether the outcome neither uses up the only attempt nor makes the event a suspect."""
-    decision = policy.decide(DestinationSettings(name="billing", max_attempts=1), claim(), outcome, random.Random(1))
+    decision = policy.decide(
+        DestinationSettings(name="billing", max_attempts=1), claim(), typed(outcome), random.Random(1)
+    )
     return isinstance(decision, policy.RetryDecision) and not decision.counted and not decision.lost
 
 

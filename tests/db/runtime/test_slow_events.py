@@ -28,7 +28,7 @@ class Placed(seapost.Event, type="order.placed@1", producer="shop"):
 
 
 @asynccontextmanager
-async def shop(database, folder, transport, *, ordered=False, capacity=None, is_effect=True, **destination):  # noqa: C901
+async def shop(database, folder, transport, *, ordered=False, is_effect=True, **destination):  # noqa: C901
     """A worker whose consumer holds each event named `slow…` until `release` is set."""
     seen = SimpleNamespace(started=[], observed=[], release=asyncio.Event())
 
@@ -55,7 +55,7 @@ async def shop(database, folder, transport, *, ordered=False, capacity=None, is_
     application, inbox = seapost.Application("shop"), seapost.Inbox("billing")
     application.route(Placed, seapost.Destination("billing", webhook=transport == "webhook", ordered=ordered))
     if is_effect:
-        inbox.effect(Placed, **({"concurrency": capacity} if capacity else {}))(effect)
+        inbox.effect(Placed)(effect)
     else:
         inbox.consumer(Placed)(handler)
     await runtime.apply_routes_async(application, database.dsn)
@@ -146,13 +146,10 @@ async def test_an_explicit_number_of_lanes_limits_all_calls(database, tmp_path):
         await finish(seen, 3)
 
 
-@pytest.mark.parametrize("limit", ["capacity", "calls"])
-async def test_claims_stop_at_the_consumers_capacity_and_at_the_bound(database, tmp_path, monkeypatch, limit):
+async def test_claims_stop_at_the_bound_of_slow_calls(database, tmp_path, monkeypatch):
     """Two slow calls give up their slots, and four more calls then keep theirs."""
-    if limit == "calls":
-        monkeypatch.setattr(slots, "SLOW_CALLS_MAX", 2)
-    capacity = 2 if limit == "capacity" else None
-    async with shop(database, tmp_path, "in process", capacity=capacity, batch_size=1, lease_seconds=3) as seen:
+    monkeypatch.setattr(slots, "SLOW_CALLS_MAX", 2)
+    async with shop(database, tmp_path, "in process", batch_size=1, lease_seconds=3) as seen:
         seen.place(*(f"slow-{one}" for one in range(10)))
         await eventually_async(lambda: seen.count("delivery_lease where expires_at > created_at + '4.5 s'") >= 6)
         assert (seen.count("delivery_lease"), len(seen.calls)) == (6, 6)
