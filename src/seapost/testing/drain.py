@@ -166,13 +166,13 @@ async def run_until_idle_async(
             context = drain_context(cast("AsyncPool", lent), receipts, _LentContext)
         stack.enter_context(showing_tracebacks())
         stack.enter_context(showing_details())
-        configured, lines = _configured_limits(config, destinations), list[Line]()
+        configured, lines = _configured_limits(config, destinations), list[tuple[Line, int]]()
         for one, receiver in zip(served, receivers, strict=True):
             declared = one.max_attempts if isinstance(one, Inbox) else None
             limit = configured.get(one.destination) or declared
             default = max(limit, ATTEMPTS_MAX) if declared and limit else ATTEMPTS_MAX
             attempts = default if attempts_max is None else attempts_max
-            lines.append(Line(context, one.destination, receiver, attempts, limit))
+            lines.append((Line(context, one.destination, receiver, quarantine_after=limit), attempts))
         return await _drain(lines)
 
 
@@ -185,10 +185,11 @@ def _configured_limits(config: Path | None, destinations: list[str]) -> dict[str
     return {name: entry.worker.max_attempts for name, entry in entries.items()}
 
 
-async def _drain(lines: Sequence[Line]) -> Drained:
+async def _drain(turns: Sequence[tuple[Line, int]]) -> Drained:
+    lines = [line for line, _ in turns]
     drained = Drained()
     while True:
-        found = [await line.turn(drained) for line in lines]
+        found = [await line.turn(drained, attempts_max) for line, attempts_max in turns]
         if not any(found):
             if not any(line.soon for line in lines):
                 break
@@ -265,7 +266,6 @@ class Line:
     """Delivers to one destination, one batch at a time.
 
     Attributes:
-        wait_after: the attempts after which a delivery is left pending.
         quarantine_after: the destination's `max_attempts`.
         soon: deliveries that are retried immediately.
         later: deliveries left pending.
@@ -274,10 +274,9 @@ class Line:
     context: Context
     destination: str
     receiver: Receiver
-    wait_after: int
-    quarantine_after: int | None
     soon: set[UUID] = field(default_factory=set[UUID])
     later: set[UUID] = field(default_factory=set[UUID])
+    quarantine_after: int | None = None
     _settings: DestinationSettings = field(init=False)
     _claimer: Claimer = field(init=False)
     _link: Link = field(init=False)
@@ -296,23 +295,23 @@ class Line:
         self._link = Link(self.context, Destination(settings, InProcessTransport(self.receiver)))
         self._settler = Settler(self.context, settings, LoopHeartbeat("testing", self.context.clock))
 
-    async def turn(self, drained: Drained) -> bool:
+    async def turn(self, drained: Drained, attempts_max: int) -> bool:
         """Process one batch; return False if nothing is due."""
         self._claimer.sweep()
         batch = await self._claimer.run_once(self._settings.batch_size)
         if batch is None:
             return False
         delivered = await Call(self.context, self._link, batch).run()
-        outcomes = [(claim, self._bounded(claim, outcome)) for claim, outcome in delivered]
+        outcomes = [(claim, self._bounded(claim, outcome, attempts_max)) for claim, outcome in delivered]
         settled = await self._settler.run_once(batch, outcomes)
         self._claimer.finished(batch)
         self._note(outcomes)
         _add(drained, settled)
         return True
 
-    def _bounded(self, claim: Claim, outcome: Outcome) -> Outcome:
+    def _bounded(self, claim: Claim, outcome: Outcome, attempts_max: int) -> Outcome:
         """Delay a retry that is requested after the last allowed attempt."""
-        if isinstance(outcome, Retryable) and claim.attempt_number >= self.wait_after:
+        if isinstance(outcome, Retryable) and claim.attempt_number >= attempts_max:
             return replace(outcome, retry_after_seconds=max(outcome.retry_after_seconds or 0.0, LATER_SECONDS))
         return outcome
 
