@@ -16,6 +16,7 @@ COUNT = "create or replace function fake.thing_count_v1() returns bigint return 
 @pytest.fixture
 def old(empty_database, sql_files):
     """Give the installed release."""
+    sql_files.write("functions/old/f.sql", "create or replace function fake.old_f() returns int return 1;")
     tree = replace(sql_files.tree, version="9.0")
     migrate(empty_database.dsn, tree=tree)
     return tree
@@ -36,6 +37,8 @@ def test_an_older_release_starts_and_changes_nothing_until_post(empty_database, 
     """Its own `post` does not end that."""
     new = next_tree(old, tmp_path_factory.mktemp("new"), migration)
     (new.root / "functions/thing/count_v1.sql").write_text(COUNT)
+    if migration is None:
+        (new.root / "functions/old/f.sql").unlink()
     assert "oldest release that can start is 9.0" in migrate(empty_database.dsn, tree=new).to_text()
     assert _starts(empty_database, old)
     assert "left unchanged" in migrate(empty_database.dsn, tree=old).to_text()
@@ -45,6 +48,11 @@ def test_an_older_release_starts_and_changes_nothing_until_post(empty_database, 
     assert not migrate(empty_database.dsn, tree=new).changed
     assert migrate(empty_database.dsn, tree=new, post=True).changed
     assert not _starts(empty_database, old)
+
+
+def test_an_older_version_of_the_same_schema_always_starts(empty_database, old):
+    """As when two services share a database, and the one with a later patch release has installed it."""
+    assert _starts(empty_database, replace(old, version="8.0"))
 
 
 def test_a_migration_can_end_the_rollback(empty_database, old, tmp_path_factory):

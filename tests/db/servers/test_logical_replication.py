@@ -1,13 +1,15 @@
 """Every table can be published, and a subscriber follows deliveries across new partitions and retention."""
 
+import pytest
 from psycopg import sql
 
 from oceanway.installation.layout import OWNERS
 from seapost.database.installer import GuardLevel
 from seapost.upkeep.retention import Retention
-from tests.kit import builders, old_events
+from tests.kit import builders, commands, old_events
 from tests.kit.clock import Clock
 from tests.kit.eventually import eventually
+from tests.kit.hosting import restore
 from tests.kit.kernel import Kernel
 from tests.oceanway.kit.database import clone_of
 from tests.orbit.kit.database import install_orbit
@@ -69,5 +71,38 @@ def test_a_subscriber_follows_deliveries_and_retention(own_server):
         assert kernel.rows(WITHOUT_IDENTITY) == []  # now including the new partitions
     finally:
         replica.run("drop subscription copy")
+        own_server.drop(target)
+        own_server.drop(source)
+
+
+@pytest.mark.parametrize("is_migrated", [False, True], ids=["by the guide", "after migrate"])
+def test_doctor_names_the_tables_that_a_move_has_not_copied(own_server, tmp_path, is_migrated):
+    """The rows that `migrate` inserts conflict with the copy. A dumped schema is empty, and says what it needs."""
+    source = own_server.create(GuardLevel.LEAN)
+    target = own_server.copy(source)
+    old, new = (one.connect(autocommit=True) for one in (source, target))
+
+    def run(*words):
+        return commands.seapost(*words, "--dsn", target.dsn, folder=tmp_path)
+
+    try:
+        if not is_migrated:
+            new.execute("drop schema seapost cascade")
+            restore(source.dsn, target.dsn, "--schema-only")
+            for done in map(run, ("migrate", "status", "doctor")):
+                assert done.code != 0
+                assert "drop schema seapost cascade" in done.stdout + done.stderr
+        old.execute("create publication moving for table seapost.retention_setting")
+        old.execute("select pg_create_logical_replication_slot('moving', 'pgoutput')")
+        subscribe = "create subscription moving connection {} publication moving with (create_slot = off)"
+        new.execute(sql.SQL(subscribe).format(source.dsn))
+        if not is_migrated:
+            eventually(lambda: new.execute("select srsubstate in ('s', 'r') from pg_subscription_rel").fetchone()[0])
+        findings = run("doctor", "--json", "--no-audit").document["findings"]
+        named = {one["kind"]: one["text"] for one in findings if one["subject"] == "replication"}
+        assert ("retention_setting" in named.get("defect", "")) == is_migrated
+        assert " event," in named["warning"]
+    finally:
+        new.execute("drop subscription if exists moving")
         own_server.drop(target)
         own_server.drop(source)

@@ -59,7 +59,7 @@ class Served:
 def parse(row: tuple[str | None, ...] | None) -> Served | None:
     """The result of `READ`. There is no record after release 0.5 or earlier, or after a restore without comments."""
     try:
-        found = json.loads((row and row[0]) or "")
+        found = json.loads(row[0] if row and row[0] else "")
         return Served(*(Release(found[end]["number"], found[end]["version"]) for end in ("oldest", "newest")))
     except (ValueError, KeyError, TypeError):
         return None

@@ -11,7 +11,7 @@ from psycopg import AsyncConnection, Connection, sql
 from seapost.database.advice import schema_missing
 from seapost.database.installer import _releases
 from seapost.database.installer.migrations import MigrationKey, Phase
-from seapost.database.installer.objects import ObjectKind
+from seapost.database.installer.objects import ObjectKey, ObjectKind
 from seapost.database.installer.plan import refuse_changed, refuse_gap, refuse_newer, without_rows
 from seapost.database.installer.state import AppliedMigration, SchemaState
 from seapost.database.installer.tree import SchemaBundle, SqlTree, packaged_tree, read_tree
@@ -60,9 +60,8 @@ def check_schema(connection: Connection, *, tree: SqlTree | SchemaBundle | None 
     if row is None or not row[0]:
         raise SchemaMissing(schema_missing())
     versions = connection.execute(_versions(bundle.tree)).fetchall()
-    state = _history(versions, connection.execute(_releases.READ, (schema,)).fetchone())
     functions = connection.execute(_FUNCTIONS, (schema,)).fetchall()
-    _validate(bundle, state, (str(one[0]) for one in functions))
+    _validate(bundle, _history(versions, functions, connection.execute(_releases.READ, (schema,)).fetchone()))
 
 
 async def check_schema_async(connection: AsyncConnection, *, tree: SqlTree | SchemaBundle | None = None) -> None:
@@ -72,28 +71,30 @@ async def check_schema_async(connection: AsyncConnection, *, tree: SqlTree | Sch
     row = await (await connection.execute(_VIEW_EXISTS, (schema,))).fetchone()
     if row is None or not row[0]:
         raise SchemaMissing(schema_missing())
-    state = await read_history_async(connection, bundle.tree)
-    functions = await (await connection.execute(_FUNCTIONS, (schema,))).fetchall()
-    _validate(bundle, state, (str(one[0]) for one in functions))
+    _validate(bundle, await read_history_async(connection, bundle.tree))
 
 
 async def read_history_async(connection: AsyncConnection, tree: SqlTree) -> SchemaState:
     """Read the applied migrations through the view that every Seapost role can read."""
     versions = await (await connection.execute(_versions(tree))).fetchall()
-    return _history(versions, await (await connection.execute(_releases.READ, (tree.schema,))).fetchone())
+    functions = await (await connection.execute(_FUNCTIONS, (tree.schema,))).fetchall()
+    return _history(versions, functions, await (await connection.execute(_releases.READ, (tree.schema,))).fetchone())
 
 
 def _history(
-    rows: Iterable[tuple[int, str, str, str, str, bool]], served: tuple[str | None, ...] | None
+    rows: Iterable[tuple[int, str, str, str, str, bool]],
+    functions: Iterable[tuple[str]],
+    served: tuple[str | None, ...] | None,
 ) -> SchemaState:
     migrations: dict[MigrationKey, AppliedMigration] = {}
     for number, phase, name, checksum, release, dirty in rows:
         key = MigrationKey(number, 0 if phase == Phase.PRE else 1)
         migrations[key] = AppliedMigration(key, name, checksum, release, dirty)
-    return SchemaState(missing_roles=frozenset(), migrations=migrations, served=_releases.parse(served))
+    existing = frozenset(ObjectKey(ObjectKind.FUNCTION, name) for (name,) in functions)
+    return SchemaState(frozenset(), existing=existing, migrations=migrations, served=_releases.parse(served))
 
 
-def _validate(bundle: SchemaBundle, state: SchemaState, functions: Iterable[str]) -> None:
+def _validate(bundle: SchemaBundle, state: SchemaState) -> None:
     if state.is_fresh and bundle.migrations:
         raise SchemaMissing(without_rows(bundle))
     refuse_newer(bundle, state)
@@ -104,7 +105,5 @@ def _validate(bundle: SchemaBundle, state: SchemaState, functions: Iterable[str]
             applied = state.migrations.get(migration.key)
             if applied is None or applied.dirty:
                 raise SchemaMissing(schema_missing(), detail=f"migration {migration.label} is missing")
-    shipped = {one.key.name for one in bundle.objects if one.key.kind is ObjectKind.FUNCTION}
-    missing = sorted(shipped.difference(functions))
-    if missing:
+    if missing := state.missing_functions(bundle):
         raise SchemaMissing(schema_missing(), detail=f"function {missing[0]} is missing")

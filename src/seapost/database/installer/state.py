@@ -124,8 +124,13 @@ class SchemaState:
         """Whether a newer release has migrated the schema, and this one can still run on it."""
         if self.served is None or (bundle.tree.stepwise and any(one.dirty for one in self.migrations.values())):
             return False
-        is_recorded = self.number <= self.served.newest.number
-        return is_recorded and bundle.release.precedes(self.release) and not bundle.release.precedes(self.served.oldest)
+        if not bundle.release.precedes(self.release) or self.number > self.served.newest.number:
+            return False
+        return bundle.number >= self.served.oldest.number and not self.missing_functions(bundle)
+
+    def missing_functions(self, bundle: SchemaBundle) -> list[str]:
+        """The release's functions that were never created, or that a newer release has dropped."""
+        return sorted(key.name for key in bundle.object_keys - self.existing if key.kind is ObjectKind.FUNCTION)
 
 
 def bootstrap_text(tree: SqlTree, *, single_role: bool = False) -> str:
