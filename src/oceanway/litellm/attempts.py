@@ -118,16 +118,17 @@ class Attempt:
 
     def read(self, response: object) -> None:
         """Take the usage from a response or from stream events. LiteLLM writes 0 where the provider sent no count."""
-        events = cast("list[object]", response if isinstance(response, list) else [])
+        events = cast("list[object]", response) if isinstance(response, list) else []
         whole = member(events[0], "message") if events else cast("object", response)
         first = member(whole, "usage")
         if not events or self.has_own_events or any(member(first, name) for name in _PROMPT_COUNTS):
             self._see_id(whole)  # any other `message_start` is LiteLLM's, with an ID that the provider does not know
         try:
-            usage = json.loads(json.dumps(usage_of(response), default=_plain))
+            usage = json.loads(json.dumps(usage_of(events or whole), default=_plain))
         except (InvalidValue, TypeError, ValueError) as error:
             usages = [first, *(member(one, "usage") for one in events)] if events else []
-            self.break_off(f"the provider's usage cannot be read: {error}", usages)
+            reason = "the stream has no final count" if events else f"the provider's usage cannot be read: {error}"
+            self.break_off(reason, usages)
             return
         sent = _SENT_COUNTS.keys() if self.sent_counts is None else self.sent_counts
         if "prompt" not in sent or not any(member(usage, name) for name in _PROMPT_COUNTS):

@@ -116,5 +116,6 @@ def test_the_guides_example_of_two_refunded_payments(client, tenant, take, pi, i
     client.refund("acme", 30, reference="ticket", top_up=pi if is_named else None)
     take(*(refund(one, f"re_{one}", 3000) for one in payments))
     assert (client.statement("acme").refunds, len(client.unbooked_payments())) == ((60, 1) if is_named else (30, 2))
-    client.dismiss_payment(pi)
+    for one in client.unbooked_payments():
+        client.dismiss_payment(one.id)
     assert client.statement("acme").refunds == 60

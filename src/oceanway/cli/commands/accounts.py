@@ -209,7 +209,8 @@ def cash(
             movements += page.movements
             if (after := page.next) is None:
                 break
-    found, names = _documents(sorted(movements, key=lambda one: one.occurred_at)), tuple(CashMovement.model_fields)
+    movements.sort(key=lambda one: one.occurred_at)
+    found, names = _documents(movements), tuple(CashMovement.model_fields)
     if as_csv:
         write_stdout(write_csv(names, found, {"amount"}))
     else:
