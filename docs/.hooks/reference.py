@@ -171,7 +171,8 @@ def _settings() -> Iterator[str]:
         "Flags override environment variables, which override the TOML file (`--config`, `SEAPOST_CONFIG` or "
         "`seapost.toml`). Settings are validated at startup; errors name the setting, rule and source, never the "
         "value. Durations are in seconds, and paths are relative to the file. In variables, lists are comma-separated "
-        "and `<NAME>` is the destination in upper case, with `_` for punctuation."
+        "and `<NAME>` is the destination in upper case, with `_` for punctuation. Keywords such as `info` may be in "
+        "any case. An empty variable for a number, boolean or keyword counts as unset."
     )
     sections: dict[str, list[SettingField]] = {}
     for field in known_fields():
