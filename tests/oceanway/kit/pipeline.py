@@ -111,9 +111,7 @@ class Pipeline:
         total = 0
         for database, destinations in DISPATCHED.items():
             context = drain.drain_context(self._outboxes[database], receipts())
-            limits = ATTEMPTS_MAX, None
-            lines = [drain.Line(context, one, self._receivers[one].receive, *limits) for one in destinations]
-            total += await _until_idle(lines)
+            total += await _until_idle([drain.Line(context, one, self._receivers[one].receive) for one in destinations])
         return total
 
     async def _receiving(self, inbox: Inbox) -> Receiving:
@@ -145,6 +143,6 @@ class Pipeline:
 
 async def _until_idle(lines: list[drain.Line]) -> int:
     drained = drain.Drained()
-    while any([await line.turn(drained) for line in lines]):
+    while any([await line.turn(drained, ATTEMPTS_MAX) for line in lines]):
         pass
     return drained.acknowledged
