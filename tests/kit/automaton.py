@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from uuid import UUID
 
-from seapost.model.delivery import Claim, DeliveryStatus
+from seapost.model.delivery import Claim
 from tests.kit.transitions import (
     ACKNOWLEDGED,
     DUE,
@@ -21,6 +21,7 @@ from tests.kit.transitions import (
     PROVEN,
     QUARANTINED,
     TABLE,
+    DeliveryStatus,
     Facts,
     Transition,
     Verb,

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from typing import Literal
 from uuid import UUID
 
-from seapost.contracts.ack import build_ack
+from seapost.contracts.ack import ack_bytes
 from seapost.contracts.delivery_set import (
     DeliverySetDefinition,
     DeliverySetMember,
@@ -162,7 +162,7 @@ def search_receipt(**changes: object) -> SearchReceipt:
 
 def ack(of: Receipt) -> bytes:
     """The acknowledgement that names this receipt."""
-    return build_ack(receipt_registry(), of)
+    return ack_bytes(receipt_registry().of(of), of)
 
 
 def _identity(destination: str, consumer: str) -> dict[str, object]:

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from typing import Final
 
-from seapost.contracts.ack import build_ack
+from seapost.contracts.ack import ack_bytes
 from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
 from seapost.contracts.receipts import ConsumerReceipt
@@ -66,7 +66,7 @@ def acknowledged(claim: Claim, **changes: object) -> Acknowledged:
             **changes,
         }
     )
-    return Acknowledged(receipt.canonical(), build_ack(DEFAULT_RECEIPTS, receipt))
+    return Acknowledged(receipt.canonical(), ack_bytes(DEFAULT_RECEIPTS.of(receipt), receipt))
 
 
 async def acknowledge_all(claims: Sequence[Claim]) -> Sequence[Outcome]:

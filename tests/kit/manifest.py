@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import json
 import sys
+from collections.abc import Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, LiteralString
@@ -22,10 +23,19 @@ from oceanway.installation.doctor import KERNEL_GRANTS
 from oceanway.installation.layout import Database
 from orbit.store.schema import orbit_tree
 from seapost.database.doctor.compare import compare
-from seapost.database.doctor.manifest import FILE, write_manifest
-from seapost.database.doctor.snapshot import Snapshot, pin_output_settings, read_snapshot
+from seapost.database.doctor.manifest import FILE, MADE_AT_RUN_TIME, PREFIX
+from seapost.database.doctor.snapshot import (
+    ANY_PARTITION,
+    Json,
+    Objects,
+    Parts,
+    Snapshot,
+    pin_output_settings,
+    read_snapshot,
+)
 from seapost.database.installer import GuardLevel, migrate
 from seapost.database.installer.tree import packaged_tree, read_tree
+from seapost.model.errors import SeapostError
 from seapost.testing.databases import serve_databases
 from tests.kit.builders import BILLING, ROUTES, definition
 from tests.kit.database import DatabaseServer
@@ -112,6 +122,62 @@ def _scratch(server, level):
         yield database.dsn
     finally:
         server.drop(database)
+
+
+def write_manifest(
+    number: int,
+    snapshots: Mapping[GuardLevel, Snapshot],
+    rows: Mapping[str, int] | None = None,
+    restored: Mapping[str, Json] | None = None,
+) -> str:
+    """Serialize a manifest with one part per line, so that a diff shows what a change installs.
+
+    Raises:
+        SeapostError: strict lacks something that lean has, or the partitions of one table differ.
+    """
+    lean, strict = (_without_partitions(snapshots[level]) for level in (GuardLevel.LEAN, GuardLevel.STRICT))
+    more: Objects = {}
+    for name in lean.keys() | strict.keys():
+        ours, theirs = lean.get(name, {}), strict.get(name, {})
+        if gone := ours.keys() - theirs.keys():
+            raise SeapostError(f"Guard level strict lacks {name} {min(gone)}, and the manifest has no form for that.")
+        if changed := {part: properties for part, properties in theirs.items() if ours.get(part) != properties}:
+            more[name] = changed
+    sections = {"number": str(number), "rows": json.dumps(dict(rows or {}), sort_keys=True)}
+    if restored:
+        sections["restored"] = _block({name: json.dumps(value) for name, value in sorted(restored.items())})
+    return _block(sections | {"lean": _lines(lean), "strict": _lines(more)}) + "\n"
+
+
+def _without_partitions(snapshot: Snapshot) -> Objects:
+    table_of = {f"{PREFIX}{one.name}": table for table, found in snapshot.partitions.items() for one in found}
+    objects: Objects = {}
+    for name, parts in snapshot.objects.items():
+        table = table_of.get(name)
+        shown = _family(name) if table is None else f"{PREFIX}{table}{ANY_PARTITION}"
+        if objects.setdefault(shown, parts) != parts:
+            raise SeapostError(f"All of {shown} must be alike, and {name} differs.")
+    if "schema seapost" in objects and (absent := MADE_AT_RUN_TIME.keys() - objects.keys()):
+        raise SeapostError(f"The database has no example of {min(absent)}.")
+    return objects
+
+
+def _family(name: str) -> str:
+    return next((family for family, names in MADE_AT_RUN_TIME.items() if names.fullmatch(name)), name)
+
+
+def _lines(objects: Objects) -> str:
+    return _block({name: _block(_parts(parts)) for name, parts in sorted(objects.items())})
+
+
+def _parts(parts: Parts) -> dict[str, str]:
+    return {name: json.dumps(properties, sort_keys=True) for name, properties in sorted(parts.items())}
+
+
+def _block(values: Mapping[str, str]) -> str:
+    return (
+        "{\n" + ",\n".join(f"{json.dumps(name)}: {text}" for name, text in values.items()) + "\n}" if values else "{}"
+    )
 
 
 def main() -> None:

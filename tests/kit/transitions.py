@@ -12,7 +12,15 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from seapost.model.delivery import DeliveryStatus
+
+class DeliveryStatus(StrEnum):
+    """The state of a delivery; each value corresponds to one table (STO-08)."""
+
+    PENDING = "pending"
+    LEASED = "leased"
+    ACKNOWLEDGED = "acknowledged"
+    QUARANTINED = "quarantined"
+
 
 PENDING: Final = DeliveryStatus.PENDING
 LEASED: Final = DeliveryStatus.LEASED

@@ -8,8 +8,17 @@ from enum import IntEnum
 from itertools import pairwise, permutations
 from typing import Final, NamedTuple
 
-from seapost.model.delivery import DeliveryStatus
-from tests.kit.transitions import ACKNOWLEDGED, LEASED, PENDING, QUARANTINED, TABLE, Finish, Transition, TransitionTable
+from tests.kit.transitions import (
+    ACKNOWLEDGED,
+    LEASED,
+    PENDING,
+    QUARANTINED,
+    TABLE,
+    DeliveryStatus,
+    Finish,
+    Transition,
+    TransitionTable,
+)
 
 PLACE: Final = {PENDING: 1, LEASED: 2, ACKNOWLEDGED: 4, QUARANTINED: 8}
 STATUS: Final = {bit: status for status, bit in PLACE.items()}

@@ -7,7 +7,6 @@ from itertools import product
 
 import pytest
 
-from seapost.model.delivery import DeliveryStatus
 from tests.kit.transitions import (
     LEASED,
     NOTHING,
@@ -15,6 +14,7 @@ from tests.kit.transitions import (
     TABLE,
     TERMINAL,
     TRANSITIONS,
+    DeliveryStatus,
     Finish,
     Guard,
     Refusal,

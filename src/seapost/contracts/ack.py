@@ -57,15 +57,6 @@ def decode_ack(registry: ReceiptRegistry, document: bytes | str | dict[str, JSON
     )
 
 
-def build_ack(registry: ReceiptRegistry, receipt: Receipt) -> bytes:
-    """Return the canonical bytes of the acknowledgement for this receipt.
-
-    Raises:
-        UnknownContract: the receipt's type is not registered.
-    """
-    return ack_bytes(registry.of(receipt), receipt)
-
-
 def ack_bytes(kind: ReceiptType, receipt: Receipt) -> bytes:
     """The canonical bytes of the acknowledgement of a receipt of this type."""
     quad = receipt.quad()

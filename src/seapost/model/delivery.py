@@ -1,4 +1,4 @@
-"""Value types for deliveries: statuses, claims and fencing tokens (STO-19, STO-24)."""
+"""Value types for deliveries: claims and fencing tokens (STO-19, STO-24)."""
 
 from __future__ import annotations
 
@@ -6,20 +6,10 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from enum import StrEnum
 from typing import NamedTuple
 from uuid import UUID
 
 from seapost.model.delivery_set import Member
-
-
-class DeliveryStatus(StrEnum):
-    """The state of a delivery; each value corresponds to one table (STO-08)."""
-
-    PENDING = "pending"
-    LEASED = "leased"
-    ACKNOWLEDGED = "acknowledged"
-    QUARANTINED = "quarantined"
 
 
 class UnroutedRevision(NamedTuple):

@@ -100,12 +100,6 @@ def committed_at(connection: psycopg.Connection[Any]) -> datetime:
     return timestamp
 
 
-async def committed_at_async(connection: psycopg.AsyncConnection[Any]) -> datetime:
-    """The same as `committed_at`, on an async connection."""
-    [(timestamp,)] = await call_async(connection, _COMMITTED_AT)
-    return timestamp
-
-
 async def read(
     connection: psycopg.AsyncConnection[Any],
     *,

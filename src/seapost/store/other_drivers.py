@@ -91,5 +91,5 @@ async def receive_at(
 
 
 async def committed_at(connection: AsyncpgConnection) -> datetime:
-    """`store.inbox.committed_at_async` on an asyncpg connection."""
+    """`store.inbox.committed_at` on an asyncpg connection."""
     return await connection.fetchval(COMMITTED_AT)

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from seapost.contracts.ack import build_ack
+from seapost.contracts.ack import ack_bytes
 from seapost.contracts.identifiers import (
     EVENT_TYPE_PATTERN,
     NAME_PATTERN,
@@ -67,7 +67,7 @@ def test_templates_equal_the_contracts(name: str, destination: str, subject: Rec
     candidate = writer.candidate(subject)
     assert candidate == receipt.candidate_bytes()
     answer = writer.answer(subject, candidate=candidate, reference=reference, committed_at=moment)
-    assert answer == Acknowledged(receipt.canonical(), build_ack(DEFAULT_RECEIPTS, receipt))
+    assert answer == Acknowledged(receipt.canonical(), ack_bytes(DEFAULT_RECEIPTS.of(receipt), receipt))
 
 
 @pytest.mark.req("DLV-20")
@@ -82,4 +82,4 @@ def test_receipt_of_another_release_is_returned_as_it_was() -> None:
         reference=stored.consumer_receipt_ref,
         committed_at=moment,
     )
-    assert answer == Acknowledged(stored.canonical(), build_ack(DEFAULT_RECEIPTS, stored))
+    assert answer == Acknowledged(stored.canonical(), ack_bytes(DEFAULT_RECEIPTS.of(stored), stored))
