@@ -11,7 +11,9 @@ import sys
 import tempfile
 import time
 from collections import Counter
+from collections.abc import Mapping
 from contextlib import ExitStack, suppress
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
@@ -27,11 +29,20 @@ from benchmarks.handlers.workloads import Workload
 from benchmarks.server import fresh_database, measured_server
 from seapost.telemetry import logging
 
-GOAL_FACTOR: Final = 3.5
+JOBS: Final = 240
 LIVE: Final = {
     SEAPOST: "select count(*) from seapost.live_dispatchers",
     PROCRASTINATE: "select count(*) from procrastinate_workers",
 }
+
+
+@dataclass(frozen=True, slots=True)
+class Burst:
+    """One system's times on one worker and on four, and how many jobs each of the four ran."""
+
+    one_seconds: float
+    four_seconds: float
+    shares: list[int]
 
 
 def measure(server: str, system: str, processes: int, jobs: int) -> tuple[float, list[int]]:
@@ -67,22 +78,39 @@ def measure(server: str, system: str, processes: int, jobs: int) -> tuple[float,
         return seconds, [ran[process_id] for process_id in workers.process_ids]
 
 
+def compare(server: str, jobs: int) -> tuple[dict[str, Burst], str]:
+    """The figures by system, and why a system is absent, if one is."""
+    found: dict[str, Burst] = {}
+    absent = ""
+    for system in (entrants.SEAPOST, entrants.PROCRASTINATE):
+        if reason := system.missing():
+            absent = f"{system.name} was not run: {reason}"
+            continue
+        (one, _), (four, shares) = (measure(server, system.name, processes, jobs) for processes in (1, 4))
+        found[system.name] = Burst(one, four, shares)
+    return found, absent
+
+
+def figures(bursts: Mapping[str, Burst]) -> str:
+    """A table with one row for each system."""
+    rows = [
+        (name, f"{one:.1f} s", f"{four:.1f} s", f"{one / four:.2f} ×", ", ".join(map(str, burst.shares)))
+        for name, burst in bursts.items()
+        for one, four in [(burst.one_seconds, burst.four_seconds)]
+    ]
+    return table(("system", "one worker", "four workers", "speed-up", "jobs of each"), rows)
+
+
 def main() -> None:
     """Measure and print."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.burst")
-    _ = parser.add_argument("--jobs", type=int, default=240, help="the size of the burst (default 240)")
+    _ = parser.add_argument("--jobs", type=int, default=JOBS, help=f"the size of the burst (default {JOBS})")
     if (jobs := parser.parse_args().jobs) < 1:
         parser.error("--jobs must be at least 1")
     logging.configure("error")
-    rows: list[tuple[str, ...]] = []
     with measured_server(os.environ.get("BENCH_DSN")) as server:
-        for system in (entrants.SEAPOST, entrants.PROCRASTINATE):
-            if reason := system.missing():
-                print(f"{system.name} was not run: {reason}")
-                continue
-            (one, _), (four, shares) = (measure(server, system.name, processes, jobs) for processes in (1, 4))
-            rows.append((system.name, f"{one:.1f} s", f"{four:.1f} s", f"{one / four:.2f}", str(shares)[1:-1]))
-    print(table(("system", "one worker", "four workers", f"speed-up (goal {GOAL_FACTOR})", "jobs of each"), rows))
+        found, absent = compare(server, jobs)
+    print(f"{figures(found)}\n{absent}".rstrip())
 
 
 if __name__ == "__main__":

@@ -12,6 +12,7 @@ from benchmarks.handlers.workloads import LONE, STORAGE
 from benchmarks.results import ORBIT_SNAPSHOT, SEAPOST_SNAPSHOT, Results
 
 STORED_BYTES_MAX: Final = 1_700
+BURST_FACTOR_MIN: Final = 3.5
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +64,15 @@ def goals_table(results: Results) -> str:
         quantity(stored, "B"),
         "not measured" if stored is None else _verdict(stored, STORED_BYTES_MAX, is_ceiling=True),
     )
-    return table(("goal", "target", "measured", "result"), [*(goal.row(results) for goal in GOALS), storage])
+    found = results.bursts.get(SEAPOST.name)
+    factor = found.one_seconds / found.four_seconds if found else None
+    burst = (
+        "Burst of slow jobs, four workers against one",
+        f"≥ {BURST_FACTOR_MIN:g} ×",
+        quantity(factor, "×"),
+        "not measured" if factor is None else _verdict(factor, BURST_FACTOR_MIN, is_ceiling=False),
+    )
+    return table(("goal", "target", "measured", "result"), [*(goal.row(results) for goal in GOALS), burst, storage])
 
 
 def _verdict(measured: float, limit: float, *, is_ceiling: bool) -> str:

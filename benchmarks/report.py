@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from statistics import median
 from typing import Final
 
+from benchmarks import burst
 from benchmarks.counters import COUNTERS
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, DRAIN_TWO, LATENCY, PGQUEUER, PROCRASTINATE
 from benchmarks.formatting import UNCONVERGED, paired, quantity, rough, table
@@ -40,7 +41,12 @@ HANDLERS: Final = (
     "handler), holds no connection while it waits, and by default does not retry a failed job; Seapost does. "
     "PgQueuer commits each row. Seapost shares a commit among up to 256 events, except in `commit-each` and "
     "`django`. The latter runs `manage.py seapost_worker` beside Procrastinate's Django integration, at a concurrency "
-    f"of {PROCRASTINATE_CONCURRENCY}."
+    f"of {PROCRASTINATE_CONCURRENCY}. `no-op` differs from the empty drain above: here the worker is a process of "
+    "its own that keeps running, and there it is embedded and starts for each turn."
+)
+BURST: Final = (
+    "One transaction appends a burst of jobs that each take a second. Every worker runs four jobs at a time. Each time "
+    "is from one run, from the commit until the queue is empty."
 )
 DECAY: Final = (
     "Each case takes turns with a new database. These ratios compare total times, so that stalls count. Seapost's "
@@ -67,6 +73,9 @@ def page(results: Results) -> str:
         "## Handlers",
         HANDLERS,
         handlers_table(results.handlers),
+        "## More workers",
+        BURST,
+        burst.figures(results.bursts),
         "## Storage and memory",
         sizes_table(results.sizes),
         "## Large tables and old snapshots",

@@ -8,6 +8,7 @@ from typing import Final
 
 from pydantic import TypeAdapter, ValidationError
 
+from benchmarks.burst import Burst
 from benchmarks.components import Costs
 from benchmarks.contest import Contest
 from benchmarks.rounds import Rounds
@@ -27,6 +28,7 @@ class Results:
     Attributes:
         pending: the sections that have not run yet.
         handlers: by baseline workload.
+        bursts: by system.
         sizes: by workload, bytes stored per event or peak memory in MiB.
         components: by scenario, what a delivery costs each component.
         counters: as the gate measures them.
@@ -39,6 +41,7 @@ class Results:
     pending: list[str] = field(default_factory=list[str])
     systems: Contest = field(default_factory=Contest)
     handlers: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
+    bursts: dict[str, Burst] = field(default_factory=dict[str, Burst])
     decay: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
     orbit: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
     orbit_latency: LatencyFigures | None = None

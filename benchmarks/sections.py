@@ -7,7 +7,7 @@ from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from typing import Final
 
-from benchmarks import components, contest, counters, decay, machine
+from benchmarks import burst, components, contest, counters, decay, machine
 from benchmarks.entrants import ENTRANTS
 from benchmarks.handlers import measure
 from benchmarks.handlers.workloads import COMPARED, MEMORY, STORAGE
@@ -38,6 +38,14 @@ def _handlers(settings: Settings, results: Results, say: Say) -> None:
     results.handlers = {}
     with _server(settings, results) as dsn:
         results.handlers = measure.compare(settings, dsn, COMPARED, say)
+
+
+def _burst(settings: Settings, results: Results, _: Say) -> None:
+    results.bursts = {}
+    with _server(settings, results) as dsn:
+        results.bursts, absent = burst.compare(dsn, settings.scaled(burst.JOBS, 4))
+    if absent:
+        results.failures["burst"] = absent
 
 
 def _orbit(settings: Settings, results: Results, say: Say) -> None:
@@ -82,6 +90,7 @@ SECTIONS: Final[dict[str, Section]] = {
     "systems": _systems,
     "orbit": _orbit,
     "handlers": _handlers,
+    "burst": _burst,
     "snapshot": _decay(SEAPOST_SNAPSHOT, decay.old_snapshot),
     "orbit-snapshot": _decay(ORBIT_SNAPSHOT, compared.old_snapshot),
     "sizes": _sizes,

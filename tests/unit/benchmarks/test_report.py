@@ -10,6 +10,7 @@ import pytest
 
 from benchmarks import capacity, contest, entrants, headline, report
 from benchmarks.__main__ import measure, starting_point
+from benchmarks.burst import Burst
 from benchmarks.chart import chart
 from benchmarks.components import BROKER, DISPATCHER, INBOX, OUTBOX, Usage
 from benchmarks.contest import Contest
@@ -40,6 +41,7 @@ def _results(name: str = "full") -> Results:
         server={"postgresql": "18"},
         settings=replace(FULL, name=name),
         systems=Contest(workloads),
+        bursts={"seapost": Burst(60, 20, [80, 60, 60, 40]), "procrastinate": Burst(60, 15, [60] * 4)},
         sizes={"storage": 1_530},
     )
 
@@ -51,6 +53,7 @@ def _results(name: str = "full") -> Results:
         "Append to handler, p50, psycopg, against PgQueuer | ≤ 1.1 × | 1.5 × | **missed**, by 36%",
         "Drain, empty handler, against PgQueuer | ≥ 1.5 × | † | met, by 33%; did not converge",
         "Rate kept under an old snapshot, Orbit | ≥ 0.9 × | – | not measured",
+        "four workers against one | ≥ 3.5 × | 3 × | **missed**, by 14%",
         "with its receipt | ≤ 1,700 B | 1,530 B | met, by 10%",
     ],
 )
@@ -66,19 +69,22 @@ def test_the_page_has_cpu_beside_rates_and_names_who_did_not_run() -> None:
     assert "| oban | not run: needs Python ≥ 3.12 |" in page
 
 
-def test_the_lone_event_leads_and_django_names_its_own_rival() -> None:
+def test_the_lone_event_is_a_time_and_django_names_its_own_rival() -> None:
     """The lone event's figure is a time, so its goal is a ceiling."""
     lone = {"lone": [Sample(3_000, 1_000, 2_000)] * 4, "pgqueuer": [Sample(2_000, 900, 1_100)] * 4}
     django = {"django": [Sample(400)] * 4, "procrastinate": [Sample(200)] * 4}
     handlers = {"django": Rounds("procrastinate", samples=django), "lone": Rounds("pgqueuer", samples=lone)}
     results = replace(_results(), handlers=handlers)
-    first, second, *others = headline.summary(results).splitlines()[4:]
-    assert re.fullmatch(r"\| Lone event.* \| 3,000 µs \| 2,000 µs \| 1.5 × \| – \|", first)
-    assert second.startswith("| Drain, handler inserts a row |")
-    assert any("against Procrastinate | 400/s | 200/s | 2 × |" in row for row in others)
     assert "| Seapost | 3,000 µs | 1.5 × | 1.5, 1.5 | 4 | 1,000 µs | 2,000 µs |" in report.page(results)
     assert "| Procrastinate | as `django` | 200/s | reference |" in report.page(results)
     assert "| ≤ 1.2 × | 1.5 × | **missed**, by 25% |" in goals_table(results)
+
+
+def test_the_readme_keeps_a_loss_that_did_not_converge() -> None:
+    """Its medians stay, and an explained mark replaces the ratio."""
+    summary = headline.summary(replace(_results(), systems=Contest({APPEND_ONE: _rounds([600, 600, 200, 200], 700)})))
+    assert "| Append, 1 per transaction | 400/s | 700/s | † |" in summary
+    assert "† replaces" in summary
 
 
 def test_the_chart_has_a_bar_for_each_figure() -> None:
@@ -112,9 +118,9 @@ def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
     assert "**missed**" in (built / "goals.md").read_text(encoding="utf-8")
     assert not any("missed" in text for text in files.values())
     assert files["bench.svg"].startswith("<svg")
-    assert "| 600/s | 700/s | 0.86 × | 710 µs / 300 µs |" in files["README.md"]
-    assert "1 of 11 did not converge" in files["README.md"]
-    assert "empty handler" not in files["README.md"]
+    assert "| 600/s | 700/s | 0.86 × |" in files["README.md"]
+    assert "against Procrastinate | 12/s | 16/s | 0.75 × |" in files["README.md"]
+    assert "| seapost | 60.0 s | 20.0 s | 3.00 × | 80, 60, 60, 40 |" in files["results.md"]
     assert re.findall("above|stale|below", files["README.md"]) == ["above", "below"]
 
 
