@@ -11,6 +11,7 @@ theme:
   features:
     - content.code.copy
     - navigation.indexes
+    - navigation.sections
     - navigation.tabs
     - navigation.footer
     - navigation.top
@@ -69,70 +70,57 @@ not_in_nav: |
   /spec/subscriptions.md
 
 nav:
-  - Home: index.md
-  - Basics:
-      - basics/define.md
-      - basics/append.md
-      - basics/handle.md
-      - basics/retry.md
-      - basics/test.md
-      - basics/deploy.md
-  - guides/fastapi.md
-  - guides/flask.md
-  - guides/sqlalchemy.md
-  - guides/django.md
-  - guides/slow-work.md
-  - guides/scheduling.md
-  - guides/tenants.md
-  - From a job queue: guides/from-a-job-queue.md
-  - Advanced:
-      - Guides:
-          - guides/append.md
-          - guides/consumers.md
-          - guides/testing.md
-          - guides/routing.md
-          - guides/runtime.md
-          - guides/ordering.md
-          - guides/webhooks.md
-          - guides/streams.md
-          - guides/nats.md
-          - guides/projections.md
-          - guides/migrate-an-outbox.md
-          - guides/extending.md
+  - Start:
+      - index.md
+      - Basics:
+          - basics/define.md
+          - basics/append.md
+          - basics/handle.md
+          - basics/retry.md
+          - basics/test.md
+          - basics/deploy.md
+      - Your project:
+          - guides/django.md
+          - guides/fastapi.md
+          - guides/flask.md
+          - guides/from-a-job-queue.md
       - Tutorials:
           - tutorials/first-delivery.md
           - tutorials/two-services.md
           - tutorials/first-consumer-over-http.md
           - tutorials/first-projection.md
           - tutorials/bill-llm-usage.md
-      - Operations:
-          - operations/production.md
-          - operations/postgresql.md
-          - operations/console.md
-          - operations/diagnosis.md
-          - operations/monitoring.md
-          - operations/redelivery.md
-          - operations/upgrades.md
-          - operations/backup.md
-          - operations/retention.md
-      - Concepts:
-          - concepts/lifecycle.md
-          - concepts/guarantees.md
-          - concepts/security.md
-      - Benchmarks:
-          - benchmarks/results.md
-          - benchmarks/scaling.md
-          - benchmarks/method.md
-      - Verification: verification/testing.md
-      - Design:
-          - decisions/index.md
-          - spec/delivery.md
-          - spec/projections.md
-          - spec/orbit.md
-          - spec/oceanway.md
-          - spec/verification.md
-          - spec/field-cases.md
-          - spec/by-design.md
+  - Guides:
+      - Background jobs:
+          - guides/slow-work.md
+          - guides/scheduling.md
+          - guides/tenants.md
+          - guides/ordering.md
+      - In your application:
+          - guides/append.md
+          - guides/consumers.md
+          - guides/testing.md
+          - guides/sqlalchemy.md
+          - guides/routing.md
+          - guides/runtime.md
+      - Between services:
+          - guides/webhooks.md
+          - guides/streams.md
+          - guides/nats.md
+      - Advanced:
+          - guides/projections.md
+          - guides/migrate-an-outbox.md
+          - guides/extending.md
+  - Operations:
+      - operations/production.md
+      - operations/postgresql.md
+      - operations/console.md
+      - operations/diagnosis.md
+      - operations/monitoring.md
+      - operations/redelivery.md
+      - operations/upgrades.md
+      - operations/backup.md
+      - operations/retention.md
   - Reference:
       - Python API: reference/python.md
       - reference/events.md
@@ -144,6 +132,26 @@ nav:
       - Errors: reference/errors.md
       - Metrics and logs: reference/metrics.md
       - reference/glossary.md
+  - Design:
+      - Concepts:
+          - concepts/lifecycle.md
+          - concepts/guarantees.md
+          - concepts/security.md
+      - Evidence:
+          - benchmarks/results.md
+          - benchmarks/scaling.md
+          - benchmarks/method.md
+          - Verification: verification/testing.md
+      - Internals:
+          - spec/delivery.md
+          - spec/projections.md
+          - spec/orbit.md
+          - spec/oceanway.md
+          - spec/verification.md
+          - spec/field-cases.md
+          - spec/by-design.md
+      - Decisions:
+          - decisions/index.md
   - Orbit:
       - Overview and tutorial: orbit/overview.md
       - orbit/sdk.md

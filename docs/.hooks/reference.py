@@ -174,6 +174,12 @@ def _settings() -> Iterator[str]:
         "and `<NAME>` is the destination in upper case, with `_` for punctuation. Keywords such as `info` may be in "
         "any case. An empty variable for a number, boolean or keyword counts as unset."
     )
+    yield from ("", "## For a single service", "", "A service with one database rarely needs more than these ten.", "")
+    by_name = {_dotted(field): field for field in known_fields()}
+    yield from _table(
+        ("Setting", "Default", "Set it to"),
+        [(f"`{name}`", _default(by_name[name]), text) for name, text in DESCRIPTIONS["first"].items()],
+    )
     sections: dict[str, list[SettingField]] = {}
     for field in known_fields():
         sections.setdefault(field.place[0], []).append(field)
@@ -183,16 +189,28 @@ def _settings() -> Iterator[str]:
         yield ""
         yield DESCRIPTIONS["sections"][section]
         yield ""
-        yield from _table(("Setting", "Type", "Default", "Meaning", "Variable"), [_setting(field) for field in fields])
+        yield from _table(
+            ("Setting and variable", "Default", "Type and meaning"), [_setting(one) for one in fields]
+        )
+
+
+def _dotted(field: SettingField) -> str:
+    return ".".join("NAME" if part == MANY else part for part in field.place)
+
+
+def _default(field: SettingField) -> str:
+    return "unset" if not field.default or _dotted(field) in DESCRIPTIONS["unset"] else f"`{field.default}`"
 
 
 def _setting(field: SettingField) -> tuple[str, ...]:
-    default = "" if field.default is None else f"`{field.default or ' '}`"
     meaning = field.description[:1].upper() + field.description[1:]
     meaning = meaning.replace("None is", "the default is").replace("None:", "if omitted:")
     if meaning and not meaning.endswith("."):
         meaning += "."
-    return (f"`{field.place[-1]}`", field.kind, default, meaning, f"`{field.variable}`")
+    if note := DESCRIPTIONS["unset"].get(_dotted(field)):
+        meaning += " " + note.format(field.default)
+    name = f"`{field.place[-1]}`<br><small>`{field.variable}`</small>"
+    return (name, _default(field), f"*{field.kind[0].upper()}{field.kind[1:]}.* {meaning}")
 
 
 # Errors -------------------------------------------------------------------------------------------------

@@ -70,6 +70,14 @@ def test_the_pages_name_everything(reference: ModuleType) -> None:
         assert f"### {view.expected_name}\n" in pages["sql-functions.md"]
 
 
+def test_a_default_that_differs_from_its_value_is_unset(reference):
+    """A reader who copies the listed defaults into a file changes nothing."""
+    page = reference.pages()["settings.md"]
+    for variable in ("<NAME>_LANES", "<NAME>_RETRY_AFTER_MAX_SECONDS", "CONSUMER_LOCK_TIMEOUT_SECONDS"):
+        assert f"{variable}`</small> | unset |" in page
+    assert "DISPATCHER_LOCK_TIMEOUT_SECONDS`</small> | `5` |" in page
+
+
 def test_the_python_reference_has_signatures_and_docstrings(reference):
     """Every exported name has an entry; keyword-only arguments, defaults, methods and sections are rendered."""
     page = reference.pages()["python.md"]
