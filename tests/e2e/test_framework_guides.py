@@ -14,6 +14,7 @@ import threading
 from dataclasses import dataclass
 from pathlib import Path
 
+import django
 import httpx
 import pytest
 
@@ -53,6 +54,34 @@ for name in ("ada", "unknown"):
     assert Client().post("/sign-up", {"username": name, "email": f"{name}@example.com"}).status_code == 201
 """,
     "accounts/__init__.py": "",
+    "accounts/models.py": """
+from django.db import models
+class Account(models.Model):
+    user_id, cents = models.IntegerField(primary_key=True), models.IntegerField()
+""",
+    "accounts/views.py": """
+from django.contrib.auth.models import User
+from django.db.transaction import atomic
+from django.http import HttpResponse
+@atomic
+def sign_up(request):
+    start(User.objects.create(**request.POST.dict()))
+    return HttpResponse(status=201)
+""",
+}
+DJANGO_WORK = {
+    "events": """
+from accounts.inbox import SignedUp, append
+def start(user):
+    append(SignedUp(user_id=user.pk))
+""",
+    "tasks": """
+from accounts.tasks import Account, add_credit, send_welcome
+def start(user):
+    Account.objects.create(user_id=user.pk, cents=0)
+    add_credit.enqueue(user.pk, 500)
+    send_welcome.enqueue(user.pk)
+""",
 }
 FASTAPI_PROJECT = {
     "app/__init__.py": "",
@@ -213,23 +242,24 @@ def _repair(project, seapost, smtp, database):
     eventually(lambda: smtp.accepted == ["ada", "unknown"], what="the redelivered mail")
 
 
-def test_the_django_page_sends_and_tests_a_mail(tmp_path, empty_database, smtp):
-    """Its tests pass, its worker retries a deferred mail, and its commands redeliver a refused one."""
+@pytest.mark.parametrize("way", ["events", "tasks"] if django.VERSION >= (6, 0) else ["events"])
+def test_the_django_page_sends_and_tests_a_mail(tmp_path, empty_database, smtp, way):
+    """Its test passes, and its worker retries refused mails and gives each user one credit."""
     project = _project("django", tmp_path, smtp, DSN=empty_database.dsn, DJANGO_SETTINGS_MODULE="settings")
-    project.add(DJANGO_PROJECT)
-    project.add(project.blocks())
-    assert "Ran 3 tests" in project.run("python manage.py test accounts")
+    for files in (DJANGO_PROJECT, project.blocks(), project.blocks("continued")):
+        project.add(files)
+    project.add({"accounts/views.py": DJANGO_WORK[way], "settings.py": "del TASKS\n" if way == "events" else ""})
+    assert "Ran 1 test" in project.python("manage.py", "test", "accounts")
 
-    project.add(project.blocks("continued") | {"accounts/outbox.py": 'application.route(SignedUp, "groups")\n'})
-    project.run("python manage.py migrate")
+    project.run("python manage.py migrate", "--run-syncdb")
     project.python("sign_up.py")
-    assert "No dispatcher is running" in project.run("python manage.py seapost status")
+    assert "No dispatcher is running" in project.python("manage.py", "seapost", "status")
+    connection, cents = empty_database.connect(autocommit=True), "select cents from accounts_account"
     with project.start("manage.py", "seapost_worker") as worker:
-        _repair(project, "python manage.py seapost", smtp, empty_database)
-        project.run("python manage.py seapost status")
+        eventually(lambda: sorted(smtp.accepted) == ["ada", "unknown"], what="both mails")
+        eventually(lambda: connection.execute(cents).fetchall() == [(500,), (500,)], what="both credits")
         worker.signal(signal.SIGTERM)
         assert worker.finish().code == 0
-    assert empty_database.connect().execute("select count(*) from auth_user_groups").fetchone() == (2,)
 
 
 @pytest.fixture
