@@ -2,7 +2,8 @@
 
 # Functions that run with their caller's rights; the calling function has the rights already.
 INVOKER_FUNCTIONS = {
-    "schedule_advance",
+    *(f"schedule_{name}" for name in ("admit", "advance", "is_held", "next", "release")),
+    "stream_addressees",
     *(f"incarnation_{name}" for name in ("gaps", "identity", "record")),
     "guard_is_expiring",
     "retention_expiry",

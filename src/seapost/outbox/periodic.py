@@ -112,12 +112,20 @@ class Schedule:
     async def append(self, connection: Connection, stored: store.Stored, event: Event) -> None:
         """Append the tick that is due, unless another process has. The connection must be in autocommit mode."""
         tick, following = self.due(stored)
-        rules = {"overlap": bool(self.overlap), "replaces": not self.overlap and self.missed == "latest"}
+        overlap, replaces = bool(self.overlap), not self.overlap and self.missed == "latest"
 
         async def send(event_id: UUID) -> None:
             envelope, generated = self._prepare(event, tick, event_id, stored if self.missed == "all" else None)
             times = {"due_at": stored.next_at, "tick_at": tick, "next_at": following}
-            _ = await store.tick(connection, self.identity, **times, envelope=envelope, generated=generated, **rules)
+            _ = await store.tick(
+                connection,
+                self.identity,
+                **times,
+                envelope=envelope,
+                generated=generated,
+                overlap=overlap,
+                replaces=replaces,
+            )
 
         try:
             await send(_event_id(stored.seed, tick))
