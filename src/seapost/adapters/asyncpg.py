@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, Iterable, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Protocol, Unpack
@@ -22,7 +22,7 @@ from seapost.database.durability import confirmed_commit
 from seapost.database.statement_monitor import Scope
 from seapost.inbox.drivers import AsyncTransactions, Known
 from seapost.inbox.failures import TransactionLost
-from seapost.inbox.link import Link
+from seapost.inbox.link import Link, begun
 from seapost.model.errors import AppendOutsideTransaction
 from seapost.outbox import route_check
 from seapost.outbox.append import EventOptions, Key, Revision, batches_of, prepare
@@ -193,7 +193,8 @@ class AsyncpgTransactions(AsyncTransactions):
 
             try:
                 with confirmed_commit(connection):
-                    async with connection.transaction():
+                    async with AsyncExitStack() as stack:
+                        await begun(connection, stack.enter_async_context(connection.transaction()))
                         connection.add_query_logger(observe)
                         try:
                             yield AsyncpgTransaction(connection, link)

@@ -24,6 +24,7 @@ from seapost.inbox.failures import TransactionLost
 from seapost.store.handler_transaction import AnyConnection
 
 CANCEL_SECONDS: Final = 1.0
+OWN_STATEMENT_SECONDS: Final = 20.0
 
 _SET_ISOLATION: Final[dict[IsolationLevel | None, LiteralString]] = {
     IsolationLevel.REPEATABLE_READ: "set transaction isolation level repeatable read",
@@ -108,6 +109,18 @@ class Link:
         """
         if self.closing is not None:
             await asyncio.wait([self.closing])
+
+
+async def begun(connection: Any, begin: Awaitable[object]) -> None:  # noqa: ANN401 - asyncpg's
+    """Await asyncpg's BEGIN, which precedes the link. Its pool would wait indefinitely for a silent connection."""
+    timer = asyncio.get_running_loop().call_later(OWN_STATEMENT_SECONDS, connection.terminate)
+    try:
+        await begin
+    except asyncio.CancelledError:
+        connection.terminate()
+        raise
+    finally:
+        timer.cancel()
 
 
 async def _disconnect(connection: Connection[Any] | AsyncConnection[Any]) -> None:
