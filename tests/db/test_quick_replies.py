@@ -2,6 +2,8 @@
 
 import asyncio
 import errno
+import os
+import select
 from pathlib import Path
 
 import psycopg
@@ -107,6 +109,25 @@ def test_a_statement_ends_when_its_connection_is_closed(on_pool):
             await connection.close()
             with pytest.raises(psycopg.OperationalError):
                 await running
+
+    on_pool(use)
+
+
+def test_a_statement_ends_when_the_server_says_why_and_resets_the_connection(on_pool, database):
+    """A restart does so to a statement that it has not read. It takes two reads, and uvloop reports a reset once."""
+
+    async def use(pool):
+        def reset():
+            os.write(connection.fileno(), b"S")  # unread input turns the server's close into a reset
+            with database.connect(autocommit=True) as admin:
+                admin.execute("select pg_terminate_backend(%s)", (connection.info.backend_pid,))
+            (poller := select.poll()).register(connection.fileno(), select.POLLHUP)
+            poller.poll(10_000)
+
+        async with pool.connection() as connection, asyncio.timeout(20):
+            connection.add_notice_handler(lambda _notice: asyncio.get_running_loop().call_soon(reset))
+            with pytest.raises(psycopg.OperationalError):
+                await connection.execute(SLEEP)
 
     on_pool(use)
 

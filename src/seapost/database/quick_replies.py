@@ -45,9 +45,10 @@ class _Reader:
             self.waiter.set_result(None)
 
     def _readable(self) -> None:
-        if not self._poller.poll(0):  # the input was read after the loop had looked
+        if not (events := self._poller.poll(0)):  # the input was read after the loop had looked
             return
-        if self.waiter is None:  # the loop would report unread input at every turn
+        # The loop would report unread input at every turn, and uvloop stops watching a socket that was reset.
+        if self.waiter is None or events[0][1] != select.POLLIN:
             self.close()
         elif not self.waiter.done():
             self.waiter.set_result(None)
