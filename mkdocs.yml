@@ -144,6 +144,7 @@ nav:
           - Verification: verification/testing.md
       - Internals:
           - spec/delivery.md
+          - spec/streams.md
           - spec/projections.md
           - spec/orbit.md
           - spec/oceanway.md
