@@ -17,7 +17,8 @@ async def test_the_event_runs_on_a_new_connection(database, kind, monkeypatch):
     with Proxy.before_database(database.dsn) as proxy:
         async with rig_of(kind, database, proxy.dsn(database.dsn)) as rig, rig.started():
             assert await rig.deliver([rig.claim()]) == ["applied"]
-            monkeypatch.setattr("seapost.inbox.scheduling.running.OWN_STATEMENT_SECONDS", 1.0)
+            for module in ("link", "scheduling.running"):
+                monkeypatch.setattr(f"seapost.inbox.{module}.OWN_STATEMENT_SECONDS", 2.0)
             proxy.vanish()
             proxy.forget()
             claims = [rig.claim()]

@@ -37,7 +37,7 @@ from seapost.contracts.envelope import PreparedEvent
 from seapost.contracts.events import Event
 from seapost.inbox.drivers import CONCURRENCY, AsyncTransactions, Known, Transactions
 from seapost.inbox.handler import is_async
-from seapost.inbox.link import Link
+from seapost.inbox.link import Link, begun
 from seapost.model.errors import InvalidSetting
 from seapost.outbox.append import EventOptions, Key, Revision, batches_of, prepare
 from seapost.outbox.cancel import Cancellation, Replacement, ReplaceOptions, cancellation_of
@@ -365,7 +365,9 @@ class AsyncSessionTransactions(AsyncTransactions):
             connection = await session.connection()
             if connection.dialect.driver == "asyncpg":
                 # SQLAlchemy sends BEGIN with its own first statement, and ours do not go through SQLAlchemy.
-                _ = await connection.execute(_COMMITTED_AT)
+                await begun(
+                    (await connection.get_raw_connection()).driver_connection, connection.execute(_COMMITTED_AT)
+                )
             with watched(session.sync_session, cast("Connection", connection.sync_connection)) as watch:
                 yield AsyncSessionTransaction(session, watch.link, watch)
             with watch.committing():

@@ -13,6 +13,7 @@ from time import monotonic
 from typing import Final
 
 from seapost.inbox.failures import HandlerFailed, HandlerTimedOut, StateChanged, is_lock_conflict, is_refusal
+from seapost.inbox.link import OWN_STATEMENT_SECONDS
 from seapost.inbox.scheduling.answers import Answers
 from seapost.inbox.scheduling.backlog import Call, Pending
 from seapost.inbox.scheduling.pacing import CHANGED_PARAMETER, STALLED, UNSHARED_EVENTS_AFTER_ROLLBACK, BatchPace, Pace
@@ -23,7 +24,6 @@ from seapost.telemetry import metrics
 
 STALL_SECONDS: Final = 2.0
 BATCH_STALL_SECONDS: Final = 10.0
-OWN_STATEMENT_SECONDS: Final = 20.0
 
 
 @dataclass(slots=True, eq=False)
