@@ -99,7 +99,8 @@ async def measure(dsn: str, count: int) -> None:
 
 if __name__ == "__main__":
     logging.disable(logging.WARNING)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     for size in map(int, sys.argv[1:] or (200, 1000)):
         with tempfile.TemporaryDirectory() as folder:
             Path(folder).chmod(0o755)

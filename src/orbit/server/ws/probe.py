@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Generator, Sequence
 from contextlib import contextmanager
 from typing import Final, Generic, TypeVar
 
+from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.server.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -46,6 +47,8 @@ class Probe(Generic[KeyT]):
         except Exception as error:  # noqa: BLE001 - all are woken, so each connection meets the failure itself
             if not isinstance(error, OrbitError):
                 _log.error(LogEvent.SESSION_FAILED, exc_info=error)
+            elif error.code is ErrorCode.SERVICE_BUSY:  # but their queries would prolong an overload
+                keys.clear()
         for wake, key in asked.items():
             if key in keys:
                 wake()
