@@ -81,7 +81,7 @@ def _say(lines: list[str], verbosity: int, stdout: TextIO | None) -> None:
 
 def _apply_routes() -> list[str]:
     with command_errors():
-        settings = project.settings()
-        apply = runtime.apply_routes if project.is_testing() else deploy_routes
-        plans = [apply(one, settings=settings) for one in project.discover().applications]
+        settings, found, keep = project.settings(), project.discover(), not project.is_testing()
+        local = {inbox.destination for inbox in found.inboxes}
+        plans = [deploy_routes(one, settings, keep_in_use=keep, local=local) for one in found.applications]
     return [line for plan in plans for line in route_changes(plan)]

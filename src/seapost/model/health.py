@@ -29,7 +29,7 @@ DiagnosisCode = Literal[
 
 HANDLERS_IDLE: Final = (
     "Handlers that sit idle in their transactions hold the consumer's connections; "
-    "move calls to other services into `prepare=`"
+    "move calls to other services into `prepare=` or an effect"
 )
 
 

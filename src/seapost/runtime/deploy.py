@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Container, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 
 import psycopg
@@ -64,15 +65,28 @@ def apply_after_migration(application: Application, dsn: str, lock_timeout_secon
     return deploy_routes(application, migrator_settings(dsn, lock_timeout_seconds), readers_of(None))
 
 
-def deploy_routes(application: Application, settings: Settings, readers: Readers | None = None) -> RoutePlan:
-    """Like `apply_routes`, for a step that runs beside another release: it keeps what running processes need."""
-    applying = _apply(application, settings, None, readers or readers_of(settings), keep_in_use=True)
+def deploy_routes(
+    application: Application,
+    settings: Settings,
+    readers: Readers | None = None,
+    *,
+    keep_in_use: bool = True,
+    local: Container[str] = (),
+) -> RoutePlan:
+    """Like `apply_routes`, but keeps what running processes need. `local` names the project's own inboxes."""
+    applying = _apply(application, settings, None, readers or readers_of(settings), local, keep_in_use=keep_in_use)
     with ThreadPoolExecutor(1) as thread:
         return thread.submit(asyncio.run, applying).result()
 
 
 async def _apply(
-    application: Application, settings: Settings, actor: str | None, readers: Readers, *, keep_in_use: bool
+    application: Application,
+    settings: Settings,
+    actor: str | None,
+    readers: Readers,
+    local: Container[str] = (),
+    *,
+    keep_in_use: bool,
 ) -> RoutePlan:
     source, actor = f"{application.name}, seapost {release()}", actor_name(actor)
 
@@ -104,7 +118,7 @@ async def _apply(
         _log.warning(LogEvent.ROUTE_REMOVED, event_type=route.event_type, destination=route.destination)
     for change in plan.breaking:
         _log.warning(LogEvent.BREAKING_CHANGE, event_type=change.event_type, pointer=change.pointer)
-    for warning in plan.warnings:
+    for warning in replace(plan, kept=tuple(one for one in plan.kept if one.destination not in local)).warnings:
         _log.warning(LogEvent.ROUTES_MAY_STALL, reason=warning)
     return plan
 
