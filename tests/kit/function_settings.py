@@ -127,6 +127,7 @@ INVOKER_FUNCTIONS = {
     "ordering_advance",
     "ordering_enqueue",
     "ordering_followers",
+    "ordering_key_of",
     "ordering_release",
     "ordering_retried",
     "outbox_assign_revisions",
