@@ -40,6 +40,7 @@ NEWEST := build/newest
 NEWEST_PYTHON ?= python3.14
 NEWEST_LOCK := $(if $(UNLOCKED),build/unlocked.txt,requirements/newest.txt)
 NEWEST_TESTS := tests/newest tests/django_tasks tests/e2e/test_django_test_case.py \
+	tests/e2e/test_framework_guides.py::test_the_django_page_sends_and_tests_a_mail \
 	tests/e2e/test_django_app.py::test_migrate_installs_and_upgrades_and_the_worker_delivers \
 	$(addprefix tests/conformance/test_,django.py django_connections.py django_databases.py sqlalchemy.py uncommitted.py) \
 	tests/db/test_quick_replies.py tests/db/test_spans.py tests/orbit/e2e/test_conformance.py \
