@@ -104,9 +104,9 @@ class _Queue:
             self.ramp.starved(run.round)
             self._warn(LogEvent.LOOP_STARVED)
         elif error is None:
-            self.ramp.succeeded(run.round, seconds, calls, now)
+            self.ramp.succeeded(run.round, seconds, run.calls, now)
         elif not isinstance(error, Reject):
-            self.ramp.failed(run.round, seconds, now)
+            self.ramp.failed(run.round)
 
     def _warn(self, what: LogEvent) -> None:
         if monotonic() >= self._quiet_until[what]:

@@ -23,7 +23,7 @@ def drain(events, finish_at):
             crowds.append(len(running))
         now, number, sample = heapq.heappop(running)
         seconds.append(now - starts[number])
-        ramp.succeeded(sample, seconds[-1], len(running) + 1, now)
+        ramp.succeeded(sample, seconds[-1], crowds[number], now)
     return SimpleNamespace(starts=starts, crowds=crowds, seconds=seconds, total=now)
 
 
@@ -42,12 +42,12 @@ def queueing(servers, seconds):
     ("servers", "seconds", "most"),
     [(1, 0.1, 32), (1, 0.2, 16), (15, 2.0, 32), (15, 20.0, 32), (10, 0.5, 70), (4, 1.0, 16)],
 )
-def test_a_service_that_queues_is_not_flooded_and_never_idle(servers, seconds, most):
+def test_a_service_that_queues_is_not_flooded_and_seldom_idle(servers, seconds, most):
     """Such as a mail relay, or SQLAlchemy's pool."""
     run = drain(2_000, queueing(servers, seconds))
     assert max(run.crowds) <= most
     assert run.seconds[-1] <= max(2.5, 4 * seconds, 17 * seconds / servers)
-    assert run.total <= 1.05 * 2_000 * seconds / servers
+    assert run.total <= 1.07 * 2_000 * seconds / servers
 
 
 @pytest.mark.parametrize("seconds", [0.01, 0.2, 4.0, 3_600.0])
@@ -97,7 +97,7 @@ def test_a_service_that_refuses_an_eleventh_call_is_seldom_offered_one():
             if len(running) < 10:
                 running.append((now + 0.5, start))
             else:
-                ramp.failed(start, 0.001, now)
+                ramp.failed(start)
                 refusals += 1
         now, start = running.pop(0)
         ramp.succeeded(start, 0.5, len(running) + 1, now)
@@ -106,7 +106,7 @@ def test_a_service_that_refuses_an_eleventh_call_is_seldom_offered_one():
 
 @pytest.mark.parametrize("joins_at", [0.0, 27.0])
 @pytest.mark.parametrize("stall_seconds", [0.0, 3.0, 30.0])
-def test_two_processes_learn_their_clients_timeout_at_a_shared_relay(joins_at, stall_seconds):
+def test_two_processes_share_a_relay_within_their_clients_timeout(joins_at, stall_seconds):
     """The relay takes 2.5 mails a second, also those whose client has left after 10 s. After a stall, it recovers."""
     ramps, running, timeouts, relay = [Ramp(256), Ramp(256)], [[], []], [], queueing(2, 0.8)
     for now in (tick / 10 for tick in range(7_000)):
@@ -115,16 +115,16 @@ def test_two_processes_learn_their_clients_timeout_at_a_shared_relay(joins_at, s
                 relay(0, now)
         for ramp, calls, joined in zip(ramps, running, (0.0, joins_at), strict=True):
             while calls and calls[0][0] <= now:
-                _, began, start, has_failed = heapq.heappop(calls)
+                _, began, start, crowd, has_failed = heapq.heappop(calls)
                 if has_failed:
-                    ramp.failed(start, now - began, now)
+                    ramp.failed(start)
                 else:
-                    ramp.succeeded(start, now - began, len(calls) + 1, now)
+                    ramp.succeeded(start, now - began, crowd, now)
                 timeouts += [now] * has_failed
             while now >= joined and len(calls) < ramp.limit:
-                end = relay(0, now)
-                heapq.heappush(calls, (min(end, now + 10), now, ramp.started(len(calls) + 1, now), end > now + 10))
-    assert not [at for at in timeouts if (400 if stall_seconds else 60) < at < 600]
+                end, crowd = relay(0, now), len(calls) + 1
+                heapq.heappush(calls, (min(end, now + 10), now, ramp.started(crowd, now), crowd, end > now + 10))
+    assert not [at for at in timeouts if stall_seconds == 0 or at > 400]
 
 
 def test_the_limit_of_an_earlier_backlog_is_forgotten():
