@@ -58,7 +58,7 @@ class InUse:
 
     Attributes:
         events: the removed events that can still be appended.
-        routes: the routes that stay: a newer release's in a rollback, or else those of an event's replaced version.
+        routes: the routes that stay: a newer release's in a rollback, or else those of the removed events.
         postponed: the code's routes that one of those replaced. After a rename, the two would apply each event twice.
     """
 
@@ -110,10 +110,11 @@ async def in_use(connection: delivery_set.Connection, application: Application, 
     lost = declared - {one.key()[:3] for one in plan.definition.members if one.mandatory}
     routes = tuple(one for one in plan.removed if one.mandatory and one.key()[:3] in lost)
     is_rollback = bool(routes) and await _is_earlier(connection, application, plan)
-    if not is_rollback:  # a destination that gets the next version of an event must not miss the last of the old
+    if not is_rollback:  # a removed event keeps its routes, except those that its next version lacks
         wanted = {(type_name(one.event_type), one.destination) for one in plan.definition.members if one.mandatory}
-        gone = [one for one in routes if one.event_key() in plan.events_removed]
-        routes = tuple(one for one in gone if (type_name(one.event_type), one.destination) in wanted)
+        names = {type_name(one.event_type) for one in plan.definition.applicable_events}
+        gone = [(type_name(one.event_type), one) for one in routes if one.event_key() in plan.events_removed]
+        routes = tuple(one for name, one in gone if name not in names or (name, one.destination) in wanted)
     changed = {one.key()[:3] for one in plan.removed if one not in routes}
     routed = {one.event_key() for one in routes}
     return InUse(
@@ -124,7 +125,7 @@ async def in_use(connection: delivery_set.Connection, application: Application, 
     )
 
 
-async def differences(connection: delivery_set.Connection) -> list[RouteDifference]:
+async def differences(connection: delivery_set.Connection, *, leftovers: bool = True) -> list[RouteDifference]:
     """What processes have reported, and what was kept but is no longer declared. A kept route needs no handler."""
     kept = {
         (*pair, name)
@@ -132,7 +133,7 @@ async def differences(connection: delivery_set.Connection) -> list[RouteDifferen
         for pair, event in declarations.loads(text).items()
         for name in event.kept
     }
-    unused = kept and kept - await route_differences.declared(connection)
+    unused = kept - await route_differences.declared(connection) if kept and leftovers else ()
     return [
         one
         for one in await route_differences.differences(connection)

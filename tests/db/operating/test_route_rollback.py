@@ -10,6 +10,7 @@ from seapost import runtime
 from seapost.errors import EventNotRoutable
 from seapost.outbox import route_check, routes
 from seapost.runtime.route_watch import Code
+from seapost.testing import run_until_idle_async
 from tests.db.operating.test_route_differences import ORDERED, PAID, compare, inbox, shop, shown
 from tests.db.operating.test_route_gaps import NEW, OLD, append, apply, run
 from tests.kit.clock import Clock
@@ -59,18 +60,24 @@ async def test_apply_stays_exact_and_the_refusal_is_still_a_choice(database):
     assert [one.destination for one in runtime.apply_routes(OLD, database.dsn).removed] == ["billing"]
 
 
-@pytest.mark.parametrize("destinations", [["mail"], []], ids=["routed", "unrouted"])
-async def test_a_removed_event_type_can_be_appended_until_a_later_run(database, destinations):
-    """Its route goes at once."""
+@pytest.mark.parametrize("destinations", [["stock"], ["mail"], []], ids=["inbox stays", "inbox goes", "unrouted"])
+async def test_a_removed_event_type_can_be_appended_until_a_later_run(database, destinations, monkeypatch):
+    """What the old site appends meanwhile is delivered, and a new worker raises no alert about the route."""
     before, after = shop(*destinations, paid=["stock"]) if destinations else _only_paid(), _only_paid()
     before.event(Ordered)
     apply(database, before)
     await compare(database, Code((), [before], ["stock"]))
-    assert _migrate(database, after) == {(PAID, "stock")}
+    assert _migrate(database, after) == {(PAID, "stock"), *((ORDERED, name) for name in destinations)}
     route_check.forget()
     append(database, 1)
+    for name in destinations:
+        assert (await run_until_idle_async(database, inbox(name, Ordered))).acknowledged == 1
+    logged = []
+    monkeypatch.setattr("seapost.runtime.route_watch.log_difference", logged.append)
+    await compare(database, Code([inbox("stock", Paid)], [after], ["stock"]))
+    assert logged == []
     _a_minute_later(database)
-    assert await shown(database) == [("leftover", "*", ORDERED)]
+    assert await shown(database) == [("leftover", name, ORDERED) for name in destinations or "*"]
     _migrate(database, after)
     with pytest.raises(EventNotRoutable):
         append(database, 1)
@@ -110,14 +117,15 @@ def test_a_site_counts_without_its_worker(database):
 
 async def test_a_rollback_restores_its_own_routes_and_rolling_forward_removes_them_at_once(database):
     """Both releases run throughout."""
-    old = shop("stock", paid=["mail"])
-    apply(database, old, NEW)
-    for release in (old, NEW):
+    old, new = shop("stock", paid=["mail"]), shop("stock", "billing")
+    new.event(Paid)
+    apply(database, old, new)
+    for release in (old, new):
         await compare(database, Code((), [release], ["stock"]))
     newer = {(ORDERED, "stock"), (ORDERED, "billing")}
     for _ in range(2):
         assert _migrate(database, old) == _migrate(database, old) == {*newer, (PAID, "mail")}
-        assert _migrate(database, NEW) == newer
+        assert _migrate(database, new) == newer
 
 
 async def test_the_rollback_of_a_rename_never_routes_to_both_names(database):
