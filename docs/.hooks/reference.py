@@ -189,9 +189,7 @@ def _settings() -> Iterator[str]:
         yield ""
         yield DESCRIPTIONS["sections"][section]
         yield ""
-        yield from _table(
-            ("Setting and variable", "Default", "Type and meaning"), [_setting(one) for one in fields]
-        )
+        yield from _table(("Setting and variable", "Default", "Type and meaning"), [_setting(one) for one in fields])
 
 
 def _dotted(field: SettingField) -> str:
