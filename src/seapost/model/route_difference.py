@@ -16,7 +16,7 @@ MISSED_CASE: Final = "routes-missed"
 SKIP_CASE: Final = "routes-skip"
 """A replay with this case ends a `missed` notice, whatever it leaves out."""
 
-_APPLY: Final = "run `seapost migrate --app APP` with the latest code"
+_APPLY: Final = "run `seapost migrate --app APP` with the latest code (in Django, `manage.py migrate`)"
 _APPLY_OR_SWITCH: Final = f"{_APPLY}, or `seapost projection cutover` for a projection's new version"
 _UNLESS: Final = "Unless a rollout is in progress"
 _WORDS: Final[dict[DifferenceKind, tuple[str, str]]] = {
