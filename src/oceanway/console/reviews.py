@@ -61,7 +61,9 @@ def decide_all(settings: Settings, visit: Visit) -> Response:
         for one in rows:
             one.update(amount="0", problem=None)
             try:
-                if seen or not visit.get("waive"):
+                if one["cause"] == "other_model" and not (visit.get("waive") or visit.get("price_book")):
+                    one["problem"] = "needs a price book, as another model answered"
+                elif seen or not visit.get("waive"):
                     one.update(_decide(Session(billing, one["tenant"]), visit, one["id"], dry_run=not seen))
             except InvalidSetting as error:
                 one["problem"] = str(error)

@@ -140,3 +140,16 @@ async def test_the_console_decides_exactly_what_it_previewed(client, tenant, sta
     monkeypatch.setattr(reviews, "BULK_MAX", 2)
     assert "Charged 0 USD for 2 of 3" in (await send((await send({"waive": "1"}))[1]))[0]
     assert names(oceanway("review", "--json")) == ["lost"]
+
+
+async def test_answers_of_another_model_need_a_price_book(stage, oceanway, console):  # noqa: F811
+    """The requested model's prices would be the wrong ones."""
+    stage("a", "other_model", COUNT)
+    browser = mounted(console(Access(actions=True)))
+    await read(browser, "/reviews")
+    for form, charge in (({}, "for 0 of 1"), ({"price_book": "mini"}, "0.015 USD for 1 of 1")):
+        page = await browser.post("/reviews/bulk", data={"csrf": browser.cookies["seapost_csrf"]} | form)
+        assert charge in visible(page.text)
+    code, output, _ = oceanway("review", "--bill", "--yes")
+    assert (code, "needs --price-book" in output) == (7, True)
+    assert "Charged 0.015 USD for 1 of 1" in oceanway("review", "--bill", "--yes", "--price-book=mini")[1]

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from copy import deepcopy
 from datetime import datetime
 from decimal import Decimal
 from typing import TYPE_CHECKING, Annotated, Any, Final
@@ -63,9 +64,15 @@ def review(
         if bill is None:
             output.emit({"reviews": calls}, table(calls, "detail"), f"Calls in review: {len(calls)}")
             return ExitCode.DONE
+        for one in calls:
+            needs_book = bill and not price_book and one["cause"] == "other_model"
+            one.update(charge=None, problem="needs --price-book, as another model answered" if needs_book else None)
         if dry_run or (calls and not yes):
             code = _each(
-                output, calls, lambda name: decide(name, dry_run=True)["amount"] if bill else "0", dry_run=True
+                output,
+                deepcopy(calls),
+                lambda name: decide(name, dry_run=True)["amount"] if bill else "0",
+                dry_run=True,
             )
             if dry_run:
                 return code
@@ -97,9 +104,9 @@ def _each(output: Output, calls: list[_Call], charge: Callable[[str], str], *, d
     with output.progress("calls", len(calls)) as advance:
         for one in calls:
             try:
-                one.update(charge=charge(one["id"]), problem=None)
+                one["charge"] = None if one["problem"] else charge(one["id"])
             except (Conflict, InvalidRequest, NotFound) as error:
-                one.update(charge=None, problem=str(error))
+                one["problem"] = str(error)
             advance()
     done = [(one["currency"], Decimal(one["charge"])) for one in calls if not one["problem"]]
     summary = f"{'Would charge' if dry_run else 'Charged'} {money.sums(done)} for {len(done)} of {len(calls)} calls."
