@@ -106,7 +106,8 @@ class ConnectionClosed(OrbitSdkError):
 
     def __str__(self) -> str:
         because = "" if self.problem is None else f" after {self.problem}"
-        return f"the event connection was closed with {self.code}{because}"
+        hint = {4404: ": the subscription is missing, or belongs to another credential, as after a rotation"}
+        return f"the event connection was closed with {self.code}{because}{hint.get(self.code, '')}"
 
 
 _BY_STATUS: Final[Mapping[int, type[OrbitApiError]]] = MappingProxyType(

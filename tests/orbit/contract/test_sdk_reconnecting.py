@@ -100,6 +100,7 @@ async def test_a_fatal_error_counts_even_if_the_close_frame_never_comes(flavour:
         with pytest.raises(ConnectionClosed) as caught:
             await consuming.running
     assert (caught.value.code, caught.value.problem) == (4404, "SUBSCRIPTION_NOT_FOUND")
+    assert "belongs to another credential" in str(caught.value)
 
 
 @pytest.mark.req("orbit:T-E09", "orbit:SDK-05", "orbit:SDK-14", "F59")
