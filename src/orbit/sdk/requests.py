@@ -112,7 +112,7 @@ def client_options(access: Access, timeout: float) -> dict[str, Any]:
     """Return the constructor arguments of both httpx2 clients."""
     return {
         "base_url": access.http_url,
-        "headers": access.headers() | {"User-Agent": CLIENT_NAME, "Accept": "application/json"},
+        "headers": access.headers() | {"User-Agent": f"{CLIENT_NAME}/2", "Accept": "application/json"},
         "timeout": timeout,
         "trust_env": not access.direct,
         # Only proxies are ignored on loopback; SSL_CERT_FILE still counts.

@@ -81,7 +81,7 @@ class ResolutionOrder:
 
 @dataclass(frozen=True, slots=True)
 class Confirmation:
-    """The arguments of `attempt_confirm_v1` other than the token; `result_json` is None if there is no result."""
+    """The arguments of `attempt_confirm_v2` other than the token; `result_json` is None if there is no result."""
 
     attempt_id: str
     secret_sha256: bytes
@@ -89,6 +89,7 @@ class Confirmation:
     effect: str
     retryable: bool
     result_json: str | None
+    may_be_late: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -216,7 +217,7 @@ async def confirm(connection: AsyncConnection[Any], token_sha256: bytes, order: 
     """Confirm the result of an attempt (TX-03)."""
     ((body, replayed, wake),) = await call(
         connection,
-        "select response_json, replayed, wake_queue_id from orbit.attempt_confirm_v1(%s, %s, %s, %s, %s, %s, %s)",
+        "select response_json, replayed, wake_queue_id from orbit.attempt_confirm_v2(%s, %s, %s, %s, %s, %s, %s, %s)",
         (
             token_sha256,
             order.attempt_id,
@@ -225,6 +226,7 @@ async def confirm(connection: AsyncConnection[Any], token_sha256: bytes, order: 
             order.effect,
             order.retryable,
             order.result_json,
+            order.may_be_late,
         ),
     )
     return Settled(Answer(CONFIRMED_STATUS, body, replayed), wake)
@@ -252,8 +254,8 @@ async def confirm_batch(
     """Confirm several attempts (TSK-11); one outcome each, in their order."""
     rows = await call(
         connection,
-        "select response_json, replayed, error_state, wake_queue_id from orbit.attempt_confirm_batch_v1("
-        "%s, %b::text[], %b::bytea[], %b::text[], %b::text[], %b::boolean[], %b::text[])",
+        "select response_json, replayed, error_state, wake_queue_id from orbit.attempt_confirm_batch_v2("
+        "%s, %b::text[], %b::bytea[], %b::text[], %b::text[], %b::boolean[], %b::text[], %b::boolean[])",
         (token_sha256, *_columns(Confirmation, orders)),
     )
     return [

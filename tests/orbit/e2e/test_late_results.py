@@ -3,6 +3,7 @@
 import asyncio
 import threading
 
+import httpx2
 import pytest
 
 from orbit.sdk import Conflict, ManagementClient, TaskCancelled, TaskClient, TaskResult, TaskRunner, reporting
@@ -164,6 +165,33 @@ def test_a_late_result_counts_unless_it_is_superseded(access, orbit_scene, in_ba
             answers = [alone(*one) for one in late * 2]
     assert [one.code if isinstance(one, Conflict) else one.task_state for one in answers] == [o[2] for o in LATE] * 2
     assert_tasks_whole(orbit_scene.connection)
+
+
+@pytest.mark.parametrize("in_batch", [False, True])
+def test_a_runner_up_to_0_5_settles_no_task_late(access, orbit_scene, monkeypatch, in_batch):
+    """It reports success for a coroutine that suppressed its interruption. Its timely result can be repeated."""
+    send = httpx2.Client.send
+
+    def send_as_released(self, request, **options):
+        request.headers["User-Agent"] = "orbit-sdk"
+        return send(self, request, **options)
+
+    monkeypatch.setattr(httpx2.Client, "send", send_as_released)
+    with TaskClient(*access) as worker, ManagementClient(*access) as client:
+        for _ in range(3):
+            worker.submit(QUEUE, 1)
+        cancelled, expired, timely = claims = worker.claim(QUEUE, max=3)
+        client.cancel_task(cancelled.task_id)
+        expire(orbit_scene, expired)
+        if in_batch:
+            receipt = worker.confirm_many(TaskResult(claim, **SUCCESS) for claim in claims)[-1]
+        else:
+            for claim in (cancelled, expired):
+                with pytest.raises(Conflict, match="ATTEMPT_LEASE_LOST"):
+                    worker.confirm(claim, **SUCCESS)
+            receipt = worker.confirm(timely, **SUCCESS)
+        assert worker.confirm(timely, **SUCCESS).event_id == receipt.event_id
+    assert [state for state, _ in orbit_scene.rows(STATES)] == ["needs_review", "needs_review", "succeeded"]
 
 
 @pytest.mark.req("orbit:TSK-12")

@@ -185,7 +185,7 @@ class Platform:
     ) -> Confirmed:
         """Confirm an attempt."""
         (row,) = self.rows(
-            "select * from orbit.attempt_confirm_v1(%s, %s, %s, %s, %s, %s, %s)",
+            "select * from orbit.attempt_confirm_v2(%s, %s, %s, %s, %s, %s, %s, true)",
             self.place.token_sha256,
             held.attempt_id,
             held.secret_sha256,
