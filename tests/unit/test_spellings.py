@@ -57,3 +57,21 @@ def test_the_flag_takes_a_level_in_capitals(capsys):
     """The command gets as far as its settings."""
     run(["dispatch", "--log-level", "INFO", "--config", "absent.toml"])
     assert "absent.toml cannot be read" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("name", ["DATABASE_DSN", "DATABASE_DIRECT_DSN", "CONSUMER_DSN", "CONSUMER_DIRECT_DSN"])
+@pytest.mark.parametrize("source", ["DATABASE_URL", "SEAPOST_CONFIG"])
+def test_an_empty_connection_string_does_not_replace_the_named_database(tmp_path, name, source):
+    """To libpq it means the local server, which `migrate` would then change."""
+    url = "postgresql:///shop"
+    (tmp_path / "a.toml").write_text(f'[database]\ndsn = "{url}"')
+    found = load_settings(environment={source: url if source == "DATABASE_URL" else "a.toml", f"SEAPOST_{name}": ""})
+    for section in (found.database, found.consumer):
+        assert (section.dsn.get_secret_value(), section.direct_dsn) == (url, None)
+
+
+@pytest.mark.parametrize("section", ["database", "consumer"])
+def test_an_empty_connection_string_alone_leaves_the_choice_to_libpq(section):
+    """A deployment may name its database with `PGHOST` and `PGDATABASE`."""
+    found = load_settings(environment={f"SEAPOST_{section.upper()}_DSN": ""})
+    assert getattr(found, section).dsn.get_secret_value() == found.consumer.dsn.get_secret_value() == ""

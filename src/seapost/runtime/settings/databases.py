@@ -24,17 +24,18 @@ def choose_databases(layer: Layer, variables: Mapping[str, str], dev_directory: 
 
 
 def _default_databases(layer: Layer, variables: Mapping[str, str], dev_directory: Path) -> None:
-    def has_database(section: str) -> bool:
-        return any((section, name) in layer for name in ("dsn", "direct_dsn", "embedded"))
-
     if not any(("database", name) in layer for name in ("dsn", "embedded")):
         if dsn := fallback_dsn(variables):
             layer["database", "dsn"] = Given(dsn, FALLBACK_VARIABLE)
-        elif dev_directory.exists() and not has_database("database"):
+        elif dev_directory.exists() and ("database", "direct_dsn") not in layer:
             layer["database", "embedded"] = Given(dev_directory.resolve(), "seapost dev")
             if variables.get(FALLBACK_VARIABLE, "").strip():
                 logging.getLogger("seapost").warning("%s Using the database of `seapost dev`.", UNREADABLE_FALLBACK)
-    if not has_database("consumer"):
+    for section in ("database", "consumer"):  # an empty variable means libpq's defaults, if nothing names a database
+        is_named = any((one, name) in layer for one in ("database", section) for name in ("dsn", "embedded"))
+        if not is_named and (variable := f"SEAPOST_{section.upper()}_DSN") in variables:
+            layer[section, "dsn"] = Given("", variable)
+    if not any(("consumer", name) in layer for name in ("dsn", "direct_dsn", "embedded")):
         for name in ("dsn", "direct_dsn", "embedded", "name", "behind_pooler"):
             if given := layer.get(("database", name)):
                 layer.setdefault(("consumer", name), given)

@@ -121,7 +121,8 @@ def environment_layer(environment: Mapping[str, str], known: Sequence[SettingFie
     """The settings in environment variables; `names` are the destinations and streams known otherwise."""
     layer: Layer = {}
     for field, text in settings_in(environment, known, names):
-        if not text.strip() and field.kind.removeprefix("list of ").startswith(_NEVER_EMPTY):
+        is_dsn = field.place[-1].endswith("dsn")
+        if not text.strip() and (is_dsn or field.kind.removeprefix("list of ").startswith(_NEVER_EMPTY)):
             continue  # a template left it empty
         is_list = field.shape in {Shape.LIST, Shape.PATHS}
         value = [part.strip() for part in text.split(",") if part.strip()] if is_list else _keyword(text, field)
