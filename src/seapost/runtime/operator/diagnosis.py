@@ -131,7 +131,7 @@ def _failures(seen: Evidence) -> Diagnosis | None:
     if (lost := seen.lost) is not None:
         text = f"A worker has died or stalled {lost.times} times in a row during {lost.event_type} {lost.event_id}"
         found = _diagnosis("backing_off", "warning", text, Failure(lost.event_id, ErrorCode.LEASE_EXPIRED.value, None))
-        return replace(found, advice="The event that is lost most often may kill its worker, as by its use of memory.")
+        return replace(found, advice="It, or an event that ran beside it, may kill its worker, as by using up memory.")
     if keys := [key for key in seen.blocked_keys if key.waiting and key.state != "scheduled"]:
         key = max(keys, key=lambda one: (one.state == "quarantined", one.waiting))
         known = (one for one in (seen.failure, seen.quarantined) if one and one.event_id == key.event_id)
