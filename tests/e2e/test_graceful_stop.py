@@ -75,6 +75,8 @@ def test_running_work_is_acknowledged_and_no_more_starts(shop, host, kind):
         eventually(lambda: acknowledged(shop) == 2)
     if host == "dispatch":  # otherwise the dispatcher goes on, and finds no receiver
         assert shop.connection.execute("select max(failure_count) from seapost.outbox_deliveries").fetchone() == (0,)
+        claim = "select attempt_number from seapost.delivery_claim_v5('billing', 9, 'next', '1 minute')"
+        assert shop.connection.execute(claim).fetchall() == [(1,)] * 4
 
 
 @pytest.mark.parametrize("kind", ["effect", "consumer"])

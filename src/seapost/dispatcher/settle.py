@@ -36,6 +36,7 @@ from seapost.store.delivery import QuarantineRequest, RetryRequest, Settlement
 from seapost.telemetry import tracing
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
+from seapost.transport.deadline import BUSY, NOT_SENT
 
 VERIFIED_IN_A_ROW: Final = 50
 
@@ -235,6 +236,8 @@ class Settler:
         return Retryable(ErrorCode.ACK_INVALID, reference, failure=INVALID_ANSWER)
 
     def _decide(self, plan: Plan, claim: Claim, outcome: Retryable | NonRetryable) -> None:
+        if outcome == NOT_SENT and self._context.stopping.requested.is_set():
+            outcome = BUSY  # so it keeps its place in the queue, and its attempt number
         decision = policy.decide(self._settings, claim, outcome, self._context.rng, stalled=plan.stalled)
         text = outcome.message, outcome.traceback
         match decision:

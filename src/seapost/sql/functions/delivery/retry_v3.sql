@@ -5,7 +5,7 @@
 -- `p_messages`, the attempts appear in marked_attempts. `p_failures` may be null; it says what each failure means, and
 -- allows delays above 30 days. `p_endpoints` may be null; it has the webhook endpoint that each delivery waits for.
 -- A known one is kept if the item is empty, or if it is null and the delivery was only released or postponed (WHK-07).
--- A delivery that is `deferred` with the failure `none` was not tried. It keeps its place and its count of lost attempts.
+-- `deferred` or `worker_stopped` with the failure `none` was not tried, and keeps its place and count of lost attempts.
 -- Locks: the delivery_lease rows in event order; those of ordering_retried and tenant_return_turn.
 -- Errors: SP011 a lease was settled twice, SP013 invalid argument, 23505 duplicate delivery in the call, 23514 a
 -- reference does not match [A-Za-z0-9_-]{1,64}; each rolls back the whole call.
@@ -53,7 +53,7 @@ begin
     held as materialized (
         select g.*, l.created_at, l.member_id, l.attempt_count, l.failure_count, l.lost_count, l.company,
             l.event_digest, l.lane, l.endpoint as known, l.due_at, l.tenant,
-            g.code = 'deferred' and g.failure = 'none' and g.delay = interval '0' as is_untried
+            g.code in ('deferred', 'worker_stopped') and g.failure = 'none' and g.delay = interval '0' as is_untried
         from given as g
         cross join lateral (
             select l.created_at, l.member_id, l.attempt_count, l.failure_count, l.lost_count, l.company,

@@ -1,4 +1,4 @@
--- Purpose: how many attempts of a delivery were released untried, because the consumer had no place or an earlier
+-- Purpose: how many attempts of a delivery were released untried, at a stop, for lack of a place, or as an earlier
 -- event of their run did not finish. They stay in the history, but neither handlers nor the backoff count them (KEY-08).
 -- Locks: none.
 -- Errors: none.
@@ -14,5 +14,6 @@ begin
         select count(*) from seapost.delivery_attempt_start as s
         join seapost.delivery_attempt_finish as f on f.event_id = p_event_id and f.attempt_id = s.attempt_id
         where s.event_id = p_event_id and s.destination = p_destination
-          and f.error_code = 'deferred' and coalesce(f.failure in ('none', 'none turn'), f.error_ref = 'earlier_event'));
+          and f.error_code in ('deferred', 'worker_stopped')
+          and coalesce(f.failure in ('none', 'none turn'), f.error_ref = 'earlier_event'));
 end $$;

@@ -1,0 +1,27 @@
+"""What a stop releases before its function has started loses neither its place nor its first attempt."""
+
+import pytest
+
+from seapost.dispatcher import policy
+from seapost.dispatcher.claim import Claimer
+from seapost.dispatcher.liveness import LoopHeartbeat
+from seapost.dispatcher.settle import Settler
+from seapost.transport.deadline import NOT_SENT
+from tests.kit.dispatching import QUICK, open_context
+
+
+@pytest.mark.req("F16")
+@pytest.mark.parametrize(
+    ("outcome", "place", "number"), [(policy.RELEASED, 0, 1), (NOT_SENT, 0, 1), (policy.ABANDONED, 1, 2)]
+)
+async def test_only_a_delivery_that_may_have_run_goes_behind_the_backlog(database, lean_kernel, outcome, place, number):
+    """The second event stands for the backlog."""
+    lean_kernel.append_new()
+    lean_kernel.append_new()
+    async with open_context(database) as context:
+        batch = await Claimer(context, QUICK).run_once(1)
+        (claim,) = batch.claims
+        context.stopping.requested.set()
+        await Settler(context, QUICK, LoopHeartbeat("test", context.clock)).run_once(batch, [(claim, outcome)])
+        again = (await Claimer(context, QUICK).run_once(2)).claims[place]
+    assert (again.fence.event_id, again.attempt_number) == (claim.fence.event_id, number)
