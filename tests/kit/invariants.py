@@ -88,8 +88,13 @@ _RECEIPTS: Final = """
 select consumer, event_id, receipt_ref, decode(receipt_digest, 'hex'), decode(event_envelope_sha256, 'hex')
 from seapost.inbox_receipts"""
 _STARTS: Final = """
-select s.attempt_id, s.event_id, m.consumer_name, s.attempt_number
+select s.attempt_id, s.event_id, m.consumer_name,
+    s.attempt_number - count(*)  -- a consumer is not told of earlier attempts that were released untried
+        filter (where f.error_code in ('deferred', 'worker_stopped') and f.failure in ('none', 'none turn'))
+        over (partition by s.event_id, s.destination order by s.attempt_number
+              rows between unbounded preceding and 1 preceding)
 from seapost.delivery_attempt_start as s
+left join seapost.delivery_attempt_finish as f on (f.event_id, f.attempt_id) = (s.event_id, s.attempt_id)
 join seapost.delivery as d on (d.event_id, d.destination) = (s.event_id, s.destination)
 join seapost.delivery_set_member as m on m.member_id = d.member_id"""
 FIRST_CALLS: Final = """
