@@ -50,7 +50,5 @@ begin
     insert into seapost.schedule_tick (event_id, seed, period)
     select v_event_id, v_seed, case when p_overlap then p_next_at - p_tick_at end where v_event_id is not null
     on conflict do nothing;
-    delete from seapost.schedule_tick as k  -- those of purged events
-    where k.seed = v_seed and k.event_id < (select e.event_id from seapost.event as e order by 1 limit 1);
     return true;
 end $$;
