@@ -36,7 +36,10 @@ class Versions:
         self._receivings = receivings
         self._places = {one.inbox.projection: place for place, one in enumerate(receivings)}
         self._directory = MemberDirectory(receivings[0].pool)
-        self.batch_sizes = {key[0]: one.batch_max for key, one in receivings[0].inbox.handlers.items() if one.batch_max}
+
+    def batch_sizes(self) -> dict[str, int]:
+        """The most events that each batch handler takes at once, by event type."""
+        return {key[0]: one.batch_max for key, one in self._receivings[0].inbox.handlers.items() if one.batch_max}
 
     async def ready(self) -> None:
         """Raise unless every inbox is ready."""

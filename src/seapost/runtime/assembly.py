@@ -210,7 +210,7 @@ async def opened_destinations(
         for name, entry in entries.items():
             if name in local:
                 transport = InProcessTransport(local[name].receive, keeps_order=local[name].keeps_order)
-                transport.batch_sizes = local[name].batch_sizes
+                transport.batch_sizes = local[name].batch_sizes()
                 destination = Destination(entry.worker, transport, lookup)
             elif name in looked_up:
                 tls = _ssl_context(name, entry.address.ca_file)
