@@ -172,7 +172,7 @@ def _settings() -> Iterator[str]:
         "`seapost.toml`). Settings are validated at startup; errors name the setting, rule and source, never the "
         "value. Durations are in seconds, and paths are relative to the file. In variables, lists are comma-separated "
         "and `<NAME>` is the destination in upper case, with `_` for punctuation. Keywords such as `info` may be in "
-        "any case. An empty variable for a number, boolean or keyword counts as unset."
+        "any case. An empty variable for a number, boolean, keyword or DSN counts as unset."
     )
     yield from ("", "## For a single service", "", "A service with one database rarely needs more than these ten.", "")
     by_name = {_dotted(field): field for field in known_fields()}

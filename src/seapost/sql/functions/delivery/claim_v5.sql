@@ -92,7 +92,8 @@ begin
     else
         v_row_ids := array(
             select r.ctid from seapost.delivery_ready as r
-            where r.destination = p_destination and r.suspect = p_suspects and r.lane = 0 and r.member_id <> all (p_full)
+            where r.destination = p_destination and r.suspect = p_suspects
+              and r.lane = 0 and r.member_id <> all (p_full)
               and not r.blocked and not r.scheduled and r.available_at <= v_now and r.available_at >= v_low
             order by r.available_at, r.created_at, r.event_id
             limit v_limit

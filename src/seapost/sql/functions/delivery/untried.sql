@@ -1,5 +1,5 @@
 -- Purpose: how many attempts of a delivery were released untried, at a stop, for lack of a place, or as an earlier
--- event of their run did not finish. They stay in the history, but neither handlers nor the backoff count them (KEY-08).
+-- event of their run did not finish. They stay in the history, but handlers and the backoff omit them (KEY-08).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.delivery_untried(p_event_id uuid, p_destination text)

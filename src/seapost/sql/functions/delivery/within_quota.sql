@@ -2,7 +2,9 @@
 -- `p_members`, or `p_others` for one that is not listed (CLM-01).
 -- Locks: none.
 -- Errors: none.
-create or replace function seapost.delivery_within_quota(p_row_ids tid[], p_members int[], p_numbers int[], p_others int)
+create or replace function seapost.delivery_within_quota(
+    p_row_ids tid[], p_members int[], p_numbers int[], p_others int
+)
 returns tid[]
 language plpgsql
 set search_path = pg_catalog, pg_temp

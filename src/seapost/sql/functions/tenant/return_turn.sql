@@ -13,7 +13,8 @@ begin
     if found then
         update seapost.tenant_turn as t set tenant = coalesce((
             select max(r.tenant) from seapost.delivery_ready as r
-            where r.destination = p_destination and not r.suspect and r.tenant < p_tenant collate "C" and not r.blocked), '')
+            where r.destination = p_destination and not r.suspect and r.tenant < p_tenant collate "C"
+              and not r.blocked), '')
         where t.destination = p_destination and not t.suspect;
     end if;
 end $$;
