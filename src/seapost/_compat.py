@@ -24,7 +24,7 @@ def _moved(old: str, new: str, names: str) -> dict[str, str]:
 MODULES: Final = {
     **_moved("cli", "runtime", "settings databases monitor signals event_loop keys serving dispatching"),
     **_moved("cli", "runtime.cli", "output terminal program failures exit_codes options"),
-    **_moved("inbox", "inbox.scheduling", "answers backlog launcher pacing running scheduler workers"),
+    **_moved("inbox", "inbox.scheduling", "answers backlog pacing running scheduler workers"),
     **_moved("runtime", "runtime.operator", "audit redelivery"),
     **_moved("runtime", "runtime.settings", "layers loader"),
     **_moved("runtime.operating", "runtime.operator", "activity arguments connections diagnosis"),
@@ -35,6 +35,7 @@ MODULES: Final = {
     "seapost.cli.workers": "seapost.runtime.assembly",
     "seapost.database.cutting": "seapost.database.cancellation",
     "seapost.dispatcher.pulse": "seapost.dispatcher.liveness",
+    "seapost.inbox.database_check": "seapost.inbox.receive",
     "seapost.inbox.decided": "seapost.inbox.deciding_receipts",
     "seapost.inbox.received": "seapost.inbox.metadata",
     "seapost.model.aliases": "seapost._compat",

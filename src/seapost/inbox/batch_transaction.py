@@ -65,5 +65,5 @@ class BatchTransaction(HandlerTransaction):
 
     @override
     def _span(self, item: Accepted) -> AbstractContextManager[object]:
-        events = [(one.traceparent, one.opened.event_id) for one in self._new]
+        events = [(one.opened.traceparent, one.opened.event_id) for one in self._new]
         return tracing.handling_batch(self._inbox.name, events, {"seapost.event_type": item.subject.event_type})

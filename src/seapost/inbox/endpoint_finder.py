@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import inspect
 from collections.abc import Callable
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, suppress
+from contextlib import AsyncExitStack, nullcontext, suppress
 from dataclasses import dataclass, replace
 from typing import Any
 from uuid import UUID
@@ -19,6 +18,7 @@ from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import Link
 from seapost.inbox.metadata import Received
 from seapost.inbox.scheduling.workers import Workers, error_of
+from seapost.inbox.transaction import Open, resolved
 from seapost.model.delivery import Claim
 from seapost.model.errors import Reject, Retry
 from seapost.transport.webhook_endpoint import InvalidEndpoint, WebhookEndpoint
@@ -55,9 +55,6 @@ class Question:
         return gone is not None and isinstance(found, WebhookEndpoint) and (found.id, found.url) == (gone.id, gone.url)
 
 
-Open = Callable[[], AbstractContextManager[Any] | AbstractAsyncContextManager[Any]]
-
-
 class Finder:
     """Runs the functions of one `EndpointLookup`, in transactions from `open_transaction`."""
 
@@ -89,8 +86,7 @@ class Finder:
     async def _run(self, question: Question) -> None:
         if self._workers.refuses(question.group):
             raise LookupFailed(HandlerTimedOut())
-        transact = self._transact_async if self._find.is_async else self._transact
-        ended = self._workers.start(lambda: transact(question), is_async=self._find.is_async)
+        ended = self._workers.start(lambda: self._transact(question), is_async=self._find.is_async)
         try:
             await asyncio.wait([ended], timeout=self.lookup.timeout_seconds)
         finally:
@@ -105,36 +101,20 @@ class Finder:
             raise LookupFailed(error)
 
     async def _transact(self, question: Question) -> None:
-        with self._open() as opened:
-            question.link = getattr(opened, "link", None)
-            with suppress(*_ignored(question)):
-                question.answer = self._find.call(opened.handed, question.event, question)
+        """Plain functions run this in a thread, where it never suspends."""
+        call = Handler.call_async if self._find.is_async else Handler.call
+        async with AsyncExitStack() as stack:
+            block = self._open()
+            opened = await stack.enter_async_context(block) if self._find.is_async else stack.enter_context(block)
+            question.link = link = getattr(opened, "link", None)
+            # Before `on_gone`, a refusal means that the application has already disabled the endpoint.
+            with nullcontext() if question.gone is None else suppress(Retry, Reject):
+                question.answer = await resolved(call(self._find, opened.handed, question.event, question))
             if question.is_gone:
-                _ = self._on_gone.call(opened.handed, question.answer, question)  # pyright: ignore[reportArgumentType]
-            opened.flush()
-            _isolate(question.link)
-
-    async def _transact_async(self, question: Question) -> None:
-        async with self._open() as opened:
-            question.link = getattr(opened, "link", None)
-            with suppress(*_ignored(question)):
-                question.answer = await self._find.call_async(opened.handed, question.event, question)
-            if question.is_gone:
-                _ = await self._on_gone.call_async(opened.handed, question.answer, question)  # pyright: ignore[reportArgumentType]
-            if inspect.isawaitable(flushing := opened.flush()):
-                await flushing
-            _isolate(question.link)
-
-
-def _isolate(link: Link | None) -> None:
-    """A parameter set for the session, such as a tenant's `search_path`, must not reach the next lookup."""
-    if link is not None:
-        link.monitor.discard |= link.monitor.has_lasting_parameter
-
-
-def _ignored(question: Question) -> tuple[type[Exception], ...]:
-    """Before `on_gone`, a refusal means that the application has already disabled the endpoint."""
-    return () if question.gone is None else (Retry, Reject)
+                await resolved(call(self._on_gone, opened.handed, question.answer, question))  # pyright: ignore[reportArgumentType]
+            await resolved(opened.flush())
+            if link is not None:  # a session parameter, such as a tenant's `search_path`, must not reach another lookup
+                link.monitor.discard |= link.monitor.has_lasting_parameter
 
 
 class LookupFailed(Exception):

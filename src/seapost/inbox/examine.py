@@ -75,11 +75,6 @@ class Accepted:
         return self.delivery.event_id
 
     @property
-    def traceparent(self) -> str | None:
-        """The trace context of the producer's transaction."""
-        return self.opened.traceparent
-
-    @property
     def received(self) -> Received:
         """The event's metadata, built on first use."""
         if self._received is None:

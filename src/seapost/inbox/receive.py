@@ -8,6 +8,7 @@ event whose function has started is answered as running, and `ownership` keeps i
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Sequence
 from functools import partial
 from time import monotonic
@@ -15,26 +16,26 @@ from typing import Final, Self
 from uuid import UUID
 
 from seapost.database.pool import AsyncPool, SyncPool
-from seapost.inbox import offers
-from seapost.inbox.database_check import DatabaseCheck
 from seapost.inbox.directory import UNREGISTERED, MemberDirectory
 from seapost.inbox.drivers import Transactions
 from seapost.inbox.effects import Effects
-from seapost.inbox.examine import Accepted, Examiner
+from seapost.inbox.examine import Accepted, Examiner, Refused
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.ownership import Ownership
-from seapost.inbox.sampling import inbox_sampler
 from seapost.inbox.scheduling.answers import DEFERRED, Answers
 from seapost.inbox.scheduling.backlog import Call, Pending, State
-from seapost.inbox.scheduling.launcher import Launcher
 from seapost.inbox.scheduling.scheduler import Scheduler
 from seapost.inbox.scheduling.workers import CLOSE_SECONDS
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.failure import Blame, Failure, Want
-from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
+from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.store import projections
+from seapost.store.handler_transaction import is_read_only
+from seapost.telemetry import metrics
 from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.gauges import Gauges
 from seapost.telemetry.logging import get_logger
+from seapost.telemetry.sampler import Sampler
 from seapost.transport.deadline import BUSY, IS_STOPPING, UNFINISHED
 from seapost.transport.progress import reporting
 from seapost.transport.protocol import DEFINITION_REQUESTED, DeliveryRequest
@@ -46,8 +47,35 @@ CLOSE_POLL_SECONDS: Final = 0.01
 GIVE_BACK_SECONDS: Final = 1.5
 """A call that reports its progress releases the events that have found no place for so long."""
 NAMED_MAX: Final = 100
+KEEP_SECONDS_MAX: Final = 2.0
+_UNREADABLE: Final = frozenset({ErrorCode.SCHEMA_UNKNOWN, ErrorCode.SCHEMA_INVALID})
 
 _log = get_logger("seapost.inbox")
+
+
+class DatabaseCheck:
+    """Checks that a consumer's database can take receipts.
+
+    Inboxes that share one need no connection while idle. Callers that wait for a check in progress share its success.
+    """
+
+    def __init__(self, pool: AsyncPool, directory: MemberDirectory | None = None) -> None:
+        self.pool = pool
+        self._directory = directory or MemberDirectory(pool)
+        self._lock = asyncio.Lock()
+        self._passed_at = -math.inf
+
+    async def is_writable(self) -> bool:
+        """Read the registry and the server's state; raises what the database raises."""
+        asked_at = monotonic()
+        async with self._lock:
+            if self._passed_at < asked_at:
+                await self._directory.refresh()
+                async with self.pool.connection() as connection:
+                    if await is_read_only(connection):
+                        return False
+                self._passed_at = monotonic()
+        return True
 
 
 class Receiving:
@@ -88,13 +116,14 @@ class Receiving:
         self._directory = MemberDirectory(pool)
         self.check = check or DatabaseCheck(pool, self._directory)
         self._answers = Answers(inbox)
-        self._scheduler = Scheduler(inbox, Launcher(inbox, pool, sync_pool, concurrency))
+        self._scheduler = Scheduler(inbox, pool, sync_pool, concurrency)
         self._ownership = Ownership(inbox, owner_pool or pool, self._start)
         self._effects = Effects(inbox, pool, self._scheduler, self._ownership)
         self.abandoned = 0
         self._calls: set[Call] = set()
         self._is_stopping = False
-        self.sampler = inbox_sampler(inbox, self.check.pool, self.ready)
+        self.sampler = Sampler({"inbox": self._sample}, part="inbox", metrics=metrics.PROCESS)
+        metrics.PROCESS.declare_consumer(inbox.name, inbox.handlers)  # its counters start at zero
 
     async def __aenter__(self) -> Self:
         return self
@@ -150,6 +179,13 @@ class Receiving:
         if not await self.check.is_writable():
             raise SeapostError(f"The database of the inbox {self.inbox.name} is read-only.")
 
+    async def _sample(self, gauges: Gauges) -> None:
+        """Read the inbox's health and revision gaps (MET-04, MET-05)."""
+        await self.ready()
+        if (target := self.inbox.projection) is not None:  # another replica may have opened or closed a gap
+            async with self.check.pool.connection() as connection, connection.transaction():
+                gauges.revision_gaps(self.inbox.name, await projections.count_gaps(connection, target=target))
+
     async def receive(self, request: DeliveryRequest) -> list[Outcome]:
         """Return one outcome per delivery, in order. Invalid events and database errors become outcomes too."""
         deliveries = request.deliveries
@@ -173,7 +209,7 @@ class Receiving:
                 call.outcomes[position] = self._answers.failed(delivery, error)
                 offered.add(position)
                 continue
-            if self.inbox.projection is not None and offers.is_genuine(found):
+            if self.inbox.projection is not None and _is_genuine(found):
                 offered.add(position)
             if isinstance(found, Accepted):
                 accepted[position] = found
@@ -200,15 +236,16 @@ class Receiving:
                 await self._directory.know(definitions)
 
     async def _keep_offered(self, call: Call, request: DeliveryRequest, offered: set[int]) -> None:
-        """Store what a projection failed to apply. An event is rejected permanently only once it is stored."""
+        """Store what a projection failed to apply, for proofs and later versions. Only then is a rejection final."""
         if self.inbox.projection is None:
             return
-        failed = {at: request.deliveries[at] for at in offered if offers.is_failure(call.outcomes.get(at, DEFERRED))}
+        failed = {at: request.deliveries[at] for at in offered if _is_failure(call.outcomes.get(at, DEFERRED))}
         if not failed:
             return
         try:
-            async with asyncio.timeout(offers.KEEP_SECONDS_MAX):
-                await offers.keep(self.pool, self.inbox.projection, failed)
+            async with asyncio.timeout(KEEP_SECONDS_MAX), self.pool.connection() as connection:
+                events = [(one.event_id, one.envelope) for one in failed.values()]
+                await projections.offer(connection, target=self.inbox.projection, events=events)
         except Exception as error:  # noqa: BLE001 - the database cannot store them now: try again later
             final = [at for at in failed if isinstance(call.outcomes[at], NonRetryable)]
             if final:
@@ -295,6 +332,18 @@ class Receiving:
             self._scheduler.add(inside)
         if outside:
             self._effects.add(outside)
+
+
+def _is_genuine(found: Accepted | Refused) -> bool:
+    """Whether a delivery's digest, identity and route are right, whatever this version makes of its payload."""
+    return isinstance(found, Accepted) or (
+        isinstance(found.outcome, NonRetryable) and found.outcome.code in _UNREADABLE
+    )
+
+
+def _is_failure(outcome: Outcome) -> bool:
+    """Whether the version could not apply the event. A deferred one was not tried."""
+    return not isinstance(outcome, Acknowledged) and outcome.code not in {ErrorCode.DEFERRED, ErrorCode.DIGEST_CONFLICT}
 
 
 def _mark_runs(request: DeliveryRequest, accepted: dict[int, Accepted]) -> list[list[int]]:

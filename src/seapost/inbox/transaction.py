@@ -55,7 +55,7 @@ class HandlerTransaction:
         since: when the present step began.
         is_waiting: it has no connection yet.
         is_committing: only the commit is left.
-        is_aborted: `abort` was called; no further step starts.
+        is_aborted: no further step starts. The scheduler sets it, and interrupts the step in progress.
         known: receipts of the events that were applied before.
         results: by position: None or the answer for an applied event, else why it has no receipt.
         durations: seconds that each handler took, by position.
@@ -92,16 +92,6 @@ class HandlerTransaction:
         self._is_traced = tracing.is_recording()
         self._monitor = StatementMonitor()
         self._opened: Any = None
-
-    def abort(self) -> None:
-        """Start no further step. The caller interrupts the one in progress."""
-        self.is_aborted = True
-
-    def keep_callback_position(self) -> int:
-        """Forget all handlers except the one that has a commit callback, and return its former position."""
-        position = self.unshared_position or 0
-        self.durations, self.unshared_position = {}, 0
-        return position
 
     async def run(self, open_transaction: Open) -> None:
         """Run to the commit.
@@ -208,7 +198,7 @@ class HandlerTransaction:
         """A third-party adapter gives no access to its connection: one event, with its receipt written first."""
         receipts = [new_receipt(self._inbox, item) for item in self.items[:1]]
         try:
-            self.known, self.committed_at = await _resolved(self._opened.receive(self._inbox.name, receipts))
+            self.known, self.committed_at = await resolved(self._opened.receive(self._inbox.name, receipts))
         except Exception as error:
             if sqlstate_of(driver_error(error) or error) == DatabaseReadOnly.sqlstate:
                 raise DatabaseReadOnly("the inbox's database is read-only") from error
@@ -216,7 +206,7 @@ class HandlerTransaction:
         if receipts and not self.known:
             self.unshared_position, self.unshared_reason = 0, "its adapter does not expose the connection"
             await self._handle(0)
-            if await _resolved(self._opened.committed_at()) != self.committed_at:
+            if await resolved(self._opened.committed_at()) != self.committed_at:
                 raise TransactionLost
             self.results[0] = None
 
@@ -233,7 +223,7 @@ class HandlerTransaction:
                         await result
                 except Exception:
                     if monitor.scope is _UNUSED:  # the library may hold work that it has not sent
-                        await _resolved(getattr(self._opened, "note_unsent", self._opened.flush)())
+                        await resolved(getattr(self._opened, "note_unsent", self._opened.flush)())
                     raise
                 if (flushing := self._opened.flush()) is not None:
                     await flushing
@@ -274,7 +264,8 @@ class HandlerTransaction:
         return now
 
 
-async def _resolved(value: Any) -> Any:  # noqa: ANN401 - the result of a blocking or an asynchronous adapter
+async def resolved(value: Any) -> Any:  # noqa: ANN401 - each adapter has its own types
+    """The result of a blocking or an asynchronous call."""
     return await value if isawaitable(value) else value
 
 
@@ -287,4 +278,5 @@ def new_receipt(inbox: Inbox, item: Accepted) -> NewReceipt:
 def span(inbox: Inbox, item: Accepted) -> AbstractContextManager[object]:
     """The trace context that a handler runs in."""
     attributes = {"seapost.event_type": item.subject.event_type, "seapost.attempt_number": item.delivery.attempt_number}
-    return tracing.handling(inbox.name, item.traceparent, {**attributes, tracing.MESSAGE_ID: item.opened.event_id})
+    attributes[tracing.MESSAGE_ID] = item.opened.event_id
+    return tracing.handling(inbox.name, item.opened.traceparent, attributes)

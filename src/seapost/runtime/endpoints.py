@@ -15,10 +15,11 @@ from seapost.contracts.events import Event
 from seapost.database.pool import open_pool, open_sync_pool
 from seapost.dispatcher.webhooks.endpoints import IDLE_CONNECTIONS_MAX, EndpointOptions, EndpointsTransport
 from seapost.inbox.drivers import CONCURRENCY, Transactions
-from seapost.inbox.endpoint_finder import Finder, Open
+from seapost.inbox.endpoint_finder import Finder
 from seapost.inbox.endpoint_lookup import EndpointLookup
 from seapost.inbox.handler import is_async
 from seapost.inbox.link import open_transaction, open_transaction_async
+from seapost.inbox.transaction import Open
 from seapost.model.errors import InvalidSetting
 from seapost.outbox.application import Application
 from seapost.runtime.databases import dsn_of

@@ -79,7 +79,7 @@ class Answers:
         self, delivery: IncomingDelivery, error: BaseException, *, label: str = "handler", is_effect: bool = False
     ) -> Outcome:
         """The event failed for a reason of its own. `label` applies unless the error is clearly its handler's."""
-        cause = _cause(error)
+        cause = cause_of(error)
         by_handler = label == "handler" or isinstance(error, HandlerFailed | TransactionLost)
         by_handler |= label != NO_RESULTS and isinstance(error, HandlerTimedOut)
         may_remain = is_effect or label == NO_RESULTS or isinstance(cause, TransactionLost | HandlerTimedOut)
@@ -108,8 +108,8 @@ class Answers:
     def split(self, delivery: IncomingDelivery | None, error: BaseException, events: int) -> None:
         """Log why a shared transaction was rolled back; the error may not recur when its events run again."""
         fields = {"consumer": self.inbox.name} if delivery is None else self._fields(delivery)
-        log = _log.info if isinstance(_cause(error), Retry | LockWaitHidden | StateChanged) else _log.warning
-        log(LogEvent.BATCH_SPLIT, events=events, exc_info=_cause(error), **fields)
+        log = _log.info if isinstance(cause_of(error), Retry | LockWaitHidden | StateChanged) else _log.warning
+        log(LogEvent.BATCH_SPLIT, events=events, exc_info=cause_of(error), **fields)
 
     def sharing_stopped(self, item: Accepted, reason: str) -> None:
         """Log, once for each handler, why its events get a transaction each."""
@@ -142,9 +142,7 @@ class Answers:
         error = refused.error if shows_details() else None  # a validator's message may quote the payload
         _log.warning(
             LogEvent.EVENT_REFUSED,
-            consumer=self.inbox.name,
-            event_id=delivery.event_id,
-            event_type=delivery.event_type,
+            **self._fields(delivery),
             schema_version=delivery.schema_version,
             code=outcome.code,
             rule=refused.rule,
@@ -170,13 +168,9 @@ class Answers:
     def count(self, outcomes: Iterable[Outcome]) -> None:
         """Count the failures of a call."""
         for outcome in outcomes:
-            match outcome:
-                case Acknowledged():
-                    pass  # counted as applied or duplicate where that was known
-                case Retryable():
-                    metrics.received(self.inbox.name, "retryable", outcome.code)
-                case NonRetryable():
-                    metrics.received(self.inbox.name, "non_retryable", outcome.code)
+            if not isinstance(outcome, Acknowledged):  # counted as applied or duplicate where that was known
+                result = "retryable" if isinstance(outcome, Retryable) else "non_retryable"
+                metrics.received(self.inbox.name, result, outcome.code)
 
 
 def startable(events: list[Pending], call: Call) -> list[Pending]:
@@ -190,5 +184,6 @@ def startable(events: list[Pending], call: Call) -> list[Pending]:
     return [event for event in events if not event.is_answered]
 
 
-def _cause(error: BaseException) -> BaseException:
+def cause_of(error: BaseException) -> BaseException:
+    """What the handler raised, if that is why the transaction failed."""
     return error.__cause__ if isinstance(error, HandlerFailed) and error.__cause__ is not None else error

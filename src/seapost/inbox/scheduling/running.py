@@ -14,7 +14,7 @@ from typing import Final
 
 from seapost.inbox.failures import HandlerFailed, HandlerTimedOut, StateChanged, is_lock_conflict, is_refusal
 from seapost.inbox.link import OWN_STATEMENT_SECONDS
-from seapost.inbox.scheduling.answers import Answers
+from seapost.inbox.scheduling.answers import Answers, cause_of
 from seapost.inbox.scheduling.backlog import Call, Pending
 from seapost.inbox.scheduling.pacing import CHANGED_PARAMETER, STALLED, UNSHARED_EVENTS_AFTER_ROLLBACK, BatchPace, Pace
 from seapost.inbox.scheduling.workers import Ended
@@ -55,11 +55,6 @@ class Running:
             return self.events[0]
         position = self.transaction.position
         return None if position is None or self.transaction.is_batch else self.events[position]
-
-    @property
-    def is_shared_batch(self) -> bool:
-        """Whether one handler call covers several events, so that no failure can be attributed to one of them."""
-        return self.transaction.is_batch and len(self.events) > 1
 
     def step_seconds(self, now: float) -> float:
         """Time spent in the present step, such as a handler call or the commit; waiting for a connection is none."""
@@ -168,8 +163,8 @@ class Running:
         suspects = events if suspect is None else [suspect]
         for event in suspects:
             event.size_max = max(1, len(suspects) // 2)
-        cause = error.__cause__ if isinstance(error, HandlerFailed) else error
-        if suspect is not None and cause is not None and is_lock_conflict(cause):
+        cause = cause_of(error)
+        if suspect is not None and is_lock_conflict(cause):
             for pace in {event.pace for event in events}:
                 pace.conflicted(was_serial=self.was_serial and not self.overlapped)
             return
@@ -184,12 +179,12 @@ class Running:
     def _split_batch(self, error: BaseException) -> None:
         count, pace = len(self.events), self.events[0].pace
         self.answers.split(None, error, count)
-        cause = error.__cause__ if isinstance(error, HandlerFailed) else error
+        cause = cause_of(error)
         bisect_seconds = self.step_seconds(monotonic()) * count.bit_length()
         is_slow = isinstance(cause, HandlerTimedOut) or bisect_seconds > self.call.deadline - monotonic()
         for event in self.events:
             event.size_max = 1 if is_slow else (count + 1) // 2
-        is_conflict = cause is not None and is_lock_conflict(cause)
+        is_conflict = is_lock_conflict(cause)
         if is_conflict:
             pace.conflicted(was_serial=False)
         if is_slow or is_conflict:

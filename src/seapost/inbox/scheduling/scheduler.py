@@ -16,19 +16,31 @@ from uuid import UUID
 
 from psycopg_pool import PoolTimeout
 
+from seapost.database.pool import AsyncPool, SyncPool
 from seapost.database.sqlstates import DatabaseReadOnly
-from seapost.inbox.deciding import DecidingInbox
-from seapost.inbox.deciding_transaction import arrived
+from seapost.inbox.batch_transaction import BatchTransaction
+from seapost.inbox.deciding import TRANSACTION_EVENTS_MAX, DecidingInbox
+from seapost.inbox.deciding_transaction import DecidingTransaction, arrived
+from seapost.inbox.drivers import CONCURRENCY, Transactions
 from seapost.inbox.examine import Accepted
 from seapost.inbox.failures import UNREACHABLE, HandlerTimedOut, NotOpened, is_lock_conflict, is_serialization_failure
+from seapost.inbox.guard import DatabaseTraits
+from seapost.inbox.handler import Handler
 from seapost.inbox.inbox import Inbox
+from seapost.inbox.link import open_transaction, open_transaction_async
 from seapost.inbox.scheduling.answers import Answers, startable
 from seapost.inbox.scheduling.backlog import Backlog, Call, Pending, State
 from seapost.inbox.scheduling.idleness import Idleness
-from seapost.inbox.scheduling.launcher import Launcher
-from seapost.inbox.scheduling.pacing import EVENTS_MAX
+from seapost.inbox.scheduling.pacing import (
+    DECIDING_TRANSACTION_SECONDS,
+    EVENTS_MAX,
+    TRANSACTION_SECONDS,
+    BatchPace,
+    Pace,
+)
 from seapost.inbox.scheduling.running import Running
-from seapost.inbox.scheduling.workers import Ended, error_of
+from seapost.inbox.scheduling.workers import Ended, Workers, error_of
+from seapost.inbox.transaction import HandlerTransaction, Open
 from seapost.model.causes import NO_RESULTS
 from seapost.model.errors import SeapostError
 from seapost.model.outcome import Outcome
@@ -43,17 +55,21 @@ READ_ONLY_TRIES: Final = 16
 class Scheduler:
     """All methods run on the event loop."""
 
-    def __init__(self, inbox: Inbox, launcher: Launcher) -> None:
+    def __init__(self, inbox: Inbox, pool: AsyncPool, sync_pool: SyncPool | None, concurrency: int | None) -> None:
         self._inbox = inbox
-        self._launcher = launcher
+        self._opens, self._concurrency = _connections(inbox, pool, sync_pool, concurrency)
+        self._workers = Workers(inbox)
+        self._traits = DatabaseTraits()
+        self._kind = DecidingTransaction if isinstance(inbox, DecidingInbox) else HandlerTransaction
+        self._probe: Ended | None = None
         self._answers = Answers(inbox)
-        self._paces = {handler.event: launcher.new_pace(handler) for handler in inbox.handlers.values()}
+        self._paces = {handler.event: _new_pace(inbox, handler) for handler in inbox.handlers.values()}
         self._backlog = Backlog()
         self._idleness = Idleness(inbox)
         self._running: list[Running] = []
         self._aborting: set[asyncio.Task[None]] = set()
         self._suspects: dict[int, None] = {}  # ids of events that caused a rollback, oldest first
-        self._limit = launcher.concurrency
+        self._limit = self._concurrency
         self._reduced_at = self._settled_at = -math.inf
         self._open_failures = 0
         self._timer: asyncio.TimerHandle | None = None
@@ -84,17 +100,22 @@ class Scheduler:
 
     async def ready(self) -> None:
         """Raise while no event could be applied."""
-        self._launcher.workers.ready()
+        self._workers.ready()
         overdue = [running.transaction for running in self._running if running.is_overdue(monotonic())]
         if any(one.position is None and one.link is not None and not one.link.is_committed for one in overdue):
             raise SeapostError(f"A commit of {self._inbox.name} does not complete; check the synchronous standby.")
-        if self._open_failures:
-            await self._launcher.probe()
+        if self._open_failures:  # an empty transaction must succeed; concurrent callers share one
+            if self._probe is None or self._probe.done():
+                _, self._probe = self._start([], math.inf, math.inf)
+            probe = self._probe
+            await asyncio.wait([probe])
+            if isinstance(error := error_of(probe), Exception):
+                raise error
             self._open_failures = 0
 
     def admit(self, call: Call, items: Mapping[int, Accepted]) -> list[Pending]:
         """Give distinct events their places. An event that cannot have one gets its outcome instead."""
-        inbox, refuses = self._inbox, self._launcher.workers.refuses
+        inbox, refuses = self._inbox, self._workers.refuses
         events: list[Pending] = []
         for position, item in items.items():
             event_id, handler = item.delivery.event_id, item.handler
@@ -163,7 +184,9 @@ class Scheduler:
         for running in self._running:
             self._abort(running)
         await asyncio.gather(*self._aborting)
-        await self._launcher.aclose()
+        if self._probe is not None:
+            self._workers.abandon(self._probe, None)
+        await self._workers.aclose()
 
     def _pump(self) -> None:
         """Start transactions while there are events, and more concurrency would help."""
@@ -181,12 +204,8 @@ class Scheduler:
                 self.on_progress()
             if not (events := startable(events, first.call)):
                 continue
-            transaction, ended = self._launcher.start(
-                [event.item for event in events],
-                budget_seconds=first.pace.budget_seconds,
-                deadline=first.call.deadline,
-                is_marked_idle=self._idleness.exhausts_pool,
-            )
+            items = [event.item for event in events]
+            transaction, ended = self._start(items, first.pace.budget_seconds, first.call.deadline)
             running = Running(events, transaction, ended, self._answers, first.pace.is_serial)
             if self._running:
                 running.overlapped = self._running[0].overlapped = True
@@ -197,6 +216,14 @@ class Scheduler:
         elif not self._running and self._timer is not None:
             self._timer.cancel()
             self._timer = None
+
+    def _start(self, items: list[Accepted], budget_seconds: float, deadline: float) -> tuple[HandlerTransaction, Ended]:
+        """Start a transaction for these events."""
+        is_async = items[0].handler.is_async if items else next(iter(self._opens))
+        kind = BatchTransaction if items and items[0].handler.batch_max else self._kind
+        transaction = kind(self._inbox, items, self._traits, seconds=2 * budget_seconds, deadline=deadline)
+        transaction.is_marked_idle = bool(items) and self._idleness.exhausts_pool
+        return transaction, self._workers.start(partial(transaction.run, self._opens[is_async]), is_async=is_async)
 
     def _busy_partitions(self) -> set[Hashable]:
         now, is_deciding = monotonic(), isinstance(self._inbox, DecidingInbox)
@@ -226,7 +253,7 @@ class Scheduler:
     def _settle(self, running: Running, error: BaseException | None) -> None:
         self._open_failures, self._settled_at = 0, monotonic()
         if self._settled_at - self._reduced_at > REDUCED_SECONDS:
-            self._limit = min(self._limit + 1, self._launcher.concurrency)
+            self._limit = min(self._limit + 1, self._concurrency)
         if error is None:
             running.committed()
         elif running.overlapped and is_serialization_failure(error):
@@ -235,7 +262,7 @@ class Scheduler:
             self._limit, self._reduced_at = 1, monotonic()
         else:
             running.failed(error)
-            if len(running.events) == 1 or (running.is_shared_batch and running.events[0].size_max == 1):
+            if len(running.events) == 1 or (running.transaction.is_batch and running.events[0].size_max == 1):
                 self._suspects.update((event.item.event_id.int, None) for event in running.events)
                 while len(self._suspects) > SUSPECTS_MAX:
                     del self._suspects[next(iter(self._suspects))]
@@ -251,7 +278,7 @@ class Scheduler:
         elif isinstance(error, DatabaseReadOnly) and self._open_failures % READ_ONLY_TRIES:
             return
         elif self._open_failures > 1 or not isinstance(error, NotOpened):  # one stale connection is no outage
-            self._limit = self._launcher.concurrency
+            self._limit = self._concurrency
             outcome = self._answers.unavailable(error)
             for event in self._backlog.take_all():
                 event.answer(outcome)
@@ -277,14 +304,15 @@ class Scheduler:
 
     def _release_from_callback(self, running: Running) -> None:
         """A commit callback is slow; the events need not wait for it."""
-        if running.transaction.results:
+        if (transaction := running.transaction).results:
             running.measure()
             self._settle(running, None)
-            running.events = [running.events[running.transaction.keep_callback_position()]]
+            running.events = [running.events[transaction.unshared_position or 0]]  # the one that has the callback
+            transaction.durations, transaction.unshared_position = {}, 0
 
     def _abort(self, running: Running) -> None:
         if not running.transaction.is_aborted:
-            running.transaction.abort()
+            running.transaction.is_aborted = True
             if is_silent := running.is_silent(monotonic()):
                 _ = self._answers.unavailable(TimeoutError("a statement got no answer, so its connection is replaced"))
             task = asyncio.create_task(
@@ -298,13 +326,41 @@ class Scheduler:
         link, current = running.transaction.link, None if was_waiting else running.current
         if link is not None:
             await link.interrupt()
-        self._launcher.workers.abandon(running.ended, current and current.item.event_id)
+        self._workers.abandon(running.ended, current and current.item.event_id)
         self._running.remove(running)
         if was_waiting:
             self._backlog.put_back(running.events)
         elif not self._is_closed:
             self._settle(running, HandlerTimedOut())
         self._pump()
+
+
+def _connections(
+    inbox: Inbox, pool: AsyncPool, sync_pool: SyncPool | None, concurrency: int | None
+) -> tuple[dict[bool, Open], int]:
+    """How to open a transaction, by whether its handlers are asynchronous, and the most transactions at a time."""
+    adapter = inbox.transactions
+    if isinstance(adapter, Transactions):
+        return {False: adapter.open}, min(adapter.threads, concurrency or adapter.threads)
+    if adapter is not None:
+        return {True: adapter.open}, concurrency or CONCURRENCY
+    opens: dict[bool, Open] = {}
+    if sync_pool is not None:  # a round reads after it locks, which needs read committed
+        is_plain = not isinstance(inbox, DecidingInbox)
+        opens[False] = partial(open_transaction, sync_pool, inherit_isolation=is_plain, is_guarded=is_plain)
+    opens[True] = partial(open_transaction_async, pool, is_guarded=True)
+    return opens, concurrency or (sync_pool or pool).max_size
+
+
+def _new_pace(inbox: Inbox, handler: Handler) -> Pace:
+    """The pace of a handler that has not run yet."""
+    if handler.batch_max is not None:
+        return BatchPace(1 if inbox.transaction_per_event else handler.batch_max)
+    if not isinstance(inbox, DecidingInbox):
+        return Pace(TRANSACTION_SECONDS, 1 if inbox.transaction_per_event else EVENTS_MAX)
+    pace = Pace(DECIDING_TRANSACTION_SECONDS, 1 if inbox.transaction_per_event else TRANSACTION_EVENTS_MAX)
+    pace.seconds = 0.0  # its slow work is in `prepare`, which wants whole batches from the start
+    return pace
 
 
 def _outlives_split(inbox: Inbox, item: Accepted) -> bool:
