@@ -13,7 +13,7 @@ from typing import Final
 
 from seapost.contracts.receipt_registry import ReceiptRegistry
 from seapost.dispatcher.readiness import Readiness
-from seapost.dispatcher.session import Connection, Pool, hang_up, session
+from seapost.dispatcher.session import Connection, Pool, session
 from seapost.dispatcher.settings import DispatcherSettings
 from seapost.dispatcher.stopping import Stopping
 from seapost.dispatcher.tally import Tally
@@ -63,7 +63,3 @@ class Context:
     def session(self) -> AbstractAsyncContextManager[Connection]:
         """One connection for one call."""
         return session(self.pool, self.settings.database_seconds_max, self.in_use)
-
-    async def hang_up(self, patience_seconds: float) -> None:
-        """Close the connections of statements that an unresponsive server leaves waiting (F16)."""
-        await hang_up(self.in_use, patience_seconds)

@@ -9,7 +9,6 @@ they expire.
 from __future__ import annotations
 
 import asyncio
-import random
 import time
 from collections.abc import Callable, Sequence
 from typing import Final
@@ -25,7 +24,7 @@ from seapost.dispatcher.loop import DestinationLoop
 from seapost.dispatcher.poll import Poller
 from seapost.dispatcher.recover import Recoverer
 from seapost.dispatcher.renew import Renewer
-from seapost.dispatcher.session import Pool, backoff_seconds, is_transient
+from seapost.dispatcher.session import Pool, backoff_seconds, hang_up, is_transient
 from seapost.dispatcher.settings import DispatcherSettings
 from seapost.dispatcher.stopping import Stopping
 from seapost.model.errors import InvalidSetting, UnsupportedDatabase
@@ -89,10 +88,18 @@ class Dispatcher:
             stopping=self._stopping,
             metrics=metrics,
             clock=clock,
-            rng=random.Random(),
             claim_bytes_max=min(CLAIM_BYTES_MAX, PROCESS_BYTES_MAX // sum(one.settings.lanes for one in destinations)),
         )
-        self._listener = self._make_listener(listen_dsn, listen_role)
+        self._listener: Listener | None = None
+        if listen_dsn is not None:
+            self._listener = Listener(
+                listen_dsn,
+                on_notify=self._nudge,
+                on_connected=self._listening,
+                declare=sleep_store.sleep,
+                withdraw=sleep_store.wake,
+                role=listen_role,
+            )
         self._renewer = Renewer(self._context, min(one.settings.renew_every_seconds for one in destinations))
         self._loops = {
             one.settings.name: DestinationLoop(self._context, one, renewer=self._renewer, listener=self._listener)
@@ -141,7 +148,7 @@ class Dispatcher:
             self._hurry()
             return
         _LOG.info(LogEvent.DISPATCHER_STOPPING, owner=self.owner)
-        self._stopping.request()
+        self._stopping.requested.set()
         self._on_stop()
         for loop in self._loops.values():
             loop.nudge()
@@ -173,7 +180,7 @@ class Dispatcher:
                 while self._stopping.is_busy() and not self._stopping.hurried.is_set():  # noqa: ASYNC110 - at shutdown
                     await asyncio.sleep(BUSY_POLL_SECONDS)
                 await heartbeat.finish()
-                await self._context.hang_up(ABORT_SECONDS)
+                await hang_up(self._context.in_use, ABORT_SECONDS)
                 for task in tasks:
                     task.cancel()
         finally:
@@ -197,7 +204,7 @@ class Dispatcher:
         await self._stopping.hurried.wait()
         await asyncio.sleep(self._context.settings.give_back_seconds)
         self._was_forced = True
-        await self._context.hang_up(ABORT_SECONDS)
+        await hang_up(self._context.in_use, ABORT_SECONDS)
         for task in tasks:
             task.cancel()
 
@@ -224,18 +231,6 @@ class Dispatcher:
                         _LOG.warning(LogEvent.LISTENER_LOST, reason=self._listener.last_error)
                 reading.publish(gauges, SLACK_SECONDS)
                 await asyncio.sleep(pause := min(2 * pause, WATCH_SECONDS))
-
-    def _make_listener(self, dsn: str | None, role: str | None) -> Listener | None:
-        if dsn is None:
-            return None
-        return Listener(
-            dsn,
-            on_notify=self._nudge,
-            on_connected=self._listening,
-            declare=sleep_store.sleep,
-            withdraw=sleep_store.wake,
-            role=role,
-        )
 
     async def _listen(self, listener: Listener) -> None:
         try:

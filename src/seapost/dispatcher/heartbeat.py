@@ -8,12 +8,12 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Iterable
-from contextlib import suppress
 from typing import Final
 
 from seapost.dispatcher.breaker import BreakerState
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.loop import DestinationLoop
+from seapost.dispatcher.stopping import wait_for
 from seapost.dispatcher.tally import Tally
 from seapost.store import health
 from seapost.telemetry.catalog import LogEvent
@@ -45,14 +45,14 @@ class Heartbeat:
             if states != reported or self._context.clock() >= due_at:
                 await self._report(states)
                 reported, due_at = states, self._context.clock() + REPORT_SECONDS
-            await _wait(self._finishing, CHECK_SECONDS)
+            await wait_for(self._finishing, CHECK_SECONDS)
         await self._report(["stopped"] * len(self._destinations))
         self._finished.set()
 
     async def finish(self) -> None:
         """Report that the dispatcher has stopped, waiting only briefly for the database."""
         self._finishing.set()
-        await _wait(self._finished, FINISH_SECONDS)
+        await wait_for(self._finished, FINISH_SECONDS)
         self._finished.set()
 
     def _state(self, loop: DestinationLoop) -> str:
@@ -84,9 +84,3 @@ class Heartbeat:
         name, lanes = loop.settings.name, loop.settings.lanes
         tally = self._context.tallies.pop(name, Tally())
         return health.Report(name, lanes, state, tally.acknowledged, tally.failed, tally.sample, tally.failed_event_id)
-
-
-async def _wait(event: asyncio.Event, seconds: float) -> None:
-    with suppress(TimeoutError):
-        async with asyncio.timeout(seconds):
-            await event.wait()

@@ -13,6 +13,7 @@ from functools import partial
 from typing import Final
 from uuid import UUID
 
+from seapost.database.listener import Listener
 from seapost.dispatcher import policy, spans
 from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.breaker import Breaker, BreakerState, is_early
@@ -29,7 +30,7 @@ from seapost.dispatcher.runs import want_of
 from seapost.dispatcher.session import backoff_seconds
 from seapost.dispatcher.settle import Settler
 from seapost.dispatcher.slots import Slots
-from seapost.dispatcher.wake import Sleeper, Wake
+from seapost.dispatcher.wake import Wake
 from seapost.model.causes import is_given_back
 from seapost.model.delivery import Claim
 from seapost.model.failure import Want
@@ -53,7 +54,7 @@ class DestinationLoop:
     """Serves one destination until shutdown."""
 
     def __init__(
-        self, context: Context, destination: Destination, *, renewer: Renewer, listener: Sleeper | None
+        self, context: Context, destination: Destination, *, renewer: Renewer, listener: Listener | None
     ) -> None:
         self.settings = settings = destination.settings
         self._context, self._renewer = context, renewer
@@ -185,7 +186,7 @@ class DestinationLoop:
                 self.breaker.abandoned(batch.epoch)
                 outcomes: Outcomes = [(claim, NOT_SENT) for claim in batch.claims]
             else:
-                with self._renewer.running(batch, self.settings):
+                with self._renewer.running(batch):
                     outcomes = await self._deliver(batch, slot)
             await self._settle(batch, slot, outcomes)
         except Exception as error:  # noqa: BLE001 - a defect met in one batch must not stop the destination

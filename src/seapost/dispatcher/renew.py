@@ -9,13 +9,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Generator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from typing import Final
 
 from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.liveness import LoopHeartbeat
-from seapost.dispatcher.settings import DestinationSettings
+from seapost.model.delivery import Fence
 from seapost.store import delivery
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -27,31 +26,23 @@ TICKS_PER_RENEWAL: Final = 8
 _LOG: Final = get_logger("seapost.dispatcher")
 
 
-@dataclass(frozen=True, slots=True)
-class Renewal:
-    """The result of one pass, in deliveries."""
-
-    renewed: int = 0
-    lost: int = 0
-
-
 class Renewer:
     """The renewal loop. It has its own task, so that a renewal never waits for a call."""
 
     def __init__(self, context: Context, renew_every_seconds: float) -> None:
         self._context = context
-        self.batches: dict[Batch, DestinationSettings] = {}
+        self.batches: list[Batch] = []
         self._tick_seconds = min(max(renew_every_seconds / TICKS_PER_RENEWAL, TICK_SECONDS_MIN), TICK_SECONDS_MAX)
         self.heartbeat = LoopHeartbeat("renew", context.clock)
 
     @contextmanager
-    def running(self, batch: Batch, settings: DestinationSettings) -> Generator[None]:
+    def running(self, batch: Batch) -> Generator[None]:
         """Renew the batch's leases during the block."""
-        self.batches[batch] = settings
+        self.batches.append(batch)
         try:
             yield
         finally:
-            del self.batches[batch]
+            self.batches.remove(batch)
 
     async def run(self) -> None:
         """Renew until cancelled."""
@@ -60,35 +51,26 @@ class Renewer:
             self.heartbeat.expect(self._tick_seconds)
             await asyncio.sleep(self._tick_seconds)
 
-    async def run_once(self) -> Renewal:
+    async def run_once(self) -> None:
         """Renew the leases that are due, with one statement per batch."""
-        renewed = lost = 0
-        for batch, settings in list(self.batches.items()):
-            if self._context.clock() >= batch.renew_at and batch in self.batches and batch.held():
+        for batch in list(self.batches):
+            if self._context.clock() >= batch.renew_at and batch in self.batches and (held := batch.held()):
                 self.heartbeat.expect(self._context.settings.database_seconds_max)
-                turn = await self._renew(batch, settings)
-                renewed += turn.renewed
-                lost += turn.lost
-        return Renewal(renewed, lost)
+                await self._renew(batch, held[0].destination, [claim.fence for claim in held])
 
-    async def _renew(self, batch: Batch, settings: DestinationSettings) -> Renewal:
-        held = batch.held()
+    async def _renew(self, batch: Batch, name: str, fences: list[Fence]) -> None:
         try:
             async with self._context.session() as connection:
                 sent_at = self._context.clock()
                 renewed = await delivery.renew(
-                    connection,
-                    destination=settings.name,
-                    fences=[claim.fence for claim in held],
-                    lease_seconds=settings.lease_seconds,
+                    connection, destination=name, fences=fences, lease_seconds=batch.lease_seconds
                 )
         except Exception as error:  # noqa: BLE001 - no error of one batch may end the renewal of the others
-            _LOG.warning(LogEvent.RENEW_FAILED, destination=settings.name, deliveries=len(held), exc_info=error)
-            batch.renew_at = self._context.clock() + settings.renew_every_seconds / TICKS_PER_RENEWAL
-            return Renewal()
+            _LOG.warning(LogEvent.RENEW_FAILED, destination=name, deliveries=len(fences), exc_info=error)
+            batch.renew_at = self._context.clock() + batch.renew_every_seconds / TICKS_PER_RENEWAL
+            return
         if batch not in self.batches:
-            return Renewal(len(renewed))  # the missing leases were settled meanwhile, not lost
+            return  # the missing leases were settled meanwhile, not lost
         lost = batch.renewed(sent_at, renewed)
         if lost:
-            _LOG.warning(LogEvent.LEASES_LOST, destination=settings.name, deliveries=lost)
-        return Renewal(len(renewed), lost)
+            _LOG.warning(LogEvent.LEASES_LOST, destination=name, deliveries=lost)

@@ -17,7 +17,7 @@ from typing import Final, assert_never
 from uuid import UUID
 
 from seapost.contracts.digest import ALGORITHM
-from seapost.contracts.verification import LocalVerifier, VerifiedReceipt, verify_acknowledgement
+from seapost.contracts.verification import LocalVerifier, verify_acknowledgement
 from seapost.dispatcher import policy
 from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.context import Context
@@ -25,7 +25,7 @@ from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.policy import QuarantineDecision, RetryDecision
 from seapost.dispatcher.session import Connection
 from seapost.dispatcher.settings import DestinationSettings
-from seapost.dispatcher.write import Writer, Written
+from seapost.dispatcher.write import Settled, Writer
 from seapost.model.causes import is_skipped, lacks_handler, may_retire, quarantine_message
 from seapost.model.delivery import Claim, Refusal
 from seapost.model.errors import ContractError
@@ -57,84 +57,68 @@ class Plan:
     stalled: bool = False
 
 
-@dataclass(slots=True)
-class Settled:
-    """Numbers of deliveries. `invalid` ones were retried; `stale` and `abandoned` ones were not written."""
-
-    acknowledged: int = 0
-    retried: int = 0
-    quarantined: int = 0
-    invalid: int = 0
-    stale: int = 0
-    abandoned: int = 0
-    retired: int = 0
-
-
 class Settler:
     """Settles the batches of one lane."""
 
     def __init__(self, context: Context, settings: DestinationSettings, heartbeat: LoopHeartbeat) -> None:
         self._context = context
         self._settings = settings
-        self._writer = Writer(context, settings, heartbeat)
+        self._heartbeat = heartbeat
         self._local = LocalVerifier(context.receipts)
 
     async def run_once(self, batch: Batch, outcomes: Sequence[tuple[Claim, Outcome]]) -> Settled:
         """Verify and write the outcomes; claims known to be lost are left out."""
         held = [pair for pair in outcomes if pair[0].fence.event_id not in batch.lost] if batch.lost else list(outcomes)
-        held.sort(key=_by_event)
+        held.sort(key=lambda pair: pair[0].fence.event_id.int)
         claims = {claim.fence.event_id: claim for claim, _ in held}
         plan = await self._plan(held, is_whole=not batch.settled)
-        settled = Settled()
+        writer = Writer(self._context, self._settings, self._heartbeat, batch)
+        settled = writer.settled
         # An acknowledgement wakes the next revision of its key only if that one is back in the queue (KEY-06).
         if gaps := [item for item in plan.retries if item.code == ErrorCode.REVISION_GAP]:
             plan.retries = [item for item in plan.retries if item.code != ErrorCode.REVISION_GAP]
-            await self._write_retries(batch, gaps, claims, settled)
+            await self._write_retries(writer, gaps, claims)
         for key, settlements in plan.settlements.items():
-            acknowledged = await self._writer.write(batch, settlements, partial(self._acknowledge, key))
-            settled.acknowledged += len(acknowledged.done)
-            self._context.tallies[self._settings.name].add_acknowledged(acknowledged.done)
-            settled.invalid += len(acknowledged.invalid)
-            if len(acknowledged.done) == len(held):
+            done, invalid = await writer.write(settlements, partial(self._acknowledge, key))
+            settled.acknowledged += len(done)
+            self._context.tallies[self._settings.name].add_acknowledged(done)
+            settled.invalid += len(invalid)
+            if len(done) == len(held):
                 self._count("acknowledged", ((claim, None) for claim, _ in held))
             else:
-                self._count("acknowledged", ((claims[item.fence.event_id], None) for item in acknowledged.done))
-            self._plan_invalid(plan, claims, acknowledged.invalid)
-            _add(settled, acknowledged)
+                self._count("acknowledged", ((claims[item.fence.event_id], None) for item in done))
+            for refusal in invalid:  # the database has rejected its receipt (AMB-52)
+                self._refuse_receipt(plan, LogEvent.SETTLE_INVALID, claims[refusal.event_id], "frozen_facts", None)
         if plan.retries:
-            await self._write_retries(batch, plan.retries, claims, settled)
+            await self._write_retries(writer, plan.retries, claims)
         if batch.probing and plan.stalled and any(one.failure and one.failure.blame in _DOWN for one in plan.retries):
             await self._retire_old(None, settled)  # an open circuit breaker lets too few deliveries fail
         if plan.quarantines:
-            await self._write_quarantines(batch, plan.quarantines, claims, settled)
+            await self._write_quarantines(writer, plan.quarantines, claims)
         return settled
 
     async def _write_quarantines(
-        self, batch: Batch, quarantines: list[QuarantineRequest], claims: dict[UUID, Claim], settled: Settled
+        self, writer: Writer, items: list[QuarantineRequest], claims: dict[UUID, Claim]
     ) -> None:
-        quarantines.sort(key=lambda item: item.fence.event_id.int)
-        quarantined = await self._writer.write(batch, quarantines, self._quarantine)
-        for item in quarantined.done:
+        items.sort(key=lambda item: item.fence.event_id.int)
+        done, _ = await writer.write(items, self._quarantine)
+        for item in done:
             if item.failure is not None and item.failure.wants is Want.RETIREMENT:
-                self._report_retired("seapost.Retire", [item.fence.event_id], settled)
+                self._report_retired("seapost.Retire", [item.fence.event_id], writer.settled)
             else:
-                settled.quarantined += 1
+                writer.settled.quarantined += 1
                 self._log_quarantine(claims[item.fence.event_id], item)
-        self._context.tallies[self._settings.name].failed += settled.quarantined
-        self._count("non_retryable", ((claims[item.fence.event_id], item.code) for item in quarantined.done))
-        _add(settled, quarantined)
+        self._context.tallies[self._settings.name].failed += writer.settled.quarantined
+        self._count("non_retryable", ((claims[item.fence.event_id], item.code) for item in done))
 
-    async def _write_retries(
-        self, batch: Batch, retries: list[RetryRequest], claims: dict[UUID, Claim], settled: Settled
-    ) -> None:
-        retries.sort(key=lambda item: item.fence.event_id.int)
-        retried = await self._writer.write(batch, retries, self._retry)
-        settled.retried += len(retried.done)
-        self._context.tallies[self._settings.name].add_retried(retried.done)
-        self._count("retryable", ((claims[item.fence.event_id], item.code) for item in retried.done))
-        _add(settled, retried)
-        if failed := [item.fence.event_id for item in retried.done if may_retire(item.code, item.failure)]:
-            await self._retire_old(failed, settled)
+    async def _write_retries(self, writer: Writer, items: list[RetryRequest], claims: dict[UUID, Claim]) -> None:
+        items.sort(key=lambda item: item.fence.event_id.int)
+        done, _ = await writer.write(items, self._retry)
+        writer.settled.retried += len(done)
+        self._context.tallies[self._settings.name].add_retried(done)
+        self._count("retryable", ((claims[item.fence.event_id], item.code) for item in done))
+        if failed := [item.fence.event_id for item in done if may_retire(item.code, item.failure)]:
+            await self._retire_old(failed, writer.settled)
 
     async def _retire_old(self, event_ids: list[UUID] | None, settled: Settled) -> None:
         """Retire those that have the destination's age. After an error, their next failure does (RTY-06)."""
@@ -171,14 +155,7 @@ class Settler:
                         Settlement(claim.fence, claim.event_digest, local.reference, local.candidate)
                     )
                 case Acknowledged():
-                    verified = self._verify(claim, outcome)
-                    if isinstance(verified, VerifiedReceipt):
-                        key = (verified.receipt_type, verified.schema_version, verified.algorithm)
-                        plan.settlements.setdefault(key, []).append(
-                            Settlement(claim.fence, claim.event_digest, verified.ref, verified.candidate)
-                        )
-                    else:
-                        self._decide(plan, claim, verified)
+                    self._verify(plan, claim, outcome)
                     if position % VERIFIED_IN_A_ROW == 0:
                         await asyncio.sleep(0)  # other destinations, renewals and notifications get their turn
                 case NonRetryable() if self._settings.rollout_seconds and lacks_handler(outcome):
@@ -204,22 +181,20 @@ class Settler:
             _LOG.warning(LogEvent.SETTLE_FAILED, destination=name, exc_info=error)
             return set()
 
-    def _verify(self, claim: Claim, outcome: Acknowledged) -> VerifiedReceipt | Retryable:
-        """The verified receipt, or else a retry: an invalid receipt is the consumer's fault (REF-07)."""
+    def _verify(self, plan: Plan, claim: Claim, outcome: Acknowledged) -> None:
+        """Plan the acknowledgement, or else a retry: an invalid receipt is the consumer's fault (REF-07)."""
         try:
-            return verify_acknowledgement(self._context.receipts, claim, outcome)
+            verified = verify_acknowledgement(self._context.receipts, claim, outcome)
         except Exception as error:  # noqa: BLE001 - whatever a peer sends, the loop goes on
             rule = error.rule if isinstance(error, ContractError) else "undecodable"
-            return self._refuse_receipt(LogEvent.ACK_INVALID, claim, rule, error)
+            self._refuse_receipt(plan, LogEvent.ACK_INVALID, claim, rule, error)
+        else:
+            key = (verified.receipt_type, verified.schema_version, verified.algorithm)
+            settlement = Settlement(claim.fence, claim.event_digest, verified.ref, verified.candidate)
+            plan.settlements.setdefault(key, []).append(settlement)
 
-    def _plan_invalid(self, plan: Plan, claims: dict[UUID, Claim], refusals: list[Refusal]) -> None:
-        """Retry the deliveries whose receipts the database rejected (AMB-52)."""
-        for refusal in refusals:
-            claim = claims[refusal.event_id]
-            self._decide(plan, claim, self._refuse_receipt(LogEvent.SETTLE_INVALID, claim, "frozen_facts", None))
-
-    def _refuse_receipt(self, event: LogEvent, claim: Claim, rule: str, error: Exception | None) -> Retryable:
-        """Log and count an invalid acknowledgement, and return its retry."""
+    def _refuse_receipt(self, plan: Plan, event: LogEvent, claim: Claim, rule: str, error: Exception | None) -> None:
+        """Log and count an invalid acknowledgement, and plan its retry."""
         reference = new_reference()
         _LOG.error(
             event,
@@ -233,7 +208,7 @@ class Settler:
         )
         self._context.metrics.refused(self._settings.name, 1)
         tracing.fail_current(ErrorCode.ACK_INVALID.value)
-        return Retryable(ErrorCode.ACK_INVALID, reference, failure=INVALID_ANSWER)
+        self._decide(plan, claim, Retryable(ErrorCode.ACK_INVALID, reference, failure=INVALID_ANSWER))
 
     def _decide(self, plan: Plan, claim: Claim, outcome: Retryable | NonRetryable) -> None:
         if outcome == NOT_SENT and self._context.stopping.requested.is_set():
@@ -290,12 +265,3 @@ class Settler:
             code=request.code,
             reference=request.reference,
         )
-
-
-def _by_event(pair: tuple[Claim, Outcome]) -> int:
-    return pair[0].fence.event_id.int
-
-
-def _add(settled: Settled, written: Written[Settlement] | Written[RetryRequest] | Written[QuarantineRequest]) -> None:
-    settled.stale += written.stale
-    settled.abandoned += written.abandoned

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from seapost.dispatcher.batch import Batch
     from seapost.dispatcher.call import Call, Outcomes
-    from seapost.dispatcher.settle import Settled
+    from seapost.dispatcher.write import Settled
     from seapost.model.delivery import Claim
 
 

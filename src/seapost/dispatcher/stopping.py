@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Callable
+from contextlib import suppress
 
 
 class Stopping:
@@ -30,13 +31,14 @@ class Stopping:
         """Whether a running function keeps its lease, and so its tenant's slot. A remote one outlasts any stop."""
         return not self.requested.is_set() or (self.is_busy() and not self.hurried.is_set())
 
-    def request(self) -> None:
-        """Claim nothing from now on."""
-        self.requested.set()
-
     def hurry(self) -> None:
         """End the drain period."""
-        if not self.hurried.is_set():
-            self.requested.set()
-            self.deadline = self._clock() + self._give_back_seconds
-            self.hurried.set()
+        self.deadline = self._clock() + self._give_back_seconds
+        self.hurried.set()
+
+
+async def wait_for(event: asyncio.Event, seconds: float) -> None:
+    """Wait for the event, or at most so long."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            await event.wait()

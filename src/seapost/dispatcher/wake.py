@@ -16,10 +16,10 @@ import asyncio
 import random
 import time
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
-from typing import Final, Protocol
+from typing import Final
 
-from seapost.dispatcher.stopping import Stopping
+from seapost.database.listener import Listener
+from seapost.dispatcher.stopping import Stopping, wait_for
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
@@ -29,28 +29,6 @@ REST_SECONDS_MIN: Final = 0.003
 """Deliveries that follow each other more closely make a dispatcher busy, and appends then save their NOTIFY."""
 
 _LOG: Final = get_logger("seapost.dispatcher")
-
-
-class Sleeper(Protocol):
-    """The listening connection; `seapost.database.listener.Listener` is one."""
-
-    @property
-    def connected(self) -> bool:
-        """Whether the connection is open."""
-        ...
-
-    @property
-    def connections(self) -> int:
-        """How many connections were opened; a declaration lasts only as long as its connection."""
-        ...
-
-    async def declare(self, destination: str) -> bool:
-        """Declare that a dispatcher of the destination sleeps; False if that was refused."""
-        ...
-
-    async def withdraw(self, destination: str) -> bool:
-        """End the declaration."""
-        ...
 
 
 class Wake:
@@ -63,7 +41,7 @@ class Wake:
     def __init__(
         self,
         destination: str,
-        listener: Sleeper | None,
+        listener: Listener | None,
         *,
         poll_seconds: Sequence[float],
         stopping: Stopping,
@@ -76,7 +54,7 @@ class Wake:
         self._stopping = stopping
         self._rng, self._clock = rng, clock
         self._nudged = asyncio.Event()
-        self._declared_on: int | None = None
+        self._declared_on: int | None = None  # a declaration lasts only as long as its connection
         self._stage = 0
         self._refusals = 0
         self._rested = True
@@ -99,10 +77,11 @@ class Wake:
 
     async def rest(self) -> None:
         """After an empty claim, wait until it is time for the next one."""
-        if not self.declared and await self._declare():
-            return  # claim once more: what committed before the declaration did not notify
-        if self._claim_again():
-            return
+        if (listener := self._listener) is not None and listener.connected and not self.declared:
+            if await self._declare(listener):
+                return  # claim once more: what committed before the declaration did not notify
+            if listener.connected and self._refusals < DECLARATIONS_MAX:
+                return  # the lock may have been refused only because an append was testing it
         self._rested = True
         if self._stage < len(self._poll_seconds):
             self._stage += 1
@@ -135,9 +114,7 @@ class Wake:
     async def linger(self, seconds: float) -> None:
         """Wait for more deliveries to become due. Only a stop ends this early."""
         if seconds > 0:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(seconds):
-                    await self._stopping.requested.wait()
+            await wait_for(self._stopping.requested, seconds)
 
     async def withdraw(self) -> None:
         """End the declaration, if there is one."""
@@ -145,10 +122,7 @@ class Wake:
             self._declared_on = None
             await self._ask(self._listener.withdraw)
 
-    async def _declare(self) -> bool:
-        listener = self._listener
-        if listener is None or not listener.connected:
-            return False
+    async def _declare(self, listener: Listener) -> bool:
         session = listener.connections
         if await self._ask(listener.declare):
             self._declared_on = session
@@ -164,13 +138,6 @@ class Wake:
         except Exception as error:  # noqa: BLE001 - a missing right or a defect must not stop the claims
             _LOG.warning(LogEvent.LISTENER_LOST, destination=self._destination, exc_info=error)
             return False
-
-    def _claim_again(self) -> bool:
-        """Whether the lock may have been refused only because an append was testing it."""
-        listener = self._listener
-        if listener is None or not listener.connected or self.declared:
-            return False
-        return self._refusals < DECLARATIONS_MAX
 
     async def wait(self, seconds: float | None) -> None:
         """Wait for a nudge, or at most so long."""

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass, field
-from typing import Any, Final, Generic, TypeVar
+from dataclasses import dataclass
+from typing import Final, TypeVar
 
 import psycopg
 
@@ -34,65 +34,54 @@ Call = Callable[[Connection, Sequence[ItemT]], Awaitable[list[Refusal]]]
 
 
 @dataclass(slots=True)
-class Written(Generic[ItemT]):
-    """The results of a call's items.
+class Settled:
+    """Numbers of deliveries. `invalid` ones were retried; `stale` and `abandoned` ones were not written."""
 
-    Attributes:
-        done: written by this call.
-        invalid: still leased by this dispatcher, but their acknowledgements do not match.
-        stale: no longer leased by this dispatcher.
-        abandoned: the call failed permanently.
-    """
-
-    done: list[ItemT] = field(default_factory=list[Any])
-    invalid: list[Refusal] = field(default_factory=list[Refusal])
+    acknowledged: int = 0
+    retried: int = 0
+    quarantined: int = 0
+    invalid: int = 0
     stale: int = 0
     abandoned: int = 0
-
-    def add(self, other: Written[ItemT]) -> None:
-        """Add the results of another call."""
-        self.done.extend(other.done)
-        self.invalid.extend(other.invalid)
-        self.stale += other.stale
-        self.abandoned += other.abandoned
+    retired: int = 0
 
 
 class Writer:
-    """Writes for one lane of a destination."""
+    """Writes outcomes of one batch, and counts the stale and abandoned ones in `settled`."""
 
-    def __init__(self, context: Context, settings: DestinationSettings, heartbeat: LoopHeartbeat) -> None:
+    def __init__(self, context: Context, settings: DestinationSettings, heartbeat: LoopHeartbeat, batch: Batch) -> None:
         self._context = context
         self._settings = settings
         self._heartbeat = heartbeat
+        self._batch = batch
         self._operation = f"settle {heartbeat.status().name}"
+        self.settled = Settled()
 
-    async def write(self, batch: Batch, items: Sequence[ItemT], call: Call[ItemT]) -> Written[ItemT]:
-        """Call until it commits, fails permanently, or the lease is estimated to have expired."""
-        written: Written[ItemT] = Written()
+    async def write(self, items: list[ItemT], call: Call[ItemT]) -> tuple[list[ItemT], list[Refusal]]:
+        """Call until it commits, fails permanently, or the lease is estimated to have expired.
+
+        Return the items that were written, and those still leased whose acknowledgements do not match.
+        """
         try:
-            refusals = await self._persist(batch, items, call)
-        except (InvalidArgument, psycopg.DataError, psycopg.IntegrityError) as error:
-            if len(items) == 1:
-                return self._abandon(items, error)
-            middle = len(items) // 2
-            for part in (items[:middle], items[middle:]):
-                written.add(await self.write(batch, part, call))
-            return written
+            refusals = await self._persist(items, call)
         except Exception as error:  # noqa: BLE001 - recovery takes over, and the lane goes on
-            return self._abandon(items, error)
+            if len(items) > 1 and isinstance(error, InvalidArgument | psycopg.DataError | psycopg.IntegrityError):
+                done, invalid = await self.write(items[: len(items) // 2], call)
+                more_done, more_invalid = await self.write(items[len(items) // 2 :], call)
+                return done + more_done, invalid + more_invalid
+            self._abandon(items, error)
+            return [], []
         if not refusals:
-            written.done = list(items)
-            return written
+            return items, []
         refused = {refusal.event_id for refusal in refusals}
-        written.done = [item for item in items if item.fence.event_id not in refused]
-        written.invalid = [refusal for refusal in refusals if refusal.result != STALE]
-        written.stale = len(refusals) - len(written.invalid)
-        if written.stale:
-            self._context.metrics.stale(self._settings.name, written.stale)
-            _LOG.warning(LogEvent.SETTLE_STALE, destination=self._settings.name, deliveries=written.stale)
-        return written
+        invalid = [refusal for refusal in refusals if refusal.result != STALE]
+        if stale := len(refusals) - len(invalid):
+            self.settled.stale += stale
+            self._context.metrics.stale(self._settings.name, stale)
+            _LOG.warning(LogEvent.SETTLE_STALE, destination=self._settings.name, deliveries=stale)
+        return [item for item in items if item.fence.event_id not in refused], invalid
 
-    async def _persist(self, batch: Batch, items: Sequence[ItemT], call: Call[ItemT]) -> list[Refusal]:
+    async def _persist(self, items: Sequence[ItemT], call: Call[ItemT]) -> list[Refusal]:
         failures = 0
         while True:
             self._heartbeat.expect(self._context.settings.database_seconds_max + BACKOFF_MAX_SECONDS)
@@ -103,12 +92,12 @@ class Writer:
             except Exception as error:
                 failures += 1
                 pause = backoff_seconds(failures, self._context.rng)
-                until = min(batch.expires_at, self._context.stopping.deadline)
+                until = min(self._batch.expires_at, self._context.stopping.deadline)
                 if not is_transient(error) or self._context.clock() + pause >= until:
                     raise
             await asyncio.sleep(pause)
 
-    def _abandon(self, items: Sequence[ItemT], error: BaseException) -> Written[ItemT]:
+    def _abandon(self, items: Sequence[ItemT], error: BaseException) -> None:
         _LOG.error(
             LogEvent.SETTLE_FAILED,
             destination=self._settings.name,
@@ -118,4 +107,4 @@ class Writer:
         )
         if self._context.stopping.requested.is_set():
             self._context.stopping.abandoned += len(items)
-        return Written[ItemT](abandoned=len(items))
+        self.settled.abandoned += len(items)

@@ -195,11 +195,12 @@ async def test_a_renewal_names_what_is_lost(database: TestDatabase, lean_kernel:
         assert batch is not None
         lost = batch.claims[0]
         assert lean_kernel.retry(lost) == []
-        with renewer.running(batch, QUICK):
-            assert (await renewer.run_once()).renewed == 0, "nothing is due yet"
+        with renewer.running(batch):
+            await renewer.run_once()
+            assert batch.lost == set(), "nothing is due yet"
             clock.advance(QUICK.renew_every_seconds)
-            renewal = await renewer.run_once()
-        assert (renewal.renewed, renewal.lost) == (2, 1)
+            await renewer.run_once()
+        assert (len(batch.held()), len(batch.lost)) == (2, 1)
         assert batch.lost == {lost.fence.event_id}
         assert batch.cancelled is None
         assert batch.expires_at == pytest.approx(clock() + QUICK.lease_seconds)
@@ -218,9 +219,9 @@ async def test_a_renewal_without_a_database_loses_nothing(database: TestDatabase
         assert batch is not None
         await context.pool.close()
         clock.advance(QUICK.renew_every_seconds)
-        with renewer.running(batch, QUICK):
-            renewal = await renewer.run_once()
-        assert (renewal.renewed, renewal.lost) == (0, 0)
+        with renewer.running(batch):
+            await renewer.run_once()
+        assert batch.expires_at == batch.sent_at + QUICK.lease_seconds
         assert batch.lost == set()
         assert clock() < batch.renew_at < clock() + QUICK.renew_every_seconds
 

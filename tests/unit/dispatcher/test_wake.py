@@ -172,7 +172,7 @@ async def test_without_a_listener_it_polls() -> None:
 async def test_it_does_not_wait_once_told_to_stop() -> None:
     """The order to stop ends every wait, whenever it came."""
     stopping = Stopping(give_back_seconds=1.0, clock=time.monotonic)
-    stopping.request()
+    stopping.requested.set()
     wake = _wake(None, 3_600.0, stopping=stopping)
     await asyncio.wait_for(wake.rest(), 5)
 
@@ -188,7 +188,7 @@ async def test_only_the_order_to_stop_ends_a_linger() -> None:
     for _ in range(5):
         await asyncio.sleep(0)
     assert not lingering.done()
-    stopping.request()
+    stopping.requested.set()
     await asyncio.wait_for(lingering, 5)
 
 
