@@ -26,7 +26,7 @@ from seapost.dispatcher.policy import QuarantineDecision, RetryDecision
 from seapost.dispatcher.session import Connection
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.dispatcher.write import Settled, Writer
-from seapost.model.causes import is_skipped, lacks_handler, may_retire, quarantine_message
+from seapost.model.causes import is_in_doubt, is_skipped, lacks_handler, may_retire, quarantine_message
 from seapost.model.delivery import Claim, Refusal
 from seapost.model.errors import ContractError
 from seapost.model.failure import INVALID_ANSWER, Blame, Want
@@ -211,7 +211,7 @@ class Settler:
         self._decide(plan, claim, Retryable(ErrorCode.ACK_INVALID, reference, failure=INVALID_ANSWER))
 
     def _decide(self, plan: Plan, claim: Claim, outcome: Retryable | NonRetryable) -> None:
-        if outcome == NOT_SENT and self._context.stopping.requested.is_set():
+        if outcome == NOT_SENT and not is_in_doubt(outcome) and self._context.stopping.requested.is_set():
             outcome = BUSY  # so it keeps its place in the queue, and its attempt number
         decision = policy.decide(self._settings, claim, outcome, self._context.rng, stalled=plan.stalled)
         text = outcome.message, outcome.traceback

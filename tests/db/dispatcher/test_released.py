@@ -1,5 +1,7 @@
 """What a stop releases before its function has started loses neither its place nor its first attempt."""
 
+from dataclasses import replace
+
 import pytest
 
 from seapost.dispatcher import policy
@@ -9,10 +11,13 @@ from seapost.dispatcher.settle import Settler
 from seapost.transport.deadline import NOT_SENT
 from tests.kit.dispatching import QUICK, open_context
 
+REPEAT_NOT_SENT = replace(NOT_SENT, failure=replace(NOT_SENT.failure, may_have_applied=True))
+
 
 @pytest.mark.req("F16")
 @pytest.mark.parametrize(
-    ("outcome", "place", "number"), [(policy.RELEASED, 0, 1), (NOT_SENT, 0, 1), (policy.ABANDONED, 1, 2)]
+    ("outcome", "place", "number"),
+    [(policy.RELEASED, 0, 1), (NOT_SENT, 0, 1), (policy.ABANDONED, 1, 2), (REPEAT_NOT_SENT, 1, 2)],
 )
 async def test_only_a_delivery_that_may_have_run_goes_behind_the_backlog(database, lean_kernel, outcome, place, number):
     """The second event stands for the backlog."""
