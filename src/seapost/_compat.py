@@ -34,6 +34,8 @@ MODULES: Final = {
     "seapost.cli.loading": "seapost.runtime.user_code",
     "seapost.cli.workers": "seapost.runtime.assembly",
     "seapost.database.cutting": "seapost.database.cancellation",
+    **_moved("dispatcher", "dispatcher.webhooks", "endpoints gates"),
+    **{f"seapost.dispatcher.{name}": "seapost.dispatcher.context" for name in ("readiness", "stopping", "tally")},
     "seapost.dispatcher.pulse": "seapost.dispatcher.liveness",
     "seapost.inbox.database_check": "seapost.inbox.receive",
     "seapost.inbox.decided": "seapost.inbox.deciding_receipts",

@@ -66,11 +66,6 @@ class Batch:
         """Whether its leases count against `tenant_concurrency`."""
         return self.claims[0].tenant is not None
 
-    @property
-    def has_runs(self) -> bool:
-        """Whether it has several events of one ordered key. Followers come after all heads."""
-        return self.claims[-1].run is not None
-
     def may_call(self, now: float) -> bool:
         """Whether enough of the lease is left to start a call."""
         return now < self.expires_at - MARGIN * self.lease_seconds

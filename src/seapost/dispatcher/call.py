@@ -91,8 +91,6 @@ class Call:
                 self.outcomes += pairs
                 if batch.cancelled is not Cancelled.STOPPED:
                     self.answers = [pair for pair in pairs if not is_skipped(pair[1])]
-        if not batch.settled:
-            return self.outcomes
         return self._ready + [pair for pair in self.outcomes if pair[0].fence.event_id not in batch.settled]
 
     def _sendable(self) -> list[Claim]:

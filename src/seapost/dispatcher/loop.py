@@ -127,9 +127,11 @@ class DestinationLoop:
     async def claim(self) -> Batch | None:
         """Claim once, or wait until a claim may succeed."""
         context, settings, breaker = self._context, self.settings, self.breaker
-        limit, wait_seconds = self._allowed()
+        limit, limiter = breaker.allowance(), breaker
+        if limit and self._bucket is not None:
+            limit, limiter = min(limit, self._bucket.available()), self._bucket
         if limit == 0:
-            await self._wake.pause(min(wait_seconds, PAUSE_SECONDS_MAX))
+            await self._wake.pause(min(limiter.wait_seconds(), PAUSE_SECONDS_MAX))
             return None
         await self._wake.linger(self._linger_until - context.clock())
         quota = self._demand.quota() if breaker.state is BreakerState.CLOSED else None
@@ -166,15 +168,6 @@ class DestinationLoop:
         if self._bucket is not None:
             self._bucket.take(len(batch.claims))
         return batch
-
-    def _allowed(self) -> tuple[int, float]:
-        """How many deliveries may be claimed now, and if none, how long to wait."""
-        limit = self.breaker.allowance()
-        if limit == 0:
-            return 0, self.breaker.wait_seconds()
-        if self._bucket is None:
-            return limit, 0.0
-        return min(limit, self._bucket.available()), self._bucket.wait_seconds()
 
     async def process(self, batch: Batch, slot: int) -> None:
         """Deliver and settle a claimed batch, and release its slot."""
@@ -270,7 +263,7 @@ class DestinationLoop:
             self._claimer.given_back(returned)
         if batch.has_tenant_limit or retries:  # its tenants may be below the limit now; a retry notifies no dispatcher
             self._wake.restart()
-        elif batch.has_runs:
+        elif batch.claims[-1].run is not None:  # followers come last
             self._wake.nudge()  # nor does the release of a key's last lease
 
     async def _pause(self, claim: Claim, heartbeat: LoopHeartbeat) -> None:

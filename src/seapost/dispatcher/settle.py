@@ -83,10 +83,7 @@ class Settler:
             settled.acknowledged += len(done)
             self._context.tallies[self._settings.name].add_acknowledged(done)
             settled.invalid += len(invalid)
-            if len(done) == len(held):
-                self._count("acknowledged", ((claim, None) for claim, _ in held))
-            else:
-                self._count("acknowledged", ((claims[item.fence.event_id], None) for item in done))
+            self._count("acknowledged", ((claims[item.fence.event_id], None) for item in done))
             for refusal in invalid:  # the database has rejected its receipt (AMB-52)
                 self._refuse_receipt(plan, LogEvent.SETTLE_INVALID, claims[refusal.event_id], "frozen_facts", None)
         if plan.retries:
