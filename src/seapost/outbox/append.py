@@ -303,7 +303,7 @@ def envelopes_of(events: Iterable[PreparedEvent]) -> list[bytes]:
 
 def _validated(event: PreparedEvent) -> bytes:
     if not isinstance(getattr(event, "envelope", None), (bytes, bytearray, memoryview)):
-        raise InvalidEnvelope(f"{type(event).__name__}.envelope must be bytes; pass an event or the result of prepare")
+        raise InvalidEnvelope(f"{type(event).__name__}.envelope must be bytes; pass the result of seapost.prepare")
     try:
         opened = open_envelope(bytes(event.envelope))
     except ContractError as error:
