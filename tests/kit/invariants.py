@@ -87,12 +87,12 @@ join seapost.event as e on e.event_id = a.event_id"""
 _RECEIPTS: Final = """
 select consumer, event_id, receipt_ref, decode(receipt_digest, 'hex'), decode(event_envelope_sha256, 'hex')
 from seapost.inbox_receipts"""
-_STARTS: Final = """
+STARTS: Final = """
 select s.attempt_id, s.event_id, m.consumer_name,
     s.attempt_number - count(*)  -- a consumer is not told of earlier attempts that were released untried
         filter (where f.error_code in ('deferred', 'worker_stopped') and f.failure in ('none', 'none turn'))
         over (partition by s.event_id, s.destination order by s.attempt_number
-              rows between unbounded preceding and 1 preceding)
+              rows between unbounded preceding and 1 preceding) as attempt_number
 from seapost.delivery_attempt_start as s
 left join seapost.delivery_attempt_finish as f on (f.event_id, f.attempt_id) = (s.event_id, s.attempt_id)
 join seapost.delivery as d on (d.event_id, d.destination) = (s.event_id, s.destination)
@@ -112,7 +112,7 @@ def violations(source: Connection[Any], sink: Connection[Any]) -> list[str]:
     found = [*_broken(source, SOURCE_RULES), *_broken(sink, SINK_RULES)]
     believed = set(source.execute(_ACKNOWLEDGED).fetchall())
     written = set(sink.execute(_RECEIPTS).fetchall())
-    started = set(source.execute(_STARTS).fetchall())
+    started = set(source.execute(STARTS).fetchall())
     called = set(sink.execute(_CALLS).fetchall())
     if missing := believed - written:
         found.append(_describe("an acknowledgement has no such receipt", missing))

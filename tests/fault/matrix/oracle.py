@@ -26,11 +26,7 @@ _COMMITTED: Final = "select event_id::text, event_type from public.placed_order"
 _EFFECTS: Final = "select consumer, event_id::text from public.effect"
 _RECEIPTS: Final = "select consumer, event_id::text from seapost.inbox_receipt"
 _CALLS: Final = f"select attempt_id, consumer, event_id::text, attempt_number from ({invariants.FIRST_CALLS}) as c"  # noqa: S608
-_STARTS: Final = """
-select s.attempt_id, m.consumer_name, s.event_id::text, s.attempt_number
-from seapost.delivery_attempt_start as s
-join seapost.delivery as d on (d.event_id, d.destination) = (s.event_id, s.destination)
-join seapost.delivery_set_member as m on m.member_id = d.member_id"""
+_STARTS: Final = f"select attempt_id, consumer_name, event_id::text, attempt_number from ({invariants.STARTS}) as s"  # noqa: S608
 _LEASES: Final = "select count(*) from seapost.delivery_lease"
 
 STALE_RULES: Final = (

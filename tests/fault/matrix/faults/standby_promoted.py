@@ -6,6 +6,7 @@ from psycopg import conninfo
 
 from tests.fault.matrix.fault import Fault
 from tests.fault.matrix.stage import Home, Homes
+from tests.kit.invariants import STARTS
 from tests.kit.standby import cancelling_waits
 
 HOMES = (
@@ -67,7 +68,7 @@ class StandbyPromoted(Fault):
         """The failover may have lost the record of the answer `running` that allowed an attempt's further calls."""
         super().mend()
         if self.stage.homes.sink is Home.REPLICATED:
-            starts = self.stage.source.rows("select attempt_id, attempt_number from seapost.delivery_attempt_start")
+            starts = self.stage.source.rows(f"select attempt_id, attempt_number from ({STARTS}) as s")  # noqa: S608
             self.stage.sink.rows(_FORGET_REPEATS, *map(list, zip(*starts, strict=True)))
 
 
