@@ -27,11 +27,17 @@ from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
 SWEEP_PAUSE_FACTOR: Final = 20.0
-PASS_PAUSE_FACTOR: Final = 10.0
+PAUSE_FACTOR: Final = 9.0
+PAUSE_SECONDS_MAX: Final = 5.0
 
 _LOG: Final = get_logger("seapost.dispatcher")
 
 Lows = Sequence[datetime | None] | None
+
+
+def pause_after(seconds: float) -> float:
+    """The pause that gives a slow query a tenth of the time. It is bounded, because the database may have stalled."""
+    return min(PAUSE_FACTOR * seconds, PAUSE_SECONDS_MAX)
 
 
 class SweepTimer:
@@ -164,17 +170,22 @@ class Claimer:
             self._hint.timer.begin()
         sent_at, claims = await self._claim(limit, quota, low, suspects=False)
         seconds, is_cut = self._context.clock() - sent_at, quota.is_reached(claims)
-        is_partial = len(claims) < limit and not is_cut
+        is_partial = len(claims) < limit and not is_cut and self._has_bytes_left(claims)
         if not full:  # a hint must not pass the rows that the quota has left out
             self._hint.claimed(low, claims[::-1] if is_cut else claims, seconds)
         elif is_partial and not self.has_more:
-            self._passed, self._pass_at = full, sent_at + PASS_PAUSE_FACTOR * seconds
+            self._passed, self._pass_at = full, self._context.clock() + pause_after(seconds)
         if self.has_more and low is None:
             self._hint.timer.force()  # the rest may lie before the hint
         self._suspects_last = False
         if batch := self._batch(sent_at, claims, suspects=False):
             batch.is_partial = is_partial
         return batch
+
+    def _has_bytes_left(self, claims: Sequence[Claim]) -> bool:
+        """Whether the claim could have held another delivery like its largest."""
+        sizes = [len(claim.envelope) for claim in claims]
+        return sum(sizes) + max(sizes, default=0) <= self._context.claim_bytes_max
 
     async def _claim_suspects(self, limit: int, quota: Quota | None) -> Batch | None:
         self._suspects.begin()

@@ -116,7 +116,7 @@ class DestinationLoop:
                 self._heartbeat.expect(self._context.settings.database_seconds_max + PAUSE_SECONDS_MAX)
                 if (batch := await self.claim()) is not None:
                     group.create_task(self.process(batch, self.slots.take()))
-                    is_partial = batch.is_partial
+                    is_partial = batch.is_partial and not batch.probing
                     del batch  # an idle loop keeps no envelopes
                     self._heartbeat.rest()
                     await self._wake.claimed(lanes_left=self.slots.has_free, is_partial=is_partial)
@@ -159,12 +159,8 @@ class DestinationLoop:
             return None
         batch.epoch = epoch
         self._demand.claimed(batch)
-        if batch.is_partial:  # only if it could hold another delivery like its largest
-            sizes = [len(claim.envelope) for claim in batch.claims]
-            is_partial = sum(sizes) + max(sizes) <= context.claim_bytes_max
-            batch.is_partial = is_partial and not is_probe
-            if settings.linger_seconds and is_partial:
-                self._linger_until = context.clock() + settings.linger_seconds
+        if settings.linger_seconds and batch.is_partial:
+            self._linger_until = context.clock() + settings.linger_seconds
         if self._bucket is not None:
             self._bucket.take(len(batch.claims))
         return batch

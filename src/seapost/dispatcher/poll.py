@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from itertools import count, cycle
 from typing import Final
 
+from seapost.dispatcher.claim import pause_after
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.loop import DestinationLoop
@@ -20,9 +21,6 @@ from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
 POLLS_PER_CLAIM: Final = 10
-PAUSE_PER_DURATION: Final = 10.0
-"""An old snapshot makes the query read dead index entries. It then takes a tenth of the time at most."""
-SLOW_PAUSE_SECONDS_MAX: Final = 5.0
 RECEIPT_CHECK_SECONDS: Final = 0.5
 
 _LOG: Final = get_logger("seapost.dispatcher")
@@ -42,7 +40,7 @@ class Poller:
         context = self._context
         every_seconds, seconds = context.settings.poll_seconds[-1], 0.0
         for number in count(1):
-            pause = max(every_seconds, min(PAUSE_PER_DURATION * seconds, SLOW_PAUSE_SECONDS_MAX))
+            pause = max(every_seconds, pause_after(seconds))  # under an old snapshot, it reads dead index entries
             self.heartbeat.expect(pause + context.settings.database_seconds_max)
             await asyncio.sleep(pause * context.rng.uniform(1.0 - POLL_JITTER, 1.0))
             idle = [name for name, loop in self._destinations.items() if loop.is_idle]

@@ -1,0 +1,50 @@
+"""A claim that reads past the backlog of a full event type is followed by a pause, which is bounded."""
+
+import asyncio
+from dataclasses import replace
+from itertools import count
+
+import pytest
+
+from seapost.dispatcher.claim import Claimer
+from seapost.model.delivery import Quota
+from tests.kit.dispatching import QUICK, open_context
+from tests.kit.eventually import eventually_async
+from tests.kit.monotonic import ManualClock
+
+
+@pytest.mark.req("CLM-01")
+@pytest.mark.parametrize(("stall_seconds", "pause_seconds"), [(20, 5), (0.1, 0.9)])
+async def test_a_stalled_claim_delays_other_types_by_seconds_at_most(
+    database, lean_kernel, stall_seconds, pause_seconds
+):
+    """A lock, such as a migration's, makes one claim slow. A type that has a place again is claimed at once."""
+    lean_kernel.append_new()
+    lean_kernel.append_new()
+    clock, blocker = ManualClock(), database.connect()
+    is_blocked = (
+        "select exists (select from pg_locks where not granted and relation = 'seapost.delivery_ready'::regclass)"
+    )
+    async with open_context(database, clock=clock) as context:
+        claimer = Claimer(context, QUICK)
+        member_id = (await claimer.run_once(1)).claims[0].member.member_id
+        full = Quota({member_id: 0}, 8)
+        blocker.execute("lock table seapost.delivery_ready")
+        claiming = asyncio.create_task(claimer.run_once(8, full))
+        await eventually_async(lambda: blocker.execute(is_blocked).fetchone()[0])
+        clock.advance(stall_seconds)
+        blocker.rollback()
+        assert await claiming is None
+        assert claimer.wait_seconds(full) == pytest.approx(pause_seconds)
+        assert claimer.wait_seconds(Quota({member_id: 1}, 8)) == 0
+
+
+@pytest.mark.req("CLM-01")
+async def test_a_claim_that_its_size_in_bytes_has_ended_is_followed_at_once(database, lean_kernel):
+    """Large events drain beside a full type without pauses. Each reading of the clock is a second later."""
+    lean_kernel.append_new(count=3)
+    async with open_context(database) as context:
+        claimer = Claimer(replace(context, claim_bytes_max=1, clock=count().__next__), QUICK)
+        other_is_full = Quota({-1: 0}, 8)
+        assert len((await claimer.run_once(8, other_is_full)).claims) == 1
+        assert claimer.wait_seconds(other_is_full) <= 0
