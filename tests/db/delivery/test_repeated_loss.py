@@ -10,6 +10,8 @@ from tests.kit.commands import seapost
 
 pytestmark = pytest.mark.req("F20", "CLM-07")
 SECOND = timedelta(seconds=1)
+RELEASE = """select seapost.delivery_retry_v3(%s, array[%s], array[%s::bigint], array[%s], '{0}', '{worker_stopped}',
+    '{null}', '{f}', '{f}', null, null, '{none}')"""
 
 
 def recover(kernel, clock, backoff=None):
@@ -67,5 +69,8 @@ def test_status_names_the_event_while_it_waits_and_while_it_runs(kernel, clock, 
     [claim] = kernel.claim(suspects=True)
     clock.advance(10)
     assert is_named()
+    kernel.rows(RELEASE, BILLING, event_id, claim.fence.attempt_id, claim.fence.token)  # a deployment releases it
+    assert is_named()
+    [claim] = kernel.claim(suspects=True)
     kernel.acknowledge(claim)
     assert not is_named()

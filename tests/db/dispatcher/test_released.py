@@ -1,6 +1,7 @@
 """What a stop releases before its function has started loses neither its place nor its first attempt."""
 
 from dataclasses import replace
+from uuid import UUID
 
 import pytest
 
@@ -11,6 +12,10 @@ from seapost.dispatcher.settle import Settler
 from seapost.transport.deadline import NOT_SENT
 from tests.kit.dispatching import QUICK, open_context
 
+RETRYING = (
+    "select event_id from seapost.delivery_list_v2(%s, '{retrying}', null, null, null, null, null, false, %s, 9, 9)"
+)
+
 REPEAT_NOT_SENT = replace(NOT_SENT, failure=replace(NOT_SENT.failure, may_have_applied=True))
 
 
@@ -20,7 +25,7 @@ REPEAT_NOT_SENT = replace(NOT_SENT, failure=replace(NOT_SENT.failure, may_have_a
     [(policy.RELEASED, 0, 1), (NOT_SENT, 0, 1), (policy.ABANDONED, 1, 2), (REPEAT_NOT_SENT, 1, 2)],
 )
 async def test_only_a_delivery_that_may_have_run_goes_behind_the_backlog(database, lean_kernel, outcome, place, number):
-    """The second event stands for the backlog."""
+    """The second event stands for the backlog. An operator sees no retry of a delivery that was not tried."""
     lean_kernel.append_new()
     lean_kernel.append_new()
     async with open_context(database) as context:
@@ -28,5 +33,7 @@ async def test_only_a_delivery_that_may_have_run_goes_behind_the_backlog(databas
         (claim,) = batch.claims
         context.stopping.requested.set()
         await Settler(context, QUICK, LoopHeartbeat("test", context.clock)).run_once(batch, [(claim, outcome)])
+        retrying = lean_kernel.rows(RETRYING, QUICK.name, UUID(int=0))
         again = (await Claimer(context, QUICK).run_once(2)).claims[place]
     assert (again.fence.event_id, again.attempt_number) == (claim.fence.event_id, number)
+    assert retrying == [(claim.fence.event_id,)] * (number - 1)

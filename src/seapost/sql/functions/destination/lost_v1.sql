@@ -21,7 +21,8 @@ as $$
     where c.lost_count >= 2 and (
         select f.outcome = 4 from seapost.delivery_attempt_start as s
         join seapost.delivery_attempt_finish as f on f.event_id = c.event_id and f.attempt_id = s.attempt_id
-        where s.event_id = c.event_id and s.destination = p_destination and f.error_code is distinct from 'deferred'
+        where s.event_id = c.event_id and s.destination = p_destination
+          and (f.error_code in ('deferred', 'worker_stopped')) is not true
         order by s.attempt_id desc limit 1)
     order by c.lost_count desc, c.event_id limit 1
 $$;
