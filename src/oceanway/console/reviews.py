@@ -50,6 +50,8 @@ def decide(settings: Settings, visit: Visit) -> Response:
 def decide_all(settings: Settings, visit: Visit) -> Response:
     """Preview a decision on the calls that match. With the preview's digest, decide exactly those that it showed."""
     seen = visit.get("digest")
+    if visit.get("price_book") and not (visit.get("cause") or visit.get("waive")):
+        raise InvalidSetting("price_book: select a cause first, because these prices apply to every selected call.")
     with reading(settings, Database.BILLING, Kind.DRIVE, WRITING) as billing:
         rows, total = _select(billing, visit, 0, BULK_MAX)
         digests = [""]  # of each prefix, because later calls keep arriving during an outage

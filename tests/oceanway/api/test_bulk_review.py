@@ -143,13 +143,21 @@ async def test_the_console_decides_exactly_what_it_previewed(client, tenant, sta
 
 
 async def test_answers_of_another_model_need_a_price_book(stage, oceanway, console):  # noqa: F811
-    """The requested model's prices would be the wrong ones."""
+    """The requested model's prices would be the wrong ones, and so would that book's for calls with another cause."""
     stage("a", "other_model", COUNT)
+    stage("b", "unpriced", COUNT)
     browser = mounted(console(Access(actions=True)))
     await read(browser, "/reviews")
-    for form, charge in (({}, "for 0 of 1"), ({"price_book": "mini"}, "0.015 USD for 1 of 1")):
+    for form, charge in (
+        ({}, "for 1 of 2"),
+        ({"price_book": "mini"}, "select a cause first"),
+        ({"price_book": "mini", "cause": "other_model"}, "0.015 USD for 1 of 1"),
+    ):
         page = await browser.post("/reviews/bulk", data={"csrf": browser.cookies["seapost_csrf"]} | form)
         assert charge in visible(page.text)
+    with_book = ("review", "--bill", "--yes", "--price-book=mini")
+    assert oceanway(*with_book)[0] == 2
+    assert names(oceanway("review", "--json")) == ["a", "b"]
     code, output, _ = oceanway("review", "--bill", "--yes")
     assert (code, "needs --price-book" in output) == (7, True)
-    assert "Charged 0.015 USD for 1 of 1" in oceanway("review", "--bill", "--yes", "--price-book=mini")[1]
+    assert "Charged 0.015 USD for 1 of 1" in oceanway(*with_book, "--cause=other_model")[1]

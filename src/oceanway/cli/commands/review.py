@@ -38,7 +38,8 @@ def review(
 ) -> ExitCode:
     """List the calls in review, or bill or waive them and release their holds. Repeat --usage for each unit.
 
-    Without RUN, it shows a preview and asks. Exits with 7 if it has to leave a selected call in review.
+    Without RUN, it shows a preview and asks, and bills another model's answers only with --price-book. Exits with 7 if
+    it has to leave a selected call in review.
     """
     from oceanway.client import Client, RecordResult
     from oceanway.client.base import send
@@ -46,8 +47,8 @@ def review(
 
     if run is not None and (bill is None or cause or account or start or end):
         raise typer.BadParameter("needs --bill or --waive, and takes no filter", param_hint="RUN")
-    if run is None and (usage or (price_book and not bill)):
-        raise typer.BadParameter("--usage needs RUN, and --price-book needs --bill")
+    if run is None and (usage or (price_book and not (bill and cause))):
+        raise typer.BadParameter("--usage needs RUN, and --price-book needs --bill with RUN or --cause")
     counts = {one.partition("=")[0]: one.partition("=")[2] for one in usage or ()} or None
     output, terms = Output(as_json=as_json), {"waive": not bill, "usage": counts, "price_book": price_book}
 
@@ -66,7 +67,7 @@ def review(
             return ExitCode.DONE
         for one in calls:
             needs_book = bill and not price_book and one["cause"] == "other_model"
-            one.update(charge=None, problem="needs --price-book, as another model answered" if needs_book else None)
+            one.update(charge=None, problem="needs --price-book with --cause other_model" if needs_book else None)
         if dry_run or (calls and not yes):
             code = _each(
                 output,
