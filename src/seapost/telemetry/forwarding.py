@@ -24,6 +24,7 @@ FAILURES: Final = frozenset(
         LogEvent.TRANSACTION_FAILED,
         LogEvent.CALLBACK_FAILED,
         LogEvent.LOOKUP_FAILED,
+        LogEvent.LOST_AGAIN,
         LogEvent.DELIVERY_QUARANTINED,
         LogEvent.DELIVERIES_RETIRED,
     }

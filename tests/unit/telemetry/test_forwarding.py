@@ -87,6 +87,16 @@ def test_a_handlers_failure_goes_to_both_logs(stream, handler, details):
     assert _events(stream) == ["inbox.handler_failed", "dispatcher.claim_failed"]
 
 
+@pytest.mark.req("F20")
+@pytest.mark.usefixtures("stream")
+def test_a_job_that_keeps_killing_its_worker_is_reported(handler):
+    """It raises nothing, so an error tracker has no other record of it. One crash is no failure of the job."""
+    _log.warning(LogEvent.LEASES_RECOVERED, destination="exports", deliveries=1)
+    _log.error(LogEvent.LOST_AGAIN, destination="exports", event_ids=[7])
+    (record,) = handler.buffer
+    assert (record.levelname, record.seapost["event"]) == ("ERROR", "dispatcher.lost_again")
+
+
 @pytest.mark.req("SEC-17")
 def test_the_whole_log_can_go_to_python(stream, handler):
     """Seapost's own exceptions are described with masked credentials, and never attached."""
