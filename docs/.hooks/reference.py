@@ -151,7 +151,7 @@ def _option(parameter: Parsed) -> str:
 def _described(parameter: Parsed) -> str:
     text = _plain(parameter.help)
     default = parameter.default
-    if default is None or default is False or parameter.is_flag:
+    if default is None or default is False or default == "" or parameter.is_flag:
         return text
     shown = default.value if isinstance(default, Enum) else f"{default:g}" if isinstance(default, float) else default
     return f"{text} Default: `{shown}`."

@@ -72,7 +72,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: No delivery to {{ $labels.destination }} reaches a handler. Check its broker and consumers.
+          summary: No delivery to {{ $labels.destination }} starts. Long jobs fill its concurrency, or its broker or consumers are down.
       - alert: SeapostQuarantined
         expr: max by (job, destination) (seapost_deliveries_quarantined_unacknowledged) > 0
         labels: {severity: warning}

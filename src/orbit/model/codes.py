@@ -115,7 +115,7 @@ CODES: Final[Mapping[ErrorCode, CodeFacts]] = MappingProxyType(
             "The namespace has reached its limit of 64 subscriptions", 409, None, "OB019"
         ),
         ErrorCode.SUBSCRIPTION_STATE_CONFLICT: CodeFacts(
-            "The subscription is already in that state", 409, None, "OB020"
+            "The subscription's state does not allow this change", 409, None, "OB020"
         ),
         ErrorCode.SEQUENCE_IN_FUTURE: CodeFacts("The sequence is beyond the latest result", 422, None, "OB021"),
         ErrorCode.EVENT_HISTORY_EXPIRED: CodeFacts(

@@ -50,7 +50,8 @@ class DestinationSettings:
         backoff_max_seconds: maximum retry delay, unless the consumer requests a longer one.
         retry_after_max_seconds: maximum retry delay or destination pause that a `Retry-After` header can request. If
             you set it, it also limits a handler's own `Retry(after_seconds=...)`.
-        max_attempts: counted failures after which a delivery is quarantined. Unlimited by default.
+        max_attempts: counted failures after which a delivery is quarantined. If unset, the limit of an inbox in the
+            same process applies, or else none.
         retire_after_seconds: age from which a delivery that fails is retired, counted from when it first became due or
             was redelivered. Unlimited by default.
         rollout_seconds: how long a delivery is retried while it meets only processes without its handler, as during a

@@ -71,7 +71,7 @@ _CODES: Final = {
     "ack_invalid": "The consumer's answer had no valid receipt; check its latest deployment.",
     "bootstrap_unparsable": "A row of the imported outbox is not a valid event.",
     "capacity_protected": "The consumer is overloaded or asked for a pause.",
-    "deferred": "The handler did not start in time, or the broker or its consumers were unavailable.",
+    "deferred": "The function was at its limit or did not start in time, or the broker or its consumers were down.",
     "dependency_unavailable": "The consumer could not process the delivery.",
     "digest_conflict": "The consumer has other bytes for this event ID, or its receipt has expired.",
     "envelope_invariant_broken": "The producer wrote an inconsistent envelope.",

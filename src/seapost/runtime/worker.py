@@ -34,7 +34,8 @@ class Worker:
     the `[subscriptions]` settings into the outbox.
 
     Args:
-        apps: inboxes to run in this process, and an `Application` if it has receipt types or endpoint lookups.
+        apps: inboxes to run in this process, and the `Application`. Without it, the worker knows no schedules, receipt
+            types or endpoint lookups, and does not compare its routes with the stored ones.
         dsn: the outbox database. Inboxes use it too, unless the settings name a `consumer` database.
         settings: instead of `dsn`. With neither, settings come from the environment and `seapost.toml` at startup.
         destinations: deliver only to these.

@@ -45,7 +45,7 @@ def up(
     """Set up OceanWay, and run the API, the web console and the whole pipeline in one process.
 
     Uses the databases in the settings file if it names any. Keys, the embedded server's data and the client's
-    credentials are kept in `.oceanway` beside that file.
+    credentials are kept in `.oceanway` beside that file. Without --log-level, it logs only warnings and errors.
     """
     from oceanway.cli import hosting, local
     from oceanway.client.transport import CREDENTIALS_FILE

@@ -45,8 +45,8 @@ class DatabaseSettings(BaseModel):
         default=None,
         ge=1,
         le=1_000,
-        description="In `consumer`, the maximum concurrent handler transactions (16 if unset), one connection each. "
-        "In `database`, the maximum size of the dispatcher's pool (at most 8 if unset).",
+        description="In `consumer`, the connections for handlers (16 if unset). A process divides them among its "
+        "inboxes, and gives each at least two. In `database`, the size of the dispatcher's pool (at most 8 if unset).",
     )
     behind_pooler: bool = Field(
         default=False,

@@ -17,7 +17,7 @@ class SubscriptionSettings(BrokerSettings):
 
     url: str = Field(min_length=1, repr=False, description="Broker URL. Required.")
     subscriber: str = Field(
-        pattern=NAME, description="This service's name at the broker, unique for each database. Required."
+        pattern=NAME, description="This service's name at the broker. No other database may use it. Required."
     )
     public_key_files: tuple[Path, ...] = Field(
         default=(), description="Ed25519 public keys (PEM) of the producers, including former ones."
