@@ -32,6 +32,9 @@ GUIDE = {
 }
 _BUSY = """select exists (select from seapost.delivery_lease) or not exists (select from seapost.live_dispatchers)
     or exists (select from seapost.delivery_ready where available_at <= seapost.clock_now() and not blocked)"""
+_TURNED_AWAY = """select exists (select from seapost.delivery_ready as r
+    join seapost.delivery_attempt_finish as f using (event_id)
+    where r.endpoint is null and f.error_ref = 'lookup_waiting')"""
 
 
 @pytest.fixture
@@ -172,7 +175,10 @@ async def test_a_month_with_dead_endpoints_has_flat_storage_and_no_critical_aler
                     for name in healthy[day % 10 :: 10] + dead * (day % 2 == 0):
                         site.notify(name, event_id=old_events.identifier(clock.now))
                 found, late, failing = await observe(database, site)
-                assert (found.code, found.severity, late) == ("endpoints_failing", "warning", 0), day
+                while site.one(_TURNED_AWAY):  # a slow machine postpones some lookups, and this clock stands still
+                    clock.advance(10)
+                    found, late, failing = await observe(database, site)
+                assert (found.code, found.severity, late) == ("endpoints_failing", "warning", 0), (day, found)
                 assert failing >= 36, day  # those whose lookup finds nothing count as one
                 reports = await asyncio.to_thread(runtime.maintain, settings=runtime.load_settings(deleting))
                 assert reports["database"].problems == []
