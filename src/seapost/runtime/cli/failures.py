@@ -117,7 +117,7 @@ def _database_failure(error: psycopg.Error, program: str) -> Failure:
             message = f"The database is read-only: {text}. Lift the write freeze, or connect to the primary."
             return Failure(ExitCode.FAILED, kind, message)
         case psycopg.OperationalError():
-            return Failure(ExitCode.UNREACHABLE, kind, f"The database cannot be reached: {text}.".replace("?.", "?"))
+            return Failure(ExitCode.UNREACHABLE, kind, f"The database cannot be reached: {text}.")
         case _:
             return Failure(ExitCode.FAILED, kind, f"Database error: {text} (SQLSTATE {error.sqlstate}).")
 
