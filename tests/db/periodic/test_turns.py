@@ -112,6 +112,35 @@ async def test_a_concurrent_claim_waits_for_the_turn(database):
     assert await claiming == []
 
 
+@pytest.mark.parametrize("options", [{}, {"tenant_concurrency": 5}])
+@pytest.mark.parametrize("is_blocked", [False, True])
+async def test_a_tick_does_not_pass_one_that_its_claim_missed(database, is_blocked, options):
+    """Another claim has chosen the second tick, and has not yet taken the turn."""
+    one, rival = Hourly(database, seapost.Destination("reports", **options), overlap=False), database.connect()
+    await one.wait(HOUR)
+    assert one.claim() == [1]
+    await one.wait(HOUR)
+    if is_blocked:
+        assert one.claim() == []
+    one.kernel.acknowledge(one.leased[1])
+    rival.execute("select from seapost.delivery_ready where destination = 'reports' for update")
+    await one.wait(2 * HOUR)
+    assert one.claim() == []
+    rival.rollback()
+    for hour in (2, 3, 4):
+        assert (one.is_due(), one.claim()) == (True, [hour])
+        one.kernel.acknowledge(one.leased[hour])
+    assert (one.is_due(), one.kernel.defects()) == (False, [])
+
+
+async def test_an_early_probe_gets_a_tick_although_an_older_one_waits(database):
+    """It chooses the newest each time, so it would get none and try again at once."""
+    one = Hourly(database)
+    await one.wait(2 * HOUR)
+    probe = "select count(*) from seapost.delivery_claim_v5('reports', 1, 'worker', '1 day', p_unfailed => true)"
+    assert (one.kernel.value(probe), one.claim()) == (1, [])
+
+
 async def test_a_job_that_is_longer_than_its_period_keeps_up(database):
     """One more tick starts with each period, and a late claim does not delay the later ones."""
     one = Hourly(database)

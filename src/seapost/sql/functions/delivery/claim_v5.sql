@@ -103,7 +103,7 @@ begin
         v_row_ids := seapost.delivery_within_quota(v_row_ids, p_members, p_numbers, coalesce(p_others, p_limit));
     end if;
     if v_setting.tick_members is not null then
-        v_row_ids := seapost.schedule_admit(v_setting, v_row_ids, v_now);
+        v_row_ids := seapost.schedule_admit(v_setting, v_row_ids, v_now, p_in_order => p_unfailed is not true);
     end if;
     if cardinality(v_row_ids) = 0 then
         return;

@@ -1,10 +1,10 @@
 -- Purpose: returns those of the chosen rows that a claim may lease. A tick takes its schedule's turn, or is blocked
 -- under a key that no event can have, until schedule_release frees it. That key also makes an acknowledgement wake the
--- dispatchers (PER-01).
+-- dispatchers. With `p_in_order`, a tick leaves a free turn to the previous tick if that is due before it (PER-01).
 -- Locks: the schedule_turn rows, in order. The caller has locked the delivery_ready rows.
 -- Errors: none.
 create or replace function seapost.schedule_admit(
-    p_setting seapost.destination_setting, p_row_ids tid[], p_moment timestamptz
+    p_setting seapost.destination_setting, p_row_ids tid[], p_moment timestamptz, p_in_order boolean
 )
 returns tid[]
 language plpgsql
@@ -17,7 +17,7 @@ declare
     v_turn seapost.schedule_turn;
 begin
     for v_tick in
-        select r.ctid as row_id, k.* from seapost.delivery_ready as r
+        select r.ctid as row_id, r.member_id, r.suspect, r.available_at, k.* from seapost.delivery_ready as r
         cross join lateral (select k.* from seapost.schedule_tick as k where k.event_id = r.event_id offset 0) as k
         where r.ctid = any (p_row_ids) and r.member_id + 0 = any (p_setting.tick_members)  -- not by an index
         order by k.seed, r.available_at, r.event_id
@@ -27,7 +27,17 @@ begin
             on conflict do nothing;
             select t.* into v_turn from seapost.schedule_turn as t
             where t.destination = p_setting.destination and t.seed = v_tick.seed for update;
-            if not seapost.schedule_is_held(v_turn, p_moment) then
+            -- The claim misses the previous tick if another claim has locked it, or if the turn was still held when
+            -- schedule_release looked. One that a claim of this kind could not take does not count.
+            if not seapost.schedule_is_held(v_turn, p_moment) and not (p_in_order and exists (
+                select from (select r.* from seapost.delivery_ready as r  -- OFFSET 0 makes it probe the primary key
+                             where r.destination = p_setting.destination and r.event_id = (
+                                 select k.event_id from seapost.schedule_tick as k
+                                 where k.seed = v_tick.seed and k.event_id < v_tick.event_id order by 1 desc limit 1)
+                             offset 0) as r
+                where r.available_at <= v_tick.available_at and (not r.blocked or r.order_key = '/' || v_tick.seed)
+                  and r.member_id = v_tick.member_id and r.suspect = v_tick.suspect))
+            then
                 v_turn.event_id := v_tick.event_id;
             end if;
         end if;
