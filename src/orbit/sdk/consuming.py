@@ -27,6 +27,7 @@ from orbit.sdk.calls import ack_outcome, refusal_of
 from orbit.sdk.dialing import is_terminal, pause_asked_by
 from orbit.sdk.errors import DeliveryLeaseLost, HistoryExpired, OrbitSdkError, Unreachable
 from orbit.sdk.frames import AckAnswer, ErrorFrame, HelloOk, PullDone
+from orbit.sdk.outages import OutageLog
 from orbit.sdk.values import AckResult, ConsumerStats, Proof, ReceivedEvent
 from orbit.sdk.waiting import STABLE_SECONDS, Backoff
 from orbit.wire.nack import NACK_PROTOCOL
@@ -40,10 +41,17 @@ ErrorReport = Callable[[ReceivedEvent | None, Exception], object]
 _log: Final = logging.getLogger("orbit.sdk.consumer")
 
 
-def log_failure(event: ReceivedEvent | None, error: Exception) -> None:
-    """The default `on_error`."""
-    what = "the event connection" if event is None else f"the handler of {event!r}"
-    _log.warning("%s failed: %s", what, error, exc_info=error if event is not None else None)
+def failure_logger() -> ErrorReport:
+    """The default `on_error` of one consumer."""
+    outages = OutageLog(_log)
+
+    def log_failure(event: ReceivedEvent | None, error: Exception) -> None:
+        if event is None:
+            outages.warning("the event connection failed: %s", error)
+        else:
+            _log.warning("the handler of %s failed: %s", repr(event), error, exc_info=error)
+
+    return log_failure
 
 
 @dataclass(slots=True)
@@ -72,7 +80,7 @@ class Consumption:
         self._subscription_id = subscription_id
         self._capacity = capacity
         self._wait = wait
-        self._on_error = log_failure if on_error is None else on_error
+        self._on_error = failure_logger() if on_error is None else on_error
         self._running: dict[str, _Slot] = {}
         self._unanswered: dict[str, Proof] = {}
         self._failed: list[Proof] = []

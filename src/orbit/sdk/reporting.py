@@ -15,6 +15,7 @@ from orbit.sdk import tasks
 from orbit.sdk.batches import TaskResult
 from orbit.sdk.dialing import is_terminal
 from orbit.sdk.errors import Conflict, OrbitApiError, OrbitSdkError
+from orbit.sdk.outages import OutageLog
 from orbit.sdk.requests import RETRIES_MAX
 from orbit.sdk.values import Receipt, TaskClaim
 from orbit.sdk.waiting import Backoff
@@ -57,6 +58,7 @@ class Reporter:
 
     def __init__(self, client: AsyncTaskClient) -> None:
         self._client = client
+        self._outages = OutageLog(_log)
         self._turn = asyncio.Lock()
         self._waiting: list[TaskResult] = []
         self._next_batch: asyncio.Task[dict[TaskResult, Receipt | OrbitApiError]] | None = None
@@ -137,5 +139,5 @@ class Reporter:
                 server_errors += isinstance(error, OrbitApiError) and error.status == HTTPStatus.INTERNAL_SERVER_ERROR
                 if is_terminal(error) or server_errors > RETRIES_MAX:
                     raise
-                _log.warning("cannot confirm task %s, retrying: %s", result.claim.task_id, error)
+                self._outages.warning("cannot confirm task %s, retrying: %s", result.claim.task_id, error)
             await asyncio.sleep(backoff.after_failure())

@@ -23,12 +23,13 @@ from orbit.sdk.callbacks import CANCEL_SECONDS, check_callback, complete
 from orbit.sdk.consuming import GRACE_SECONDS
 from orbit.sdk.dialing import is_terminal
 from orbit.sdk.errors import OrbitApiError, OrbitSdkError
+from orbit.sdk.outages import OutageLog
 from orbit.sdk.reporting import RETRY_SECONDS_MAX, Reporter, unknown_failure
 from orbit.sdk.threads import HandlerThreads
 from orbit.sdk.values import Receipt, TaskClaim
 from orbit.sdk.waiting import Backoff
 from orbit.sdk.worker import AsyncTaskClient, worker_name
-from orbit.wire.answers import mark_cancelled
+from orbit.wire.answers import mark_cancelled, saw_cancellation
 from orbit.wire.bodies import WorkerClaim
 
 CONCURRENCY_MAX: Final = 1000
@@ -245,7 +246,7 @@ class TaskRunner:
 
     async def _keep_claiming(self, client: AsyncTaskClient) -> None:
         """Claim from the queues in turn."""
-        reporter, backoff = Reporter(client), Backoff(most=RETRY_SECONDS_MAX)
+        reporter, backoff, outages = Reporter(client), Backoff(most=RETRY_SECONDS_MAX), OutageLog(_log)
         queues, empty = deque(self._handlers), 0
         while self._deadline is None and self._tasks_left:
             free = int(min(self._concurrency - len(self._attempts), self._claim_max, self._tasks_left))
@@ -259,7 +260,7 @@ class TaskRunner:
             except OrbitSdkError as error:
                 if is_terminal(error):
                     raise
-                _log.warning("cannot claim from %s, retrying: %s", queues[0], error)
+                outages.warning("cannot claim from %s, retrying: %s", queues[0], error)
                 await self._pause(backoff.after_failure())
                 continue
             backoff.reset()
@@ -363,4 +364,6 @@ class TaskRunner:
             del self._working[claim]
         if working.cancelling() and claim.cancelled:  # its return does not show that the work is done
             raise asyncio.CancelledError("the handler suppressed its cancellation; raise TaskCancelled instead")
+        if result is None and saw_cancellation(claim):
+            raise asyncio.CancelledError("the handler saw task.cancelled and returned nothing; raise TaskCancelled")
         return result

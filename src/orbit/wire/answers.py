@@ -105,6 +105,7 @@ class TaskClaim(AnswerBody):
     input: Any = Field(description="any JSON value", repr=False)
     _text: str | None = None
     _is_cancelled: bool = False
+    _saw_cancellation: bool = False
 
     @classmethod
     def from_text(cls, text: str) -> TaskClaim:
@@ -121,7 +122,9 @@ class TaskClaim(AnswerBody):
     @property
     def cancelled(self) -> bool:
         """Whether `TaskRunner` asks the function to stop: the task was cancelled, or this attempt was given up."""
-        return self._is_cancelled
+        if self._is_cancelled:
+            self._saw_cancellation = True
+        return self._saw_cancellation
 
     def __eq__(self, other: object) -> bool:
         """Compare the fields only, so that a claim equals its stored and restored copy."""
@@ -134,6 +137,11 @@ class TaskClaim(AnswerBody):
 def mark_cancelled(claim: TaskClaim) -> None:
     """Make `claim.cancelled` true."""
     claim._is_cancelled = True  # noqa: SLF001 - its own module  # pyright: ignore[reportPrivateUsage]
+
+
+def saw_cancellation(claim: TaskClaim) -> bool:
+    """Whether `claim.cancelled` has been read as true."""
+    return claim._saw_cancellation  # noqa: SLF001 - its own module  # pyright: ignore[reportPrivateUsage]
 
 
 class TaskClaims(AnswerBody):

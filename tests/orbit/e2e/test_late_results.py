@@ -91,6 +91,27 @@ async def test_only_an_interrupted_function_needs_review_after_a_cancellation(ac
     assert orbit_scene.rows(STATES) == [("succeeded", "7"), *[("cancelled", None)] * 2, ("needs_review", None)]
 
 
+async def test_a_function_that_sees_its_cancellation_and_returns_nothing_stays_in_review(access, orbit_scene):
+    """A coroutine can see the flag just before its interruption. A function that never saw it has done its work."""
+
+    def returns_early(task):
+        finishes(task)
+
+    async def async_returns_early(task):
+        while not task.cancelled:  # noqa: ASYNC110 - runs in every iteration of the loop
+            await asyncio.sleep(0)
+
+    def never_looks(task):
+        eventually(lambda: task._is_cancelled)
+
+    _, run, claims = await started(access, orbit_scene, [returns_early, async_returns_early, never_looks])
+    with ManagementClient(*access) as client:
+        for claim in claims:
+            client.cancel_task(claim.task_id)
+    await run
+    assert [state for state, _ in orbit_scene.rows(STATES)] == ["needs_review", "needs_review", "succeeded"]
+
+
 async def test_a_shutdown_cancels_no_task(access, orbit_scene):
     """A clean stop is retried. After `stop()`, a thread may run on, so it keeps its lease."""
     runner, run, _ = await started(access, orbit_scene, [async_stops, async_hangs, finishes])

@@ -1,0 +1,25 @@
+"""Throttles the warnings that every retry would repeat during an outage."""
+
+from __future__ import annotations
+
+import logging
+import math
+from time import monotonic
+from typing import Final
+
+REPEAT_SECONDS: Final = 60.0
+
+
+class OutageLog:
+    """Logs each message as a warning once a minute, and at debug level in between."""
+
+    def __init__(self, log: logging.Logger) -> None:
+        self._log = log
+        self._warned_at: dict[str, float] = {}
+
+    def warning(self, message: str, *arguments: object) -> None:
+        """Log a constant format string; its arguments do not make it another message."""
+        is_due = monotonic() - self._warned_at.get(message, -math.inf) >= REPEAT_SECONDS
+        if is_due:
+            self._warned_at[message] = monotonic()
+        self._log.log(logging.WARNING if is_due else logging.DEBUG, message, *arguments, stacklevel=2)
