@@ -19,8 +19,11 @@ from seapost.contracts.envelope import open_envelope
 from seapost.contracts.events import Event, EventPart
 from seapost.model.errors import ContractError
 from seapost.outbox.append import prepare
+from tests.kit.properties import examples
 
-generated = settings(max_examples=150, deadline=None, print_blob=True, suppress_health_check=list(HealthCheck))
+generated = settings(
+    max_examples=examples(150), deadline=None, print_blob=True, suppress_health_check=list(HealthCheck)
+)
 
 KEY = 'k,"payload":'
 Size = Enum("Size", {"SMALL": "s", "LARGE": "l"})

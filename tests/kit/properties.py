@@ -1,11 +1,19 @@
 """Hypothesis settings: a slow machine fails no test, and a failure in CI can be repeated with `CI=1`."""
 
+import math
 import os
 
 from hypothesis import HealthCheck, settings
 
+
+def examples(full):
+    """How many examples to draw: all with `FULL=1`, and otherwise a quarter."""
+    return full if os.environ.get("FULL") else math.ceil(full / 4)
+
+
 settings.register_profile(
     "seapost",
+    max_examples=examples(100),
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow],
     print_blob=True,

@@ -12,6 +12,7 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from tests.kit.kernel import Kernel
+from tests.kit.properties import examples
 
 SAFE_INTEGER_MAX = 2**53 - 1
 
@@ -44,7 +45,9 @@ def _canonical(kernel: Kernel, text: str) -> bytes:
 
 @pytest.mark.req("REF-02", "F07", "F09")
 @settings(
-    deadline=None, max_examples=300, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow]
+    deadline=None,
+    max_examples=examples(300),
+    suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],
 )
 @given(value=VALUES)
 @example(value={"\U0001f600": 1, "\ufb33": 2, "\ue000": 3, "\ud7ff": 4, "a": 5})
@@ -57,7 +60,9 @@ def test_any_value_has_the_bytes_of_rfc_8785(shared_lean: Kernel, value: object)
 
 @pytest.mark.req("REF-02", "F09")
 @settings(
-    deadline=None, max_examples=300, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow]
+    deadline=None,
+    max_examples=examples(300),
+    suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],
 )
 @given(bits=st.integers(0, 2**64 - 1))
 @example(bits=int.from_bytes(struct.pack("<d", 1e23), "little"))

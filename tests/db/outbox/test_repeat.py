@@ -13,6 +13,7 @@ from seapost.telemetry.tracing import handling
 from tests.kit.builders import BILLING, PLACED
 from tests.kit.event_models import models
 from tests.kit.kernel import refused
+from tests.kit.properties import examples
 
 pytestmark = pytest.mark.req("F03")
 
@@ -29,7 +30,7 @@ def test_generated_events_are_stored_once_and_read_back_equal(kernel):
     """The stored bytes are those of the first call, whatever the time and the trace context of the second."""
     kernel.route("2", {"test.generated@1": [BILLING]})
 
-    @settings(max_examples=30, deadline=None, print_blob=True, suppress_health_check=list(HealthCheck))
+    @settings(max_examples=examples(30), deadline=None, print_blob=True, suppress_health_check=list(HealthCheck))
     @given(st.data(), st.permutations([*TRACES, None]))
     def check(data, traces):
         event, identity, calls = data.draw(data.draw(models(doubtful=False))[1]), seapost.new_event_id(), []

@@ -12,6 +12,7 @@ from pydantic import TypeAdapter
 
 from oceanway.billing.ledger import price_of, rounded, text
 from oceanway.contracts.fields import Amount
+from tests.kit.properties import examples
 
 
 @pytest.mark.parametrize(
@@ -40,7 +41,7 @@ def test_a_statement_is_rounded_half_to_even_in_the_minor_unit_of_its_currency(
 
 
 @given(st.decimals(min_value=-(10**15), max_value=10**15, places=9, allow_nan=False))
-@settings(max_examples=30)
+@settings(max_examples=examples(30))
 def test_every_amount_has_the_one_spelling_that_contracts_accept(value: Decimal) -> None:
     """What `text` writes is an `Amount`, and reads back as the same number."""
     spelled = text(value)

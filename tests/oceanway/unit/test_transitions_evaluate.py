@@ -9,6 +9,7 @@ from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
 from oceanway.billing.transitions.evaluate import Change, Money, evaluate
+from tests.kit.properties import examples
 
 AMOUNTS = st.decimals(min_value=0, max_value=1000, places=2)
 SEED = 20_260_301
@@ -23,7 +24,7 @@ def moneys(draw: st.DrawFn) -> Money:
 
 @pytest.mark.req("REF-50", "APP-08", "APP-09", "APP-10")
 @seed(SEED)
-@settings(max_examples=300, deadline=None, database=None)
+@settings(max_examples=examples(300), deadline=None, database=None)
 @given(money=moneys(), target=AMOUNTS, available=st.decimals(min_value=-1000, max_value=1000, places=2))
 def test_a_change_accounts_for_exactly_the_target(money: Money, target: Decimal, available: Decimal) -> None:
     """Settled, waived and exposure add up to what the input costs, and never more is booked than the account covers."""

@@ -22,6 +22,7 @@ from orbit.server.http.operations import OPERATIONS
 from orbit.server.services import open_services
 from orbit.wire import answers
 from orbit.wire.answers import AnswerBody
+from tests.kit.properties import examples
 from tests.kit.tree import ROOT
 from tests.orbit.kit.callers import SUBSCRIPTIONS, Caller, HttpScene, done
 
@@ -85,7 +86,7 @@ def test_requests_made_from_the_document_are_answered_as_it_says(
     statuses: set[int] = set()
 
     @seed(SEED)
-    @settings(max_examples=EXAMPLES, deadline=None, database=None, suppress_health_check=HEALTH_CHECKS)
+    @settings(max_examples=examples(EXAMPLES), deadline=None, database=None, suppress_health_check=HEALTH_CHECKS)
     @given(case=described.as_strategy(generation_mode=mode, path_parameters=ids or None))
     def ask(case: Any) -> None:  # noqa: ANN401 - schemathesis has no public type
         headers = {"Authorization": f"Bearer {caller.token}"} if operation.action else {}

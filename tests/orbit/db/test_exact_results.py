@@ -17,6 +17,7 @@ from orbit.model.exact_json import raw_members
 from orbit.model.limits import RESULT_BYTES_MAX
 from orbit.tasks.exact_text import checked_text
 from tests.kit.database import TestDatabase
+from tests.kit.properties import examples
 from tests.orbit.kit.platform import Platform, assert_tasks_whole, found
 
 DIGITS = st.integers(1, 10_000).flatmap(
@@ -84,7 +85,7 @@ def test_any_result_is_stored_as_it_was_sent(orbit_database: TestDatabase) -> No
     platform = Platform(connection, found(connection))
 
     @given(text=VALUES)
-    @settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+    @settings(max_examples=examples(60), deadline=None, suppress_health_check=[HealthCheck.too_slow])
     def stored(text: str) -> None:
         assert checked_text(f" {text}\n", ErrorCode.RESULT_TOO_LARGE) == text
         held = platform.start()

@@ -10,6 +10,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from tests.kit.properties import examples
 from tests.orbit.kit.scene import Scene
 
 CHECKED: Final = ("ns_1", "cred_1", "event_subscription.create", "event-subscriptions", "k-1")
@@ -32,7 +33,9 @@ def test_the_identity_of_the_specification_has_its_check_value(orbit_scene: Scen
 
 @pytest.mark.req("orbit:IDM-03", "orbit:IDM-05", "orbit:T-P07")
 @settings(
-    max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow]
+    max_examples=examples(60),
+    deadline=None,
+    suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],
 )
 @given(parts=PARTS, other=PARTS)
 def test_an_identity_has_64_characters_and_belongs_to_one_list_of_parts(

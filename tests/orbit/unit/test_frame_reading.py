@@ -13,6 +13,7 @@ from orbit.model.codes import ErrorCode
 from orbit.server.ws import reading
 from orbit.server.ws.reading import FrameRefused, read_frame
 from orbit.wire.frames import CLIENT_FRAME, Ack, Hello, Ping, Pull
+from tests.kit.properties import examples
 from tests.orbit.kit.frames import is_valid
 
 PROOF: Final = "Zm9vYmFyYmF6cXV4Zm9vYmFyYmF6cXV4Zm9vYmFyYmE"
@@ -98,7 +99,7 @@ def members_of(message: reading.ClientMessage) -> dict[str, Any]:
 
 
 @pytest.mark.req("orbit:WSS-04", "orbit:GEN-10", "orbit:T-N22")
-@settings(max_examples=400)
+@settings(max_examples=examples(400))
 @given(frame=almost_frames(), spaced=st.booleans())
 @example(frame=ACK | {"lease_epoch": 1.0}, spaced=False)
 @example(frame=PULL | {"max": True}, spaced=False)

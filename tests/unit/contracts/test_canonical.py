@@ -24,6 +24,7 @@ from seapost.contracts.canonical import (
 from seapost.contracts.digest import det, digest_of, sha256_hex
 from seapost.model.errors import CanonicalError, ContractError, LimitExceeded
 from tests.kit.damage import damaged
+from tests.kit.properties import examples
 
 SAFE = 2**53 - 1
 
@@ -307,7 +308,7 @@ def test_a_deterministic_identifier_is_kind_and_digest_of_kind_and_parts() -> No
 
 
 @pytest.mark.req("REF-02", "F04", "F06", "F07", "F09")
-@settings(max_examples=400)
+@settings(max_examples=examples(400))
 @given(documents, st.data())
 def test_the_fast_reader_takes_only_canonical_text(value: JSONValue, data: st.DataObject) -> None:
     """What it takes, damaged or not, parses to the same value and is the reference encoding of that value."""
@@ -367,7 +368,7 @@ def test_the_fast_reader_leaves_what_is_rare(text: bytes) -> None:
 
 
 @pytest.mark.req("REF-02", "F09")
-@settings(max_examples=500)
+@settings(max_examples=examples(500))
 @given(st.floats(1e-7, 1e17) | st.floats(-1e17, -1e-7) | st.decimals(-1000, 1000, places=2).map(float))
 def test_fractions_have_one_spelling(number: float) -> None:
     """Written fast or exactly, a fraction has the reference bytes; the usual ones are read fast."""

@@ -15,6 +15,7 @@ from seapost.contracts.envelope_text import scan_envelope
 from seapost.model.errors import ContractError
 from tests.kit.contracts import EVENT_ID, prepared
 from tests.kit.damage import damaged
+from tests.kit.properties import examples
 
 TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
@@ -103,7 +104,7 @@ def _assert_one_verdict(text: bytes) -> None:
 
 
 @pytest.mark.req("REF-01", "F36", "F07")
-@settings(max_examples=400)
+@settings(max_examples=examples(400))
 @given(documents(), st.data())
 def test_both_readers_have_one_verdict(document: dict[str, Any], data: st.DataObject) -> None:
     """Whatever the envelope holds and however its text is damaged: recognised means accepted by the exact reader."""
@@ -116,7 +117,7 @@ def test_both_readers_have_one_verdict(document: dict[str, Any], data: st.DataOb
 
 
 @pytest.mark.req("REF-01", "F36")
-@settings(max_examples=400)
+@settings(max_examples=examples(400))
 @given(damaged(prepared({"order_id": "17", "count": 1, "lines": [{"n": None}]}).envelope))
 @example(prepared().envelope.replace(b'"payload":{', b'"payload":{"producer":"x",'))
 @example(prepared().envelope.replace(b'"count":1', b'"count":1,"count":1'))

@@ -31,6 +31,7 @@ from tests.kit.contracts import (
     search_receipt,
 )
 from tests.kit.damage import damaged
+from tests.kit.properties import examples
 
 SEARCH = member("search", "search_projector", projection=("search", "3"))
 
@@ -228,7 +229,7 @@ REFERENCES = ("billing-1", "a b", 'say "x"', "Rö", "back\\slash", " x", "y ", "
 
 
 @pytest.mark.req("DLV-07", "DLV-08", "DLV-19")
-@settings(max_examples=400)
+@settings(max_examples=examples(400))
 @given(st.sampled_from(REFERENCES), st.data())
 def test_recognising_a_receipt_and_reading_it_have_one_verdict(reference: str, data: st.DataObject) -> None:
     """Whatever stands in the answer, comparing bytes accepts what the contract accepts, with the same result."""

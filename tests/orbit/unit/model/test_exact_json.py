@@ -18,6 +18,7 @@ from orbit.model.codes import ErrorCode
 from orbit.model.exact_json import depth, raw_members, text_of, value_of
 from orbit.sdk.answers import value_in
 from orbit.tasks.exact_text import checked_text
+from tests.kit.properties import examples
 
 spaces = st.text(" \t\r\n", max_size=3)
 digits = st.integers(1, 10_000).map(lambda count: "7" * count) | st.integers(0, 10**40).map(str)
@@ -54,7 +55,7 @@ values = st.recursive(
 
 
 @pytest.mark.req("orbit:SRC-19", "orbit:T-P05", "orbit:SDK-06")
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=examples(150), deadline=None)
 @given(
     members=st.dictionaries(st.text(max_size=8), values, max_size=6),
     before=spaces,
@@ -74,7 +75,7 @@ def test_every_member_keeps_its_text_whatever_surrounds_it(
 
 
 @pytest.mark.req("orbit:SRC-19")
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=examples(300), deadline=None)
 @given(st.text('{}[]":,\\ \nau0123.-e', max_size=24))
 @example('{"a":1')
 @example('{"a":1,}')
@@ -151,7 +152,7 @@ class _Pairs(list[tuple[str, Any]]):
 
 
 @pytest.mark.req("orbit:SRC-20")
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=examples(200), deadline=None)
 @given(values)
 def test_depth_counts_brackets_outside_strings_only(text: str) -> None:
     """Against a count on the parsed value, whose strings hold brackets, quotes and backslashes."""
