@@ -9,25 +9,21 @@ from benchmarks.formatting import UNCONVERGED, paired, rough, table
 from benchmarks.results import Results
 
 ROWS: Final = (
-    ("Drain, handler inserts a row", "insert", "insert"),
-    ("Drain, handler waits 200 ms in its transaction", "effect-200ms", "wait-200ms"),
-    ("Append, 1 per transaction", APPEND_ONE, SEAPOST.name),
+    ("Drain rate, handler inserts a row", "insert", "insert"),
+    ("Drain rate, handler waits 200 ms in its transaction", "effect-200ms", "wait-200ms"),
+    ("Append rate, 1 per transaction", APPEND_ONE, SEAPOST.name),
     ("Latency from append to handler, p50 (lower is better)", LATENCY, SEAPOST.name),
 )
 """The text, the workload and the contestant."""
-BURST: Final = "Burst of one-second jobs on four workers; one run, against Procrastinate"
+BURST: Final = "Rate in a burst of one-second jobs on four workers; one run, against Procrastinate"
 
 
 def summary(results: Results) -> str:
-    """Medians only; the results page has the rest. No row is omitted, so that noise cannot hide a loss."""
-    rows: list[tuple[str, ...]] = []
-    for text, workload, name in ROWS:
-        rounds, unit = results.rounds(workload), "ms" if workload == LATENCY else "/s"
-        medians = (rough(rounds.median(one), unit) for one in (name, rounds.reference))
-        rows.append((text, *medians, paired(rounds.ratio(name))))
+    """Ratios only; the results page has the rest. No row is omitted, so that noise cannot hide a loss."""
+    rows = [(text, paired(results.rounds(workload).ratio(name))) for text, workload, name in ROWS]
     rates = {name: sum(one.shares) / one.four_seconds for name, one in results.bursts.items()}
     ours, theirs = rates.get(SEAPOST.name), rates.get(PROCRASTINATE.name)
-    rows.append((BURST, rough(ours, "/s"), rough(theirs, "/s"), rough(ours and theirs and ours / theirs, "×")))
+    rows.append((BURST, rough(ours and theirs and ours / theirs, "×")))
     note = f"; {UNCONVERGED} replaces one that did not converge" if any(UNCONVERGED in row for row in rows) else ""
     other = "Unless the row says otherwise, the other queue is PgQueuer, and ratios are medians of paired rounds"
-    return f"{results.provenance} {other}{note}.\n\n{table(('Workload', 'Seapost', 'Other queue', 'Ratio'), rows)}"
+    return f"{results.provenance} {other}{note}.\n\n{table(('Workload', 'Seapost ÷ other queue'), rows)}"

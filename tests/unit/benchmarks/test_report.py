@@ -83,7 +83,7 @@ def test_the_lone_event_is_a_time_and_django_names_its_own_rival() -> None:
 def test_the_readme_keeps_a_loss_that_did_not_converge() -> None:
     """Its medians stay, and an explained mark replaces the ratio."""
     summary = headline.summary(replace(_results(), systems=Contest({APPEND_ONE: _rounds([600, 600, 200, 200], 700)})))
-    assert "| Append, 1 per transaction | 400/s | 700/s | † |" in summary
+    assert "| Append rate, 1 per transaction | † |" in summary
     assert "† replaces" in summary
 
 
@@ -118,7 +118,7 @@ def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
     assert "**missed**" in (built / "goals.md").read_text(encoding="utf-8")
     assert not any("missed" in text for text in files.values())
     assert files["bench.svg"].startswith("<svg")
-    assert "| 600/s | 700/s | 0.86 × |" in files["README.md"]
+    assert "| Append rate, 1 per transaction | 0.86 × |" in files["README.md"]
     assert "against Procrastinate | 12/s | 16/s | 0.75 × |" in files["README.md"]
     assert "| seapost | 60.0 s | 20.0 s | 3.00 × | 80, 60, 60, 40 |" in files["results.md"]
     assert re.findall("above|stale|below", files["README.md"]) == ["above", "below"]
