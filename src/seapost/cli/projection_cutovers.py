@@ -55,7 +55,7 @@ def cutover(
     projection: ProjectionArgument,
     delivery_set: DeliverySetOption = None,
     rollback_days: Annotated[
-        float, typer.Option("--rollback-days", help="Length of the rollback window, in days.")
+        float, typer.Option("--rollback-days", help="Length of the rollback period, in days.")
     ] = 7.0,
     producers: ProducerOption = None,
     rest_max: Annotated[
