@@ -15,11 +15,12 @@ from seapost.contracts.receipts import ConsumerReceipt
 from seapost.database.pool import AsyncPool, open_pool
 from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.call import Call
-from seapost.dispatcher.context import Context, Stopping, new_owner
+from seapost.dispatcher.context import Context, new_owner
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.link import Link
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
+from seapost.dispatcher.stopping import Stopping
 from seapost.model.delivery import Claim
 from seapost.model.outcome import Acknowledged, Outcome
 from seapost.telemetry.metrics import Metrics

@@ -16,7 +16,7 @@ from typing import Final
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, ReceiptRegistry
 from seapost.database.listener import Listener
 from seapost.dispatcher.batch import Cancelled
-from seapost.dispatcher.context import CLAIM_BYTES_MAX, PROCESS_BYTES_MAX, Context, Stopping, new_owner
+from seapost.dispatcher.context import CLAIM_BYTES_MAX, PROCESS_BYTES_MAX, Context, new_owner
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.heartbeat import Heartbeat
 from seapost.dispatcher.liveness import SLACK_SECONDS, LoopStatus
@@ -26,6 +26,7 @@ from seapost.dispatcher.recover import Recoverer
 from seapost.dispatcher.renew import Renewer
 from seapost.dispatcher.session import Pool, backoff_seconds, hang_up, is_transient
 from seapost.dispatcher.settings import DispatcherSettings
+from seapost.dispatcher.stopping import Stopping
 from seapost.model.errors import InvalidSetting, UnsupportedDatabase
 from seapost.store import delivery_set
 from seapost.store import dispatcher as sleep_store

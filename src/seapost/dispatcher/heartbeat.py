@@ -11,8 +11,10 @@ from collections.abc import Iterable
 from typing import Final
 
 from seapost.dispatcher.breaker import BreakerState
-from seapost.dispatcher.context import Context, Tally, wait_for
+from seapost.dispatcher.context import Context
 from seapost.dispatcher.loop import DestinationLoop
+from seapost.dispatcher.stopping import wait_for
+from seapost.dispatcher.tally import Tally
 from seapost.store import health
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger

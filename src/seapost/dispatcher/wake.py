@@ -19,7 +19,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
 from seapost.database.listener import Listener
-from seapost.dispatcher.context import Stopping, wait_for
+from seapost.dispatcher.stopping import Stopping, wait_for
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 

@@ -10,7 +10,6 @@ import asyncio
 from collections import deque
 from collections.abc import Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 from itertools import islice
@@ -21,103 +20,23 @@ from uuid import UUID
 from seapost.database.pool import AsyncPool
 from seapost.inbox.drivers import Transactions
 from seapost.inbox.failures import HandlerTimedOut
-from seapost.inbox.handler import EffectLimits, Handler
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import require_committed
 from seapost.inbox.ownership import Ownership
 from seapost.inbox.scheduling.answers import DEFERRED, Answers
 from seapost.inbox.scheduling.backlog import Call, Pending, State
+from seapost.inbox.scheduling.function_queue import FunctionQueue, Run
 from seapost.inbox.scheduling.pacing import EVENTS_MAX
-from seapost.inbox.scheduling.ramp import Ramp
 from seapost.inbox.scheduling.scheduler import Scheduler
-from seapost.inbox.scheduling.starvation import Starvation, Usage
+from seapost.inbox.scheduling.starvation import Usage
 from seapost.inbox.scheduling.workers import Ended, Workers, error_of
 from seapost.inbox.transaction import new_receipt, span
 from seapost.model.causes import NO_RESULTS
-from seapost.model.errors import Reject
 from seapost.store import handler_transaction as store
 from seapost.store.inbox import KnownReceipt, NewReceipt
 from seapost.telemetry import metrics
-from seapost.telemetry.catalog import LogEvent
-from seapost.telemetry.logging import get_logger
 
 RECORD_AGAIN_SECONDS: Final = 1.0
-SAMPLE_SECONDS: Final = 1.0
-FULL_SAMPLES: Final = 60
-WARN_AGAIN_SECONDS: Final = 3_600.0
-
-_ADVICE: Final = {
-    LogEvent.LOOP_STARVED: "The function computes or blocks so much that the worker cannot do its other work. Unless "
-    "`{}` is set, fewer calls run at once, down to one. Block only in a plain `def`, and compute in a subprocess.",
-    LogEvent.FUNCTION_AT_LIMIT: "The function has been at its limit for a minute, so its other events wait. Add "
-    "workers, or set a higher `{}`.",
-}
-
-
-@dataclass(slots=True, eq=False)
-class _Run:
-    """One call of a function, which started as one of `calls` in a `round` of its ramp."""
-
-    event: Pending
-    calls: int
-    round: int
-    result: object = None
-    usage: Usage | None = None
-    timeout: asyncio.TimerHandle | None = None
-
-
-class _Queue:
-    """The calls of one function. One that has timed out no longer counts as running."""
-
-    def __init__(self, consumer: str, handler: Handler, limits: EffectLimits) -> None:
-        self.handler, self.limits = handler, limits
-        self.ramp, self.starvation = Ramp(limits.concurrency), Starvation()
-        self.waiting = deque[Pending]()
-        self.running: dict[Ended, _Run] = {}
-        self.sampling: asyncio.TimerHandle | None = None
-        self._consumer = consumer
-        self._quiet_until = dict.fromkeys(_ADVICE, 0.0)
-
-    @property
-    def limit(self) -> int:
-        """How many calls may run now."""
-        return self.ramp.limit if self.limits.ramps else self.limits.concurrency
-
-    @property
-    def is_full(self) -> bool:
-        """Whether the function is at its limit."""
-        return len(self.running) >= self.limit
-
-    def sample(self, score: int = 0) -> None:
-        """Warn after a minute at the limit. A place that is free only until the next claim does not end that time."""
-        self.sampling, score = None, score + (1 if self.is_full else -2)
-        if score > FULL_SAMPLES:
-            self._warn(LogEvent.FUNCTION_AT_LIMIT)
-        elif score > 0:
-            self.sampling = asyncio.get_running_loop().call_later(SAMPLE_SECONDS, self.sample, score)
-
-    def measure(self, run: _Run, error: BaseException | None, now: float) -> None:
-        """Let a call that has ended adjust the limit. A rejection says nothing about the service's capacity."""
-        calls, seconds = max(run.calls, len(self.running) + 1), now - run.event.started_at
-        is_throttled = self.limits.ramps and self.ramp.limit == 1
-        if run.usage and self.starvation.observe(run.usage, calls, now, is_throttled=is_throttled):
-            self.ramp.starved(run.round)
-            self._warn(LogEvent.LOOP_STARVED)
-        elif error is None:
-            self.ramp.succeeded(run.round, seconds, run.calls, now)
-        elif not isinstance(error, Reject):
-            self.ramp.failed(run.round)
-
-    def _warn(self, what: LogEvent) -> None:
-        if monotonic() >= self._quiet_until[what]:
-            self._quiet_until[what] = monotonic() + WARN_AGAIN_SECONDS
-            function = (self.handler.prepare or self.handler).function
-            function = getattr(function, "func", function)  # of a `partial`
-            name = f"{function.__module__}.{getattr(function, '__qualname__', type(function).__name__)}"
-            reason = _ADVICE[what].format("prepare_concurrency" if self.handler.prepare else "concurrency")
-            get_logger("seapost.inbox").warning(
-                what, consumer=self._consumer, function=name, limit=self.limit, reason=reason
-            )
 
 
 class Effects:
@@ -130,8 +49,8 @@ class Effects:
         self._ownership = ownership
         self._workers = Workers(inbox)
         self._answers = Answers(inbox)
-        self._queues = {
-            handler.event: _Queue(inbox.name, handler, limits)
+        self.queues = {
+            handler.event: FunctionQueue(inbox.name, handler, limits)
             for handler in inbox.handlers.values()
             if (limits := (handler.prepare or handler).effect) is not None
         }
@@ -144,7 +63,7 @@ class Effects:
     @property
     def is_busy(self) -> bool:
         """Whether a function is running, or its receipt is being written."""
-        return bool(self._performed) or any(queue.running for queue in self._queues.values())
+        return bool(self._performed) or any(queue.running for queue in self.queues.values())
 
     def ready(self) -> None:
         """Raise while no effect could run."""
@@ -158,7 +77,7 @@ class Effects:
 
     def give_back(self, call: Call) -> None:
         """Release the events of a call that wait for a place, and forget those that have an outcome."""
-        for queue in self._queues.values():
+        for queue in self.queues.values():
             for event in queue.waiting:
                 if event.call is call:
                     event.give_back()
@@ -167,7 +86,7 @@ class Effects:
     async def aclose(self) -> None:
         """Abandon the running functions, and receipts that are not written yet."""
         self._is_closed = True
-        for queue in self._queues.values():
+        for queue in self.queues.values():
             while queue.running:
                 ended, run = queue.running.popitem()
                 self._workers.abandon(ended, run.event.item.event_id)
@@ -186,7 +105,7 @@ class Effects:
                     if known and event.item.event_id in known:
                         event.answer(self._answers.known(event.item, known[event.item.event_id]))
                     else:
-                        self._queues[event.item.handler.event].waiting.append(event)
+                        self.queues[event.item.handler.event].waiting.append(event)
             except Exception as error:  # noqa: BLE001 - whatever the database raises, no effect has run
                 outcome = self._answers.unavailable(error)
                 for event in events[start:]:
@@ -195,10 +114,10 @@ class Effects:
             self._pump_all()
 
     def _pump_all(self) -> None:
-        for queue in self._queues.values():
+        for queue in self.queues.values():
             self._pump(queue)
 
-    def _pump(self, queue: _Queue) -> None:
+    def _pump(self, queue: FunctionQueue) -> None:
         now = monotonic()
         is_held = self._is_closed or (queue.handler.prepare and self._scheduler.is_behind)
         while queue.waiting and not (is_held or queue.is_full):
@@ -211,10 +130,10 @@ class Effects:
             else:
                 self._start(queue, event, now)
 
-    def _start(self, queue: _Queue, event: Pending, now: float) -> None:
+    def _start(self, queue: FunctionQueue, event: Pending, now: float) -> None:
         event.start(now)
         calls = len(queue.running) + 1
-        run = _Run(event, calls, queue.ramp.started(calls, now))
+        run = Run(event, calls, queue.ramp.started(calls, now))
         handler = event.item.handler.prepare or event.item.handler
         ended = self._workers.start(partial(self._perform, queue, run), is_async=handler.is_async)
         run.timeout = ended.get_loop().call_later(queue.limits.timeout_seconds, self._ended, queue, run, ended)
@@ -223,7 +142,7 @@ class Effects:
         if queue.sampling is None and queue.is_full:
             queue.sample()
 
-    async def _perform(self, queue: _Queue, run: _Run) -> None:
+    async def _perform(self, queue: FunctionQueue, run: Run) -> None:
         item, adapter, usage = run.event.item, self._inbox.transactions, Usage()
         handler = item.handler.prepare or item.handler
         try:
@@ -238,7 +157,7 @@ class Effects:
             usage.stop()
             run.usage = usage
 
-    def _ended(self, queue: _Queue, run: _Run, ended: Ended) -> None:
+    def _ended(self, queue: FunctionQueue, run: Run, ended: Ended) -> None:
         """The function has ended or its time is up. After a timeout, this is called again when the function ends."""
         if run.timeout is not None:
             run.timeout.cancel()

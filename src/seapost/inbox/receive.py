@@ -8,7 +8,6 @@ event whose function has started is answered as running, and `ownership` keeps i
 from __future__ import annotations
 
 import asyncio
-import math
 from collections.abc import Sequence
 from functools import partial
 from time import monotonic
@@ -16,26 +15,24 @@ from typing import Final, Self
 from uuid import UUID
 
 from seapost.database.pool import AsyncPool, SyncPool
+from seapost.inbox.database_check import DatabaseCheck
 from seapost.inbox.directory import UNREGISTERED, MemberDirectory
 from seapost.inbox.drivers import Transactions
 from seapost.inbox.effects import Effects
-from seapost.inbox.examine import Accepted, Examiner, Refused
+from seapost.inbox.examine import Accepted, Examiner
 from seapost.inbox.inbox import Inbox
+from seapost.inbox.offers import Offers, is_genuine
 from seapost.inbox.ownership import Ownership
+from seapost.inbox.sampling import inbox_sampler
 from seapost.inbox.scheduling.answers import DEFERRED, Answers
 from seapost.inbox.scheduling.backlog import Call, Pending, State
 from seapost.inbox.scheduling.scheduler import Scheduler
 from seapost.inbox.scheduling.workers import CLOSE_SECONDS
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.failure import Blame, Failure, Want
-from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
-from seapost.store import projections
-from seapost.store.handler_transaction import is_read_only
-from seapost.telemetry import metrics
+from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
-from seapost.telemetry.gauges import Gauges
 from seapost.telemetry.logging import get_logger
-from seapost.telemetry.sampler import Sampler
 from seapost.transport.deadline import BUSY, IS_STOPPING, UNFINISHED
 from seapost.transport.progress import reporting
 from seapost.transport.protocol import DEFINITION_REQUESTED, DeliveryRequest
@@ -47,35 +44,8 @@ CLOSE_POLL_SECONDS: Final = 0.01
 GIVE_BACK_SECONDS: Final = 1.5
 """A call that reports its progress releases the events that have found no place for so long."""
 NAMED_MAX: Final = 100
-KEEP_SECONDS_MAX: Final = 2.0
-_UNREADABLE: Final = frozenset({ErrorCode.SCHEMA_UNKNOWN, ErrorCode.SCHEMA_INVALID})
 
 _log = get_logger("seapost.inbox")
-
-
-class DatabaseCheck:
-    """Checks that a consumer's database can take receipts.
-
-    Inboxes that share one need no connection while idle. Callers that wait for a check in progress share its success.
-    """
-
-    def __init__(self, pool: AsyncPool, directory: MemberDirectory | None = None) -> None:
-        self.pool = pool
-        self._directory = directory or MemberDirectory(pool)
-        self._lock = asyncio.Lock()
-        self._passed_at = -math.inf
-
-    async def is_writable(self) -> bool:
-        """Read the registry and the server's state; raises what the database raises."""
-        asked_at = monotonic()
-        async with self._lock:
-            if self._passed_at < asked_at:
-                await self._directory.refresh()
-                async with self.pool.connection() as connection:
-                    if await is_read_only(connection):
-                        return False
-                self._passed_at = monotonic()
-        return True
 
 
 class Receiving:
@@ -116,14 +86,14 @@ class Receiving:
         self._directory = MemberDirectory(pool)
         self.check = check or DatabaseCheck(pool, self._directory)
         self._answers = Answers(inbox)
+        self._offers = Offers(inbox.projection, pool, self._answers)
         self._scheduler = Scheduler(inbox, pool, sync_pool, concurrency)
         self._ownership = Ownership(inbox, owner_pool or pool, self._start)
         self._effects = Effects(inbox, pool, self._scheduler, self._ownership)
         self.abandoned = 0
         self._calls: set[Call] = set()
         self._is_stopping = False
-        self.sampler = Sampler({"inbox": self._sample}, part="inbox", metrics=metrics.PROCESS)
-        metrics.PROCESS.declare_consumer(inbox.name, inbox.handlers)  # its counters start at zero
+        self.sampler = inbox_sampler(inbox, self.check.pool, self.ready)
 
     async def __aenter__(self) -> Self:
         return self
@@ -179,13 +149,6 @@ class Receiving:
         if not await self.check.is_writable():
             raise SeapostError(f"The database of the inbox {self.inbox.name} is read-only.")
 
-    async def _sample(self, gauges: Gauges) -> None:
-        """Read the inbox's health and revision gaps (MET-04, MET-05)."""
-        await self.ready()
-        if (target := self.inbox.projection) is not None:  # another replica may have opened or closed a gap
-            async with self.check.pool.connection() as connection, connection.transaction():
-                gauges.revision_gaps(self.inbox.name, await projections.count_gaps(connection, target=target))
-
     async def receive(self, request: DeliveryRequest) -> list[Outcome]:
         """Return one outcome per delivery, in order. Invalid events and database errors become outcomes too."""
         deliveries = request.deliveries
@@ -209,7 +172,7 @@ class Receiving:
                 call.outcomes[position] = self._answers.failed(delivery, error)
                 offered.add(position)
                 continue
-            if self.inbox.projection is not None and _is_genuine(found):
+            if self.inbox.projection is not None and is_genuine(found):
                 offered.add(position)
             if isinstance(found, Accepted):
                 accepted[position] = found
@@ -219,10 +182,10 @@ class Receiving:
                 call.outcomes[position] = self._answers.refused(delivery, found)
         if request.runs:
             call.runs = _mark_runs(request, accepted)
-        await self._note_revisions(request, accepted)
+        await self._offers.note_revisions(request, accepted)
         with reporting(request.on_progress, partial(self._look, call, request)):
             await self._apply_all(call, accepted)
-            await self._keep_offered(call, request, offered)
+            await self._offers.keep(call, request, offered)
         outcomes = [call.outcomes.get(position, DEFERRED) for position in range(len(deliveries))]
         self._answers.count(outcome for outcome in outcomes if outcome is not _REQUEST)
         return outcomes
@@ -234,35 +197,6 @@ class Receiving:
                 if not self.inbox.require_registration:
                     await self._directory.accept(request)
                 await self._directory.know(definitions)
-
-    async def _keep_offered(self, call: Call, request: DeliveryRequest, offered: set[int]) -> None:
-        """Store what a projection failed to apply, for proofs and later versions. Only then is a rejection final."""
-        if self.inbox.projection is None:
-            return
-        failed = {at: request.deliveries[at] for at in offered if _is_failure(call.outcomes.get(at, DEFERRED))}
-        if not failed:
-            return
-        try:
-            async with asyncio.timeout(KEEP_SECONDS_MAX), self.pool.connection() as connection:
-                events = [(one.event_id, one.envelope) for one in failed.values()]
-                await projections.offer(connection, target=self.inbox.projection, events=events)
-        except Exception as error:  # noqa: BLE001 - the database cannot store them now: try again later
-            final = [at for at in failed if isinstance(call.outcomes[at], NonRetryable)]
-            if final:
-                call.outcomes.update(dict.fromkeys(final, self._answers.unavailable(error)))
-
-    async def _note_revisions(self, request: DeliveryRequest, accepted: dict[int, Accepted]) -> None:
-        """Store what the producer says about the earlier revisions of the aggregates that it delivers."""
-        if not request.revisions or self.inbox.projection is None:
-            return
-        delivered = [item.received for item in accepted.values()]
-        keys = {(one.producer, one.aggregate.kind, one.aggregate.id) for one in delivered}
-        revisions = [one for one in request.revisions if (one.producer, one.kind, one.id) in keys]
-        try:
-            async with asyncio.timeout(request.timeout_seconds), self.pool.connection() as connection:
-                await projections.note_revisions_async(connection, revisions=revisions)
-        except Exception as error:  # noqa: BLE001 - logged; the events go on waiting, and ask again
-            _ = self._answers.unavailable(error)
 
     def _look(self, call: Call, request: DeliveryRequest) -> tuple[dict[UUID, Outcome], dict[UUID, float]]:
         """The outcomes of a call so far, and since when each of its running events has run."""
@@ -332,18 +266,6 @@ class Receiving:
             self._scheduler.add(inside)
         if outside:
             self._effects.add(outside)
-
-
-def _is_genuine(found: Accepted | Refused) -> bool:
-    """Whether a delivery's digest, identity and route are right, whatever this version makes of its payload."""
-    return isinstance(found, Accepted) or (
-        isinstance(found.outcome, NonRetryable) and found.outcome.code in _UNREADABLE
-    )
-
-
-def _is_failure(outcome: Outcome) -> bool:
-    """Whether the version could not apply the event. A deferred one was not tried."""
-    return not isinstance(outcome, Acknowledged) and outcome.code not in {ErrorCode.DEFERRED, ErrorCode.DIGEST_CONFLICT}
 
 
 def _mark_runs(request: DeliveryRequest, accepted: dict[int, Accepted]) -> list[list[int]]:

@@ -27,9 +27,10 @@ from pydantic import SecretStr
 from seapost.database.pool import RoleTimeouts, open_pool, open_sync_pool
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.settings import DestinationSettings
+from seapost.inbox.database_check import DatabaseCheck
 from seapost.inbox.drivers import CONCURRENCY
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.receive import DatabaseCheck, Receiving, needs_sync_pool
+from seapost.inbox.receive import Receiving, needs_sync_pool
 from seapost.inbox.versions import by_place
 from seapost.model.errors import AddressRefused, InvalidSetting, SchemaMissing
 from seapost.outbox.application import Application

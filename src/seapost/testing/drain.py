@@ -26,13 +26,14 @@ from seapost.database.installer.ownership import usable_role
 from seapost.database.pool import AsyncPool, open_pool, open_sync_pool
 from seapost.dispatcher.call import Call
 from seapost.dispatcher.claim import Claimer
-from seapost.dispatcher.context import Context, Stopping, new_owner
+from seapost.dispatcher.context import Context, new_owner
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.link import Link
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.policy import RetryDecision, decide
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
 from seapost.dispatcher.settle import Settled, Settler
+from seapost.dispatcher.stopping import Stopping
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving, needs_sync_pool
 from seapost.model.delivery import Claim

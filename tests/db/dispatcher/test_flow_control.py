@@ -168,7 +168,7 @@ async def test_all_lanes_share_one_byte_budget(database, outbox):
 )
 async def test_readiness_follows_the_ability_to_claim(database, outbox, monkeypatch, *, damage, repair, obstacle):
     """An idle dispatcher notices that it is locked out, and that it no longer is."""
-    monkeypatch.setattr("seapost.dispatcher.context.STALLED_SECONDS", 0.2)
+    monkeypatch.setattr("seapost.dispatcher.readiness.STALLED_SECONDS", 0.2)
     async with serving(database, (QUICK, ScriptedTransport())) as service:
         obstacles = service.dispatcher.obstacles
         assert obstacles() == ["starting"]

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from seapost import Inbox
-from seapost.inbox import effects
+from seapost.inbox.scheduling import function_queue
 from seapost.telemetry import logging
 from seapost.transport.deadline import BUSY
 from tests.kit.consumer import NAME, PAID, Ordered, Paid, claim, consumer, request_of
@@ -41,7 +41,7 @@ async def deliver(running, claims):
 
 async def test_calls_that_hang_keep_their_places_and_are_named_once(database, warned, monkeypatch):
     """No ninth call starts."""
-    monkeypatch.setattr(effects, "SAMPLE_SECONDS", 0.002)
+    monkeypatch.setattr(function_queue, "SAMPLE_SECONDS", 0.002)
     inbox, started, released = Inbox(NAME), [], asyncio.Event()
 
     @inbox.effect(Ordered)

@@ -174,7 +174,7 @@ async def test_a_late_success_ends_an_attempt_that_waits_for_its_turn(database):
     async with consumer(database, inbox=inbox) as running:
         late, receive = claim(do="late"), running.receiving.receive
         assert codes(await receive(request_of([late]))) == ["timeout"]
-        [queue] = running.receiving._effects._queues.values()
+        [queue] = running.receiving._effects.queues.values()
         queue.limits = replace(queue.limits, timeout_seconds=60)
         call = asyncio.create_task(receive(request_of([claim(do="other"), replace(late, attempt_number=2)])))
         await eventually_async(lambda: starts == ["late", "other"])

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from seapost.dispatcher.context import Tally
+from seapost.dispatcher.tally import Tally
 from tests.kit import builders
 from tests.kit.builders import BILLING
 from tests.kit.clock import Clock

@@ -9,7 +9,7 @@ import time
 import psycopg
 import pytest
 
-from seapost.dispatcher.context import Stopping
+from seapost.dispatcher.stopping import Stopping
 from seapost.dispatcher.wake import Wake
 
 

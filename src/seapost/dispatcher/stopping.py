@@ -1,0 +1,44 @@
+"""The stages of a dispatcher's graceful stop."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Callable
+from contextlib import suppress
+
+
+class Stopping:
+    """The stage of a graceful stop (F16).
+
+    Once it is `requested`, nothing is claimed and running calls may finish. Once it is `hurried`, they are cancelled,
+    and releasing their leases may take `give_back_seconds`.
+    """
+
+    def __init__(self, *, give_back_seconds: float, clock: Callable[[], float]) -> None:
+        self._give_back_seconds = give_back_seconds
+        self._clock = clock
+        self.requested = asyncio.Event()
+        self.hurried = asyncio.Event()
+        self.deadline = math.inf
+        self.abandoned = 0
+        """Deliveries whose call was cancelled, or whose outcome could not be stored, since the request."""
+        self.is_busy: Callable[[], bool] = lambda: False
+        """Whether a function is running in this process, which the stop waits for."""
+
+    @property
+    def holds_leases(self) -> bool:
+        """Whether a running function keeps its lease, and so its tenant's slot. A remote one outlasts any stop."""
+        return not self.requested.is_set() or (self.is_busy() and not self.hurried.is_set())
+
+    def hurry(self) -> None:
+        """End the drain period."""
+        self.deadline = self._clock() + self._give_back_seconds
+        self.hurried.set()
+
+
+async def wait_for(event: asyncio.Event, seconds: float) -> None:
+    """Wait for the event, or at most so long."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            await event.wait()

@@ -1,0 +1,37 @@
+"""Counts the attempts that a dispatcher reports with its heartbeat."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+from uuid import UUID
+
+from seapost.model.causes import has_failed
+from seapost.store.delivery import RetryRequest, Settlement
+
+SAMPLE_MAX: Final = 100
+
+
+class Tally:
+    """A destination's attempts between two heartbeats: counts, the last failure, and a sample of acknowledgements."""
+
+    def __init__(self) -> None:
+        self.acknowledged = 0
+        self.failed = 0
+        self.failed_event_id: UUID | None = None
+        self.sample: list[UUID] = []
+        self._stride = 1
+
+    def add_acknowledged(self, done: Sequence[Settlement]) -> None:
+        """Count acknowledgements, touching only the sampled ones."""
+        self.sample += [one.fence.event_id for one in done[-self.acknowledged % self._stride :: self._stride]]
+        self.acknowledged += len(done)
+        while len(self.sample) > SAMPLE_MAX:
+            del self.sample[1::2]
+            self._stride *= 2
+
+    def add_retried(self, done: Sequence[RetryRequest]) -> None:
+        """Count the retries that follow a failure."""
+        if failed := [one for one in done if has_failed(one.code, one.reference, one.failure)]:
+            self.failed += len(failed)
+            self.failed_event_id = failed[-1].fence.event_id

@@ -1,0 +1,95 @@
+"""The waiting and running calls of one effect or `prepare` function, and their limit (DLV-24)."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from dataclasses import dataclass
+from time import monotonic
+from typing import Final
+
+from seapost.inbox.handler import EffectLimits, Handler
+from seapost.inbox.scheduling.backlog import Pending
+from seapost.inbox.scheduling.ramp import Ramp
+from seapost.inbox.scheduling.starvation import Starvation, Usage
+from seapost.inbox.scheduling.workers import Ended
+from seapost.model.errors import Reject
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
+
+SAMPLE_SECONDS: Final = 1.0
+FULL_SAMPLES: Final = 60
+WARN_AGAIN_SECONDS: Final = 3_600.0
+
+_ADVICE: Final = {
+    LogEvent.LOOP_STARVED: "The function computes or blocks so much that the worker cannot do its other work. Unless "
+    "`{}` is set, fewer calls run at once, down to one. Block only in a plain `def`, and compute in a subprocess.",
+    LogEvent.FUNCTION_AT_LIMIT: "The function has been at its limit for a minute, so its other events wait. Add "
+    "workers, or set a higher `{}`.",
+}
+
+
+@dataclass(slots=True, eq=False)
+class Run:
+    """One call of a function, which started as one of `calls` in a `round` of its ramp."""
+
+    event: Pending
+    calls: int
+    round: int
+    result: object = None
+    usage: Usage | None = None
+    timeout: asyncio.TimerHandle | None = None
+
+
+class FunctionQueue:
+    """The calls of one function. One that has timed out no longer counts as running."""
+
+    def __init__(self, consumer: str, handler: Handler, limits: EffectLimits) -> None:
+        self.handler, self.limits = handler, limits
+        self.ramp, self.starvation = Ramp(limits.concurrency), Starvation()
+        self.waiting = deque[Pending]()
+        self.running: dict[Ended, Run] = {}
+        self.sampling: asyncio.TimerHandle | None = None
+        self._consumer = consumer
+        self._quiet_until = dict.fromkeys(_ADVICE, 0.0)
+
+    @property
+    def limit(self) -> int:
+        """How many calls may run now."""
+        return self.ramp.limit if self.limits.ramps else self.limits.concurrency
+
+    @property
+    def is_full(self) -> bool:
+        """Whether the function is at its limit."""
+        return len(self.running) >= self.limit
+
+    def sample(self, score: int = 0) -> None:
+        """Warn after a minute at the limit. A place that is free only until the next claim does not end that time."""
+        self.sampling, score = None, score + (1 if self.is_full else -2)
+        if score > FULL_SAMPLES:
+            self._warn(LogEvent.FUNCTION_AT_LIMIT)
+        elif score > 0:
+            self.sampling = asyncio.get_running_loop().call_later(SAMPLE_SECONDS, self.sample, score)
+
+    def measure(self, run: Run, error: BaseException | None, now: float) -> None:
+        """Let a call that has ended adjust the limit. A rejection says nothing about the service's capacity."""
+        calls, seconds = max(run.calls, len(self.running) + 1), now - run.event.started_at
+        is_throttled = self.limits.ramps and self.ramp.limit == 1
+        if run.usage and self.starvation.observe(run.usage, calls, now, is_throttled=is_throttled):
+            self.ramp.starved(run.round)
+            self._warn(LogEvent.LOOP_STARVED)
+        elif error is None:
+            self.ramp.succeeded(run.round, seconds, run.calls, now)
+        elif not isinstance(error, Reject):
+            self.ramp.failed(run.round)
+
+    def _warn(self, what: LogEvent) -> None:
+        if monotonic() >= self._quiet_until[what]:
+            self._quiet_until[what] = monotonic() + WARN_AGAIN_SECONDS
+            function = (self.handler.prepare or self.handler).function
+            function = getattr(function, "func", function)  # of a `partial`
+            name = f"{function.__module__}.{getattr(function, '__qualname__', type(function).__name__)}"
+            reason = _ADVICE[what].format("prepare_concurrency" if self.handler.prepare else "concurrency")
+            get_logger("seapost.inbox").warning(
+                what, consumer=self._consumer, function=name, limit=self.limit, reason=reason
+            )
