@@ -17,6 +17,7 @@ OPERATIONS = {
     "destination_activity",
     "live_dispatchers",
     "marked_attempts",
+    "overdue_attempts",
     "outbox_delivery_errors",
     "outbox_event_summaries",
     "redelivery_settings",
@@ -79,7 +80,7 @@ SELECT: dict[str, set[str]] = {
     "dispatcher": READS_FOR_ALL
     | DEFINITIONS
     | {"bootstrap_status", "destination_settings", "destination_status", "stream_subscriptions"}
-    | {"destination_activity", "live_dispatchers", "outbox_quarantine", "schedules"},
+    | {"destination_activity", "live_dispatchers", "outbox_quarantine", "overdue_attempts", "schedules"},
     "consumer": READS_FOR_ALL
     | DEFINITIONS
     | {"archives", "projection_rebuilds", "projection_switches", "projection_versions"},
@@ -156,6 +157,7 @@ EXECUTE: dict[str, set[str]] = {
         "destination_quarantined",
         "destination_waiting",
         "dispatcher_due_v1",
+        "dispatcher_overdue_v1",
         "dispatcher_report_v1",
         "dispatcher_sleep_v1",
         "dispatcher_wake_v1",

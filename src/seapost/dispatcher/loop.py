@@ -24,6 +24,7 @@ from seapost.dispatcher.demand import Demand
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.link import Link
 from seapost.dispatcher.liveness import LoopHeartbeat, LoopStatus
+from seapost.dispatcher.overdue import note_overdue
 from seapost.dispatcher.rate import TokenBucket
 from seapost.dispatcher.renew import Renewer
 from seapost.dispatcher.runs import want_of
@@ -212,6 +213,9 @@ class DestinationLoop:
             ended = [pair for pair in outcomes if want_of(pair[1]) is not Want.TIME]
             batch.settled.update(claim.fence.event_id for claim, _ in ended)
             await store(ended)
+            if await note_overdue(context, running):  # they have freed their places, and may never end
+                self.slots.offer(slot, batch, is_overdue=True)
+                self._demand.forget(batch)
             await self._wake.linger(call.started_at + REPEAT_SECONDS - context.clock())
             if context.stopping.requested.is_set() and is_repeat and call.seconds < STOPPING_REPEAT_SECONDS:
                 await asyncio.sleep(STOPPING_REPEAT_SECONDS)  # a stop ends `linger`, and such a call, at once

@@ -53,9 +53,9 @@ class Slots:
         self.heartbeats[number] = LoopHeartbeat(f"{self._settings.name}/{number}", self._context.clock)
         return number
 
-    def offer(self, number: int, batch: Batch) -> None:
-        """Stop counting a slow call, as far as the limits allow. An explicit `lanes` limits all calls."""
-        if not self._settings.has_fixed_lanes and number not in self._slow:
+    def offer(self, number: int, batch: Batch, *, is_overdue: bool = False) -> None:
+        """Stop counting a slow call, as far as the limits allow. An explicit `lanes` limits all but overdue ones."""
+        if (is_overdue or not self._settings.has_fixed_lanes) and number not in self._slow:
             self._slow[number] = sum(len(claim.envelope) for claim in batch.claims)
             self._changed.set()
 

@@ -13,6 +13,7 @@ from contextlib import nullcontext
 from datetime import datetime
 from functools import partial
 from itertools import islice
+from threading import get_ident
 from time import monotonic
 from typing import Final
 from uuid import UUID
@@ -20,9 +21,11 @@ from uuid import UUID
 from seapost.database.pool import AsyncPool
 from seapost.inbox.drivers import Transactions
 from seapost.inbox.failures import HandlerTimedOut
+from seapost.inbox.handler import DefaultSeconds
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import require_committed
 from seapost.inbox.ownership import Ownership
+from seapost.inbox.permits import CALLER, LOOK_SECONDS, Caller
 from seapost.inbox.scheduling.answers import DEFERRED, Answers
 from seapost.inbox.scheduling.backlog import Call, Pending, State
 from seapost.inbox.scheduling.function_queue import FunctionQueue, Run
@@ -63,7 +66,7 @@ class Effects:
     @property
     def is_busy(self) -> bool:
         """Whether a function is running, or its receipt is being written."""
-        return bool(self._performed) or any(queue.running for queue in self.queues.values())
+        return bool(self._performed or self._ownership.overdue) or any(one.running for one in self.queues.values())
 
     def ready(self) -> None:
         """Raise while no effect could run."""
@@ -135,14 +138,15 @@ class Effects:
         calls = len(queue.running) + 1
         run = Run(event, calls, queue.ramp.started(calls, now))
         handler = event.item.handler.prepare or event.item.handler
-        ended = self._workers.start(partial(self._perform, queue, run), is_async=handler.is_async)
-        run.timeout = ended.get_loop().call_later(queue.limits.timeout_seconds, self._ended, queue, run, ended)
+        caller, seconds = Caller(), queue.limits.timeout_seconds
+        ended = self._workers.start(partial(self._perform, queue, run, caller), is_async=handler.is_async)
+        run.timeout = ended.get_loop().call_later(seconds, self._time_up, queue, run, ended, caller)
         queue.running[ended] = run
         ended.add_done_callback(partial(self._ended, queue, run))
         if queue.sampling is None and queue.is_full:
             queue.sample()
 
-    async def _perform(self, queue: FunctionQueue, run: Run) -> None:
+    async def _perform(self, queue: FunctionQueue, run: Run, caller: Caller) -> None:
         item, adapter, usage = run.event.item, self._inbox.transactions, Usage()
         handler = item.handler.prepare or item.handler
         try:
@@ -151,11 +155,27 @@ class Effects:
                     call = handler.call_async(None, item.take_event(), item)
                     run.result = await queue.starvation.stepped(call, usage)
                 else:
+                    caller.thread = get_ident()
+                    CALLER.set(caller)
                     with adapter.outside() if isinstance(adapter, Transactions) else nullcontext():
                         run.result = handler.call(None, item.take_event(), item)
         finally:
             usage.stop()
             run.usage = usage
+
+    def _time_up(self, queue: FunctionQueue, run: Run, ended: Ended, caller: Caller) -> None:
+        """Free the call's place. Waits for a connection do not count, and the default timeout repeats no thread."""
+        seconds = queue.limits.timeout_seconds
+        left = run.event.started_at + seconds + caller.waited_seconds - monotonic()
+        if ended.done():
+            return
+        if caller.is_waiting or (caller.waited_seconds and left > 0):
+            run.timeout = ended.get_loop().call_later(max(left, LOOK_SECONDS), self._time_up, queue, run, ended, caller)
+            return
+        if isinstance(seconds, DefaultSeconds) and not isinstance(ended, asyncio.Task):
+            caller.is_overdue = True
+            self._ownership.mark_overdue(run.event, caller.thread)
+        self._ended(queue, run, ended)
 
     def _ended(self, queue: FunctionQueue, run: Run, ended: Ended) -> None:
         """The function has ended or its time is up. After a timeout, this is called again when the function ends."""
@@ -164,7 +184,10 @@ class Effects:
         event, now = run.event, monotonic()
         error = error_of(ended) if ended.done() else HandlerTimedOut()
         if queue.running.pop(ended, None) is None:
-            if error is None and not (self._is_closed or isinstance(ended, asyncio.Task)):  # a task was cancelled
+            self._ownership.overdue.pop(event, None)
+            if error is not None:
+                self._failed(event, error)
+            elif not (self._is_closed or isinstance(ended, asyncio.Task)):  # a task was cancelled
                 self._succeeded(self._ownership.resume(event), run.result)
             return
         if not queue.handler.prepare:
@@ -174,9 +197,13 @@ class Effects:
             self._succeeded(event, run.result)
         else:
             self._workers.abandon(ended, event.item.event_id)
-            if event.state is State.RUNNING:
-                event.answer(self._answers.failed(event.item.delivery, error, is_effect=not queue.handler.prepare))
+            if event not in self._ownership.overdue:
+                self._failed(event, error)
         self._pump(queue)
+
+    def _failed(self, event: Pending, error: BaseException) -> None:
+        if event.state is State.RUNNING:
+            event.answer(self._answers.failed(event.item.delivery, error, is_effect=not event.item.handler.prepare))
 
     def _succeeded(self, event: Pending, result: object) -> None:
         """The first success counts, whichever attempt it belongs to."""

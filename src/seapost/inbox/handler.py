@@ -33,6 +33,10 @@ class Applied(Protocol):
         ...
 
 
+class DefaultSeconds(float):
+    """A timeout that the application has not chosen. A thread that outlasts it keeps its delivery (DLV-23)."""
+
+
 @dataclass(frozen=True, slots=True)
 class EffectLimits:
     """The limits of a function that runs outside a transaction; with `ramps`, `concurrency` is only a ceiling."""

@@ -27,6 +27,7 @@ from seapost.contracts.events import Event, EventRegistry
 from seapost.contracts.identifiers import check_name
 from seapost.inbox.drivers import AsyncTransactions, Transactions
 from seapost.inbox.handler import (
+    DefaultSeconds,
     EffectLimits,
     Handler,
     Upcaster,
@@ -41,7 +42,7 @@ from seapost.model.errors import InvalidSetting
 
 __all__ = ["Handler", "Inbox", "require_finished"]
 
-HANDLER_TIMEOUT_SECONDS: Final = 600.0
+HANDLER_TIMEOUT_SECONDS: Final[float] = DefaultSeconds(600.0)
 EFFECT_TIMEOUT_SECONDS: Final = 20.0
 """A shorter `handler_timeout_seconds` is meant to bound transactions, and does not apply to effects."""
 EFFECT_TASKS: Final = 1_000
@@ -72,7 +73,7 @@ class Inbox:
             can be called again when another event causes a rollback.
         handler_timeout_seconds: how long a function may run, up to a day. A handler's transaction is then rolled back
             and its event retried. Effects and `prepare` functions without a timeout of their own get this one, but at
-            least 20 seconds.
+            least 20 seconds. If unset, it is ten minutes, and a plain effect or `prepare` is only reported as overdue.
         require_registration: apply only deliveries whose delivery set was registered with `seapost routes apply
             --consumer`. By default the inbox obtains an unknown one from the dispatcher.
         max_attempts: failures after which an event is quarantined; unlimited by default. The destination's setting
@@ -209,7 +210,8 @@ class Inbox:
 
         Args:
             timeout_seconds: per event; by default the inbox's `handler_timeout_seconds`. An `async def` is cancelled
-                then. A plain function is left running, and still gets its receipt if it returns.
+                then. A plain function is left running, and still gets its receipt if it returns. Its event is
+                retried meanwhile only if the application has set one of these two timeouts.
             concurrency: calls at a time in one process. By default the inbox starts with 8, and adds more while they
                 do not slow each other down: up to 1,000 for `async def` and 256 for a plain function.
 

@@ -12,6 +12,7 @@ import asyncio
 import math
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from time import monotonic
 from typing import Final
 from uuid import UUID, uuid4
@@ -22,9 +23,13 @@ from seapost.inbox.scheduling.answers import DEFERRED, Answers
 from seapost.inbox.scheduling.backlog import Call, Pending, State
 from seapost.model.causes import failure_of
 from seapost.model.failure import Blame
+from seapost.model.health import OVERDUE_ADVICE
 from seapost.model.outcome import Acknowledged, ErrorCode, Outcome
 from seapost.store import owners
 from seapost.store.owners import Failed
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.error_details import place_of_thread
+from seapost.telemetry.logging import get_logger
 from seapost.transport.deadline import RUNNING, margin_seconds
 
 LEASE_SECONDS: Final = 30.0
@@ -50,6 +55,7 @@ class Ownership:
         self._id = uuid4()
         self._open: dict[int, Pending] = {}  # by the number that is the event's ID
         self._joined: dict[Pending, list[Pending]] = {}  # the later deliveries of an open event
+        self.overdue: dict[Pending, int] = {}  # with the thread that runs its function
         self._failures: dict[UUID, Failed] = {}  # not yet stored
         self._written: set[UUID] = set()
         self._written_at = -math.inf
@@ -78,12 +84,30 @@ class Ownership:
         for event in events:
             key = event.item.delivery.event_id.int
             if self._open.get(key) is not event or event.state is State.ELSEWHERE:
-                event.answer(RUNNING)
+                event.answer(self._running(key))
             elif event.is_answered:
                 del self._open[key]
             else:
-                event.call.outcomes[event.position], event.on_answer = RUNNING, self._ended
+                event.call.outcomes[event.position], event.on_answer = self._running(key), self._ended
                 self._has_news.set()
+
+    def mark_overdue(self, event: Pending, thread: int) -> None:
+        """Report a function that has outlasted the default timeout."""
+        self.overdue[event] = thread
+        get_logger("seapost.inbox").warning(
+            LogEvent.FUNCTION_OVERDUE,
+            consumer=self._key,
+            event_id=event.item.event_id,
+            event_type=event.item.delivery.event_type,
+            place=place_of_thread(thread),
+            advice=OVERDUE_ADVICE,
+        )
+
+    def _running(self, key: int) -> Outcome:
+        """A message tells the dispatcher that the function is overdue, and where it is."""
+        if (first := self._open.get(key)) is None or first not in self.overdue:
+            return RUNNING
+        return replace(RUNNING, message=place_of_thread(self.overdue[first]) or "an unknown line")
 
     async def announce(self, call: Call) -> None:
         """Before a call answers that functions are running, write their rows; the next call may reach any process."""

@@ -16,6 +16,7 @@ DiagnosisCode = Literal[
     "breaker_open",
     "blocked_key",
     "backing_off",
+    "overdue",
     "handlers_idle",
     "old_snapshot",
     "hung",  # only releases up to 0.4.0 report it
@@ -27,6 +28,10 @@ DiagnosisCode = Literal[
     "idle",
 ]
 
+OVERDUE_ADVICE: Final = (
+    "It is not repeated while it runs. If it hangs, restart its worker and give the call at that line a timeout. If it "
+    "needs this long, set `timeout_seconds` (`TIMEOUT_SECONDS` for Django's tasks) above its duration."
+)
 HANDLERS_IDLE: Final = (
     "Handlers that sit idle in their transactions hold the consumer's connections; "
     "move calls to other services into `prepare=` or an effect"

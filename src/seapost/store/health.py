@@ -12,6 +12,7 @@ from uuid import UUID
 import orjson
 from psycopg import AsyncConnection
 
+from seapost.model.delivery import Claim
 from seapost.model.health import Running, WorkerRecord
 from seapost.store.calls import call_async, records_async
 from seapost.store.handler_transaction import IDLE_LOCK_KEY
@@ -104,6 +105,18 @@ async def report(connection: Connection, owner: str, reports: Iterable[Report]) 
     """Record this process's heartbeats in one transaction; sorted, so that two processes cannot deadlock."""
     rows = orjson.dumps([one._asdict() for one in sorted(reports)], default=str).decode()
     _ = await call_async(connection, _REPORT, (owner, socket.gethostname(), os.getpid(), rows))
+
+
+async def note_overdue(connection: Connection, owner: str, claim: Claim, place: str) -> None:
+    """Record where the overdue function of a claim is."""
+    arguments = (claim.destination, owner, claim.fence.event_id, claim.fence.attempt_id, place)
+    _ = await call_async(connection, "select seapost.dispatcher_overdue_v1(%s, %s, %s, %s, %s)", arguments)
+
+
+async def overdue(connection: Connection, destination: str) -> tuple[UUID, str] | None:
+    """An event whose function is overdue, and the line that it has reached."""
+    query = "select event_id, place from seapost.overdue_attempts where destination = %s order by 1 limit 1"
+    return next(((row[0], row[1]) for row in await call_async(connection, query, (destination,))), None)
 
 
 async def workers(connection: Connection, destinations: list[str]) -> dict[str, list[WorkerRecord]]:

@@ -8,8 +8,9 @@ from __future__ import annotations
 import re
 import sys
 import traceback
-from collections.abc import Generator
+from collections.abc import Generator, Iterable
 from contextlib import contextmanager
+from itertools import takewhile
 from pathlib import PurePath
 from types import FrameType, TracebackType
 from typing import Final
@@ -54,7 +55,19 @@ def place_of(error: BaseException) -> str | None:
     The path starts at the top-level package, so it names no home directory. If the application is itself installed
     in site-packages, it is taken to be the package of the first frame.
     """
-    frames = [one for one in traceback.walk_tb(error.__traceback__) if _is_application(one[0])]
+    return _place(traceback.walk_tb(error.__traceback__))
+
+
+def place_of_thread(thread: int) -> str | None:
+    """Like `place_of`, for the line that a thread has reached."""
+    frame = sys._current_frames().get(thread)  # noqa: SLF001  # pyright: ignore[reportPrivateUsage] - documented
+    stack = traceback.walk_stack(frame) if frame else ()
+    called = takewhile(lambda one: _module(one[0]) != ["seapost", "inbox", "handler"], stack)  # tracers wrap threads
+    return _place(reversed(list(called)))
+
+
+def _place(stack: Iterable[tuple[FrameType, int]]) -> str | None:
+    frames = [one for one in stack if _is_application(one[0])]
     own = [one for one in frames if not re.search(r"(site|dist)-packages", one[0].f_code.co_filename)]
     own = own or [one for one in frames if _module(one[0])[0] == _module(frames[0][0])[0]]
     if not own:

@@ -21,6 +21,8 @@ FAILURES: Final = frozenset(
         LogEvent.HANDLER_FAILED,
         LogEvent.HANDLER_REJECTED,
         LogEvent.HANDLER_TIMED_OUT,
+        LogEvent.FUNCTION_OVERDUE,
+        LogEvent.CHECK_FAILED,
         LogEvent.TRANSACTION_FAILED,
         LogEvent.CALLBACK_FAILED,
         LogEvent.LOOKUP_FAILED,

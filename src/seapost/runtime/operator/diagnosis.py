@@ -9,9 +9,18 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Final
+from uuid import UUID
 
 from seapost.model.causes import NO_HANDLER, advice_for, cause_of
-from seapost.model.health import HANDLERS_IDLE, Diagnosis, DiagnosisCode, Running, Severity, WorkerRecord
+from seapost.model.health import (
+    HANDLERS_IDLE,
+    OVERDUE_ADVICE,
+    Diagnosis,
+    DiagnosisCode,
+    Running,
+    Severity,
+    WorkerRecord,
+)
 from seapost.model.outcome import ErrorCode
 from seapost.model.streams import SubscriptionStatus
 from seapost.runtime.operator.endpoints import Endpoints
@@ -62,6 +71,7 @@ class Evidence:
     subscriptions: Sequence[SubscriptionStatus] = ()
     endpoints: Endpoints | None = None
     lost: Lost | None = None
+    overdue: tuple[UUID, str] | None = None
 
     @property
     def long_running(self) -> list[Running]:
@@ -138,6 +148,10 @@ def _failures(seen: Evidence) -> Diagnosis | None:
         text = f"Key {key.key} is blocked by revision {key.revision}, which is {key.state}"
         severity = "error" if key.state == "quarantined" else "warning"
         return _diagnosis("blocked_key", severity, text, next(known, Failure(key.event_id, key.error_code, None)))
+    if seen.overdue is not None and not (seen.failure and seen.is_stalled):
+        event_id, place = seen.overdue
+        text = f"A function is overdue: after more than ten minutes it is still running, at {place}."
+        return Diagnosis("overdue", "warning", text, event_id, advice=OVERDUE_ADVICE)
     if seen.failure is None:
         return None
     text = "Individual deliveries failed and are backing off before their next attempt"

@@ -93,6 +93,7 @@ async def read_evidence(
             running=await health.running(connection, name) if queue.leased else (),
             subscriptions=subscriptions,
             endpoints=await read_endpoints(connection, queue),
+            overdue=await health.overdue(connection, name) if queue.leased else None,
             lost=await health.lost(connection, name) if queue.pending or queue.leased else None,
         )
     return found

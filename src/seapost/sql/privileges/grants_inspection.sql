@@ -1,11 +1,12 @@
 -- Purpose: dispatchers report heartbeats and export each destination's diagnosis; operators and auditors also list
 -- deliveries, search events and verify receipts.
 grant execute on function seapost.dispatcher_report_v1, seapost.ordering_blocked_keys_v1 to seapost_dispatcher;
+grant execute on function seapost.dispatcher_overdue_v1 to seapost_dispatcher;
 grant select on seapost.outbox_quarantine to seapost_dispatcher;
 grant execute on function seapost.destination_failure_v1, seapost.destination_running_v1, seapost.destination_lost_v1,
     seapost.destination_running_v2, seapost.destination_endpoints_v1, seapost.destination_waiting_since_v1
     to seapost_dispatcher, seapost_operator, seapost_auditor;
-grant select on seapost.live_dispatchers, seapost.destination_activity
+grant select on seapost.live_dispatchers, seapost.destination_activity, seapost.overdue_attempts
     to seapost_dispatcher, seapost_operator, seapost_auditor;
 grant execute on function seapost.delivery_list_v1, seapost.outbox_search_v1, seapost.inbox_lookup_v1
     to seapost_operator, seapost_auditor;
