@@ -98,6 +98,29 @@ def test_an_effect_commits_for_itself(database, inbox, caplog, is_async, commits
     assert (_credits(), len(_warnings(caplog))) == (([0, 1], 0) if commits else ([0], 1))
 
 
+@pytest.mark.parametrize("end", ["flush", "commit"])
+@pytest.mark.parametrize("kind", ["handler", "effect", "coroutine"])
+def test_jobs_see_the_rows_of_the_tests_session(inbox, kind, end):
+    """The test need not put its connection into `db.engines`, and can roll back what the jobs wrote."""
+
+    def add_up(_event):
+        db.session.add(Credit(n=sum(_credits()) + 1))
+        (db.session.flush if kind == "handler" else db.session.commit)()
+
+    async def add_up_async(event):
+        add_up(event)
+
+    if kind == "handler":
+        inbox.consumer(Paid)(lambda _session, event: add_up(event))
+    else:
+        inbox.effect(Paid)(add_up if kind == "effect" else add_up_async)
+    db.session.add(Credit(n=7))
+    getattr(db.session, end)()
+    assert (run_until_idle(db.session, inbox), _credits()) == (Drained(acknowledged=1), [0, 7, 8])
+    db.session.rollback()
+    assert 8 not in _credits()
+
+
 WORK = {
     "add": lambda other: other.add(Credit(n=1)),
     "flush": lambda other: (other.add(Credit(n=1)), other.flush()),

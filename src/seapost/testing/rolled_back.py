@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, nullcontext
 from dataclasses import dataclass
 from inspect import isawaitable
 from typing import Any
@@ -43,11 +43,13 @@ class Lent:
         driver: the connection of psycopg or asyncpg.
         join: opens an adapter's transactions on this connection; None if the adapter is for another library.
         in_thread: calls a plain function with arguments, in a thread that may use the connection.
+        outside: a block in which an adapter's effects and `prepare` functions use this connection.
     """
 
     driver: Any
     join: Callable[[object], Open | None] = lambda _adapter: None
     in_thread: Callable[..., Awaitable[Any]] = asyncio.to_thread
+    outside: Callable[[object], AbstractContextManager[object]] = nullcontext
 
     def connection(self) -> AbstractAsyncContextManager[Any]:
         """As a pool's."""
@@ -119,9 +121,10 @@ class LentInbox:
 
     async def _outside(self, handler: Handler, item: Accepted) -> object:
         async with self._lent.savepoint(is_autocommit=True):
-            if handler.is_async:
-                return await handler.call_async(None, item.take_event(), item)
-            return await self._lent.in_thread(handler.call, None, item.take_event(), item)
+            with self._lent.outside(self._inbox.transactions):
+                if handler.is_async:
+                    return await handler.call_async(None, item.take_event(), item)
+                return await self._lent.in_thread(handler.call, None, item.take_event(), item)
 
     async def _effect(self, item: Accepted) -> Outcome:
         driver, key, events = self._lent.driver, self._inbox.key, [(item.event_id, item.delivery.digest)]

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable, Generator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import AbstractContextManager, asynccontextmanager, contextmanager, nullcontext
 from copy import copy
 from functools import partial
 from typing import Any, cast
+from unittest.mock import patch
 
 from sqlalchemy import Connection
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession, async_scoped_session
@@ -32,7 +33,9 @@ async def lending(target: Any) -> AsyncGenerator[Lent]:  # noqa: ANN401 - checke
             f"run_until_idle takes a test database, a psycopg connection or a SQLAlchemy session or connection, not "
             f"{type(given).__name__}. In Django, call seapost.django.testing.run_until_idle()."
         )
-    yield Lent(connection.connection.driver_connection, partial(_join, connection))
+    yield Lent(
+        connection.connection.driver_connection, partial(_join, connection), outside=partial(_outside, connection)
+    )
     if isinstance(given, Session):  # an AsyncSession cannot load an expired attribute
         given.expire_all()
 
@@ -49,11 +52,30 @@ def _connection_of(given: Session | Connection) -> Connection:
     return given
 
 
+def _session_on(connection: Connection, sessions: Any) -> Any:  # noqa: ANN401 - either kind of factory
+    made = getattr(sessions, "session_factory", sessions)()  # a scoped one would return the test's own
+    session = getattr(made, "sync_session", made)
+    session.bind, session.join_transaction_mode, choose = connection, "create_savepoint", session.get_bind
+
+    def get_bind(*arguments: object, **options: object) -> object:  # Flask-SQLAlchemy's ignores `bind`
+        chosen = choose(*arguments, **options)
+        return connection if chosen is connection.engine else chosen
+
+    session.get_bind = get_bind
+    return made
+
+
+def _outside(connection: Connection, adapter: object) -> AbstractContextManager[object]:
+    if not (isinstance(adapter, SessionTransactions) and isinstance(adapter.sessions, scoped_session)):
+        return nullcontext()
+    sessions = partial(_session_on, connection, adapter.sessions)
+    return patch.object(adapter, "context", partial(_bound, copy(adapter), sessions))
+
+
 def _join(connection: Connection, adapter: object) -> Open | None:
     def joined(sessions: Any) -> Any:  # noqa: ANN401 - either kind of factory
-        made = getattr(sessions, "session_factory", sessions)()  # a scoped one would return the test's own
+        made = _session_on(connection, sessions)
         session: Session = getattr(made, "sync_session", made)
-        session.bind, session.join_transaction_mode = connection, "create_savepoint"
         if {session.get_bind(), *getattr(session, "binds", {}).values()} != {connection}:
             raise InvalidSetting("In a rolled-back test, every bind of a handler's session must be its connection.")
         return made
@@ -71,9 +93,9 @@ def _join(connection: Connection, adapter: object) -> Open | None:
 @contextmanager
 def _bound(adapter: Any, sessions: Callable[[], Session]) -> Generator[None]:  # noqa: ANN401 - has a scoped session
     """The adapter's context, in which its scoped session stands for a new one of `sessions`."""
-    with adapter.context():
+    with adapter.context(), sessions() as session:
         previous = adapter.sessions()
-        adapter.sessions.registry.set(sessions())
+        adapter.sessions.registry.set(session)
         try:
             yield
         finally:
