@@ -5,12 +5,13 @@
 from __future__ import annotations
 
 import os
+import runpy
 import sys
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, Final, cast
 
 from django.apps import apps
 from django.conf import settings as django_settings
@@ -24,6 +25,8 @@ from seapost.runtime import development
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.signals import interruptible
 from seapost.telemetry import adopt_library_logs, logging
+
+_CHILD: Final = "SEAPOST_RELOADED"
 
 
 class Command(BaseCommand):
@@ -42,7 +45,7 @@ class Command(BaseCommand):
         inboxes = [inbox for inbox in found.inboxes if not chosen or inbox.destination in chosen]
         with command_errors():
             settings = project.settings()
-            if options.get("reload"):
+            if options.get("reload") and not os.environ.pop(_CHILD, None):
                 _reload(chosen, settings.file, skip_checks=options["skip_checks"])
                 return ""
             log = settings.log
@@ -64,6 +67,12 @@ def _reload(destinations: list[str], config: Path | None, *, skip_checks: bool) 
     own |= {Path(one).resolve() for one in (getattr(django_settings, "BASE_DIR", None), config) if one}
     os.environ["SEAPOST_DISPATCHER_DRAIN_SECONDS"] = str(development.DRAIN_SECONDS)
     flags = [f"--destination={name}" for name in destinations] + ["--skip-checks"] * skip_checks
-    work = partial(execute_from_command_line, [sys.argv[0], "seapost_worker", *flags])
+    os.environ[_CHILD] = "1"  # the child has this command line too
+    if "seapost_worker" not in sys.argv or not Path(sys.argv[0]).is_file():  # as under `call_command`
+        work = partial(execute_from_command_line, [sys.argv[0], "seapost_worker", *flags])
+    elif spec := sys.modules["__main__"].__spec__:
+        work = partial(runpy.run_module, spec.name, run_name="__main__", alter_sys=True)
+    else:
+        work = partial(runpy.run_path, sys.argv[0], run_name="__main__")
     with suppress(KeyboardInterrupt), interruptible():
-        development.run_reloading(work, own, partial(print, flush=True))
+        development.run_reloading(cast("Any", work), own, partial(print, flush=True))
