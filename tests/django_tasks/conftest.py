@@ -1,12 +1,18 @@
 """A Django project in a folder, with the example's models and an app named `jobs`."""
 
+import re
 import sys
 from pathlib import Path
 
+import django
 import pytest
 
 from tests.e2e.test_django_app import MANAGE
 from tests.kit.commands import Running, forked
+
+
+def _backported(text):
+    return re.sub(r"(?<!\.)django\.tasks", "django_tasks", text).replace("InvalidTask", "InvalidTaskError")
 
 
 class Site:
@@ -18,11 +24,11 @@ class Site:
         (folder / "jobs").mkdir()
 
     def write(self, settings="", **modules):
-        """Save the settings, and modules of `jobs`."""
+        """Save the settings, and modules of `jobs`. Before Django 6, these import the backport."""
         base = "from examples.django_shop.settings import *\nINSTALLED_APPS += ['jobs']\n"
         (self.folder / "site_settings.py").write_text(base + settings)
         for name, text in {"__init__": "", **modules}.items():
-            (self.folder / "jobs" / f"{name}.py").write_text(text)
+            (self.folder / "jobs" / f"{name}.py").write_text(text if django.VERSION >= (6,) else _backported(text))
 
     def manage(self, *arguments, code=0):
         """Run a command and return its output."""

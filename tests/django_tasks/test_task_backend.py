@@ -1,9 +1,5 @@
 """The backend for `django.tasks`, as a project's own tests and checks meet it."""
 
-import pytest
-
-pytest.importorskip("django.tasks")
-
 SETTINGS = """
 BACKEND = {"BACKEND": "seapost.django.tasks.SeapostBackend"}
 OPTIONS = {"ATOMIC_QUEUES": ["Once"], "MAX_ATTEMPTS": {"Once": 2}, "SCHEDULES": {"jobs.tasks.note": "@yearly"}}
@@ -103,7 +99,7 @@ class Committed(Both, TransactionTestCase):
         bill.enqueue(99)
         bill.using(queue_name="Once").enqueue(99)
         done = run_until_idle()
-        self.assertEqual((done.quarantined, done.retried, cents()), (2, 9 + 1, list(range(1, 11))))
+        self.assertEqual((done.quarantined, done.retried, cents()), (2, 19 + 1, list(range(1, 21))))
 
 class RolledBack(Both, TestCase):
     def test_arguments_arrive_unchanged(self):
@@ -135,7 +131,6 @@ class RolledBack(Both, TestCase):
         self.assertRaises(InvalidTask, note.using, priority=1)
         self.assertRaises(InvalidTask, note.using, queue_name="unknown")
         self.assertRaises(TypeError, note.enqueue, object())
-        self.assertRaises(NotImplementedError, note.enqueue().refresh)
 """
 
 
@@ -154,5 +149,5 @@ def test_wrong_settings_are_named(site):
         "TASKS['default']['QUEUES'] = []": "['QUEUES']: must list every queue",
         "INSTALLED_APPS.remove('seapost.django')": "seapost.E006",
     }.items():
-        site.write(SETTINGS + change, tasks=TASKS, models="import django.tasks")
+        site.write(SETTINGS + change, tasks=TASKS, models="import django.tasks.checks")
         assert message in site.manage("check", code=1)

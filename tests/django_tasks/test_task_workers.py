@@ -4,11 +4,7 @@ import json
 import re
 import signal
 
-import pytest
-
 from tests.kit.eventually import eventually, eventually_row
-
-pytest.importorskip("django.tasks")
 
 SETTINGS = """
 OPTIONS = {"ATOMIC_QUEUES": ["once"], "CONCURRENCY": 2}
@@ -37,6 +33,7 @@ def count():
         transaction.on_commit(lambda: hang("hangs-after-commit"))
     else:
         hang("hangs-before-commit")
+    return Invoice.objects.get(pk="counter").cents
 
 @task
 def mail(number):
@@ -70,6 +67,8 @@ def test_the_counter_is_exact_although_one_of_two_workers_is_killed(site):
             connection.execute(AFTER_THE_LEASES)
             eventually_row(connection, ACKNOWLEDGED, [80], deadline_seconds=120)
     assert connection.execute("select cents from django_shop_invoice").fetchall() == [(40,)]
+    values = connection.execute("select value::int from seapost.task_result order by 1")
+    assert [value for (value,) in values] == list(range(1, 41))
     assert (len([*site.folder.glob("sent-*")]), len([*site.folder.glob("hangs-in-mail-*")])) == (40, 2)
 
 

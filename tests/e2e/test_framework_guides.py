@@ -106,6 +106,12 @@ class User(db.Model):
 class Credit(db.Model):
     user_id, cents = db.Column(db.Integer, primary_key=True), db.Column(db.Integer)
 """
+FLASK_LINK = """
+import flask
+def send_mail(*arguments, send=send_mail):
+    assert flask.render_template_string("{{ url_for('sign_up', _external=True) }}") == "https://shop.example.com/users"
+    send(*arguments)
+"""
 FLASK_SIGN_UP = """
 from app.main import create_app, db
 with (app := create_app()).app_context():
@@ -242,10 +248,12 @@ def _repair(project, seapost, smtp, database):
     eventually(lambda: smtp.accepted == ["ada", "unknown"], what="the redelivered mail")
 
 
-@pytest.mark.parametrize("way", ["events", "tasks"] if django.VERSION >= (6, 0) else ["events"])
+@pytest.mark.parametrize("way", ["events", "tasks"])
 def test_the_django_page_sends_and_tests_a_mail(tmp_path, empty_database, smtp, way):
     """Its test passes, and its worker retries refused mails and gives each user one credit."""
     project = _project("django", tmp_path, smtp, DSN=empty_database.dsn, DJANGO_SETTINGS_MODULE="settings")
+    if django.VERSION < (6, 0):
+        project.page = project.page.replace("from django.tasks", "from django_tasks")
     for files in (DJANGO_PROJECT, project.blocks(), project.blocks("continued")):
         project.add(files)
     project.add({"accounts/views.py": DJANGO_WORK[way], "settings.py": "del TASKS\n" if way == "events" else ""})
@@ -322,7 +330,7 @@ def test_the_flask_page_grants_a_credit_and_sends_a_mail(tmp_path, empty_databas
     env = {"DATABASE_URL": empty_database.url(), "SEAPOST_TEST_DSN": database_server.dsn()}
     project, mailer = _project("flask", tmp_path, smtp, **env), _project("fastapi", tmp_path, smtp).blocks()
     project.add({"app/__init__.py": "", "app/models.py": FLASK_MODELS, "app/mailer.py": mailer["app/mailer.py"]})
-    project.add(project.blocks())
+    project.add(project.blocks() | {"app/mailer.py": FLASK_LINK})
     assert "1 passed" in project.run("python -m pytest")
     project.run("seapost migrate --app app.jobs")
     project.python("-c", FLASK_SIGN_UP)

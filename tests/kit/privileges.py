@@ -96,6 +96,7 @@ SELECT: dict[str, set[str]] = {
 
 EXECUTE: dict[str, set[str]] = {
     "producer": {
+        "task_read_v1",
         *("schedule_tick_v1", "schedule_tick_v2"),
         "canonical_json_v1",
         "delivery_set_expect_v1",
@@ -187,6 +188,7 @@ EXECUTE: dict[str, set[str]] = {
         "inbox_read_v1",
         "inbox_receive_v1",
         "inbox_record_v1",
+        "task_return_v1",
         "observation_accept_v1",
         "observation_feed_v1",
         "observation_record_v1",

@@ -20,8 +20,10 @@ from seapost.inbox.inbox import EFFECT_CONCURRENCY_MAX, HANDLER_TIMEOUT_SECONDS,
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.task_names import DESTINATION_PREFIX
 from seapost.outbox.application import Application
+from seapost.runtime.retries import DefaultTaskQueue
 
 ATTEMPTS: Final = 10
+"""For a queue that sets only its delays."""
 CONCURRENCY: Final = 4
 
 _Count = Annotated[int, Field(ge=1, le=EFFECT_CONCURRENCY_MAX)]
@@ -80,12 +82,13 @@ def _inbox(application: Application, alias: str, queue: str, options: _Options) 
 
     name, concurrency = stored_name(alias, queue), int(limit(options.concurrency, CONCURRENCY))
     seconds, is_atomic = limit(options.timeout_seconds, HANDLER_TIMEOUT_SECONDS), queue in options.atomic_queues
-    inbox = Inbox(
+    attempts = int(limit(options.max_attempts, 0))
+    inbox = (Inbox if attempts else DefaultTaskQueue)(
         DESTINATION_PREFIX + name,
         transactions=DjangoTransactions(project_alias(), threads=concurrency),
         transaction_per_event=is_atomic,  # one task's failure must not repeat another
         handler_timeout_seconds=seconds,
-        max_attempts=int(limit(options.max_attempts, ATTEMPTS)),
+        max_attempts=attempts or ATTEMPTS,
     )
     application.route(event := queue_event(name), inbox)
     if is_atomic:

@@ -19,7 +19,6 @@ from seapost import runtime
 from seapost.adapters._django.routing import routed_alias, routed_models
 from seapost.adapters.django import DjangoTransactions
 from seapost.database.borrowed import SEARCH_PATH
-from seapost.database.installer import check_schema
 from seapost.django import project
 from seapost.inbox.inbox import Inbox
 from seapost.model.errors import SchemaMissing, SeapostError
@@ -86,7 +85,7 @@ def _routes(found: project.Discovered, settings: runtime.Settings) -> Iterator[c
         inboxes = [inbox for inbox in found.inboxes if inbox.destination == route.destination]
         routed = f"{route.event_type} is routed to {route.destination!r}"
         if not inboxes and route.destination not in served:
-            hint = "Define the Inbox in an app's inbox.py, or give the destination a URL in seapost.toml."
+            hint = "Define the Inbox in an app's inbox.py, or give the destination a URL in SEAPOST['SETTINGS']."
             yield checks.Warning(f"{routed}, which this project does not serve.", hint=hint, id="seapost.W001")
         elif inboxes and not any((route.event_type, route.event_schema_version) in one.events for one in inboxes):
             yield checks.Error(f"{routed}, whose inbox has no handler for it.", id="seapost.E003")
@@ -149,6 +148,8 @@ def check_database(*, databases: Sequence[str] | None = None, **_: object) -> li
 
 
 def _schema(connection: psycopg.Connection) -> list[checks.CheckMessage]:
+    from seapost.database.installer import check_schema  # noqa: PLC0415 - a web process does not need it
+
     try:
         check_schema(connection)
     except SchemaMissing:

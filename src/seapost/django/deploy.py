@@ -15,8 +15,6 @@ from django.db.backends.base.schema import BaseDatabaseSchemaEditor
 from seapost import runtime
 from seapost.django import project
 from seapost.model.errors import SeapostError
-from seapost.runtime.changes import route_changes, schema_changes
-from seapost.runtime.deploy import deploy_routes
 
 
 @contextmanager
@@ -46,6 +44,8 @@ def before_migrate(*, using: str, verbosity: int, stdout: TextIO | None = None, 
         return
     with command_errors():
         report = runtime.migrate(settings=project.settings())
+    from seapost.runtime.changes import schema_changes  # noqa: PLC0415 - a web process does not need it
+
     _say(schema_changes(report), verbosity, stdout)
 
 
@@ -80,6 +80,9 @@ def _say(lines: list[str], verbosity: int, stdout: TextIO | None) -> None:
 
 
 def _apply_routes() -> list[str]:
+    from seapost.runtime.changes import route_changes  # noqa: PLC0415 - a web process does not need it
+    from seapost.runtime.deploy import deploy_routes  # noqa: PLC0415 - as above
+
     with command_errors():
         settings, found, keep = project.settings(), project.discover(), not project.is_testing()
         local = {inbox.destination for inbox in found.inboxes}

@@ -1,9 +1,11 @@
 """Reads a Django project's Seapost settings, database and handlers."""
 # pyright: basic
 # Django has no types of its own.
+# ruff: noqa: PLC0415 - a web process loads only what it needs to append
 
 from __future__ import annotations
 
+import json
 import os
 import sys
 from collections.abc import Iterator
@@ -11,6 +13,7 @@ from dataclasses import dataclass
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 from django.apps import apps
 from django.conf import settings as django_settings
@@ -24,8 +27,9 @@ from seapost.adapters._django.routing import project_alias
 from seapost.database.borrowed import dsn_from_parameters
 from seapost.inbox.inbox import Inbox
 from seapost.outbox.application import Application
-from seapost.projections.projection import Projection
-from seapost.runtime.settings import DEFAULT_FILE, FILE_VARIABLE, Settings, load_settings
+
+if TYPE_CHECKING:
+    from seapost.runtime.settings import Settings
 
 
 class Options(BaseModel):
@@ -38,6 +42,7 @@ class Options(BaseModel):
     modules: tuple[str, ...] = ("outbox", "inbox")
     migrate: bool = True
     apply_routes: bool = True
+    settings: dict[str, dict[str, Any]] = Field(default={}, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,9 +73,10 @@ def discover() -> Discovered:
             if module_has_submodule(app.module, name):
                 for member in vars(import_module(f"{app.name}.{name}")).values():
                     # isinstance() would evaluate Django's lazy objects.
-                    if issubclass(type(member), Application | Inbox | Projection):
-                        one = member.inbox if isinstance(member, Projection) else member
-                        found[id(one)] = one
+                    if issubclass(type(member), Application | Inbox):
+                        found[id(member)] = member
+                    elif _is_projection(member):
+                        found[id(member.inbox)] = member.inbox
     found |= {id(one): one for one in _task_queues()}
     return Discovered(
         tuple(one for one in found.values() if isinstance(one, Application)),
@@ -78,23 +84,29 @@ def discover() -> Discovered:
     )
 
 
-def _task_queues() -> Iterator[Application | Inbox]:
-    if find_spec("django.tasks") is None:
-        return
-    from seapost.django._task_queues import parts_of  # noqa: PLC0415 - needs Django 6.0
-    from seapost.django.tasks import SeapostBackend  # noqa: PLC0415
+def _is_projection(member: object) -> bool:
+    module = sys.modules.get("seapost.projections.projection")
+    return module is not None and issubclass(type(member), module.Projection)
 
-    for alias, entry in django_settings.TASKS.items():
+
+def _task_queues() -> Iterator[Application | Inbox]:
+    if not (find_spec("django.tasks") or find_spec("django_tasks")):
+        return
+    for alias, entry in getattr(django_settings, "TASKS", {}).items():
         try:
             backend = import_string(entry["BACKEND"])
         except ImportError:  # Django's own check reports it
             continue
-        if issubclass(backend, SeapostBackend):
+        if (module := sys.modules.get("seapost.django.tasks")) and issubclass(backend, module.SeapostBackend):
+            from seapost.django._task_queues import parts_of
+
             yield from parts_of(alias)
 
 
 def config_file() -> Path | None:
     """The settings file: in the working directory, `BASE_DIR`, beside `manage.py`, or above the settings module."""
+    from seapost.runtime.settings import DEFAULT_FILE, FILE_VARIABLE
+
     named = options().config
     if not named and (variable := os.environ.get(FILE_VARIABLE)):
         return Path(variable)
@@ -123,16 +135,34 @@ def is_testing() -> bool:
 
 
 def environment() -> dict[str, str]:
-    """The variables that point Seapost's settings at the project's database."""
+    """The variables that point Seapost's settings at the project's database and settings."""
     names = ["DATABASE_DSN"]
     if is_testing():  # configured connection strings would lead out of the test database
         names += ["DATABASE_DIRECT_DSN", "CONSUMER_DSN", "CONSUMER_DIRECT_DSN"]
     file = config_file()
-    return {f"SEAPOST_{name}": dsn() for name in names} | ({"SEAPOST_CONFIG": str(file)} if file else {})
+    variables = {f"SEAPOST_{name}": dsn() for name in names} | _own_settings()
+    return variables | ({"SEAPOST_CONFIG": str(file)} if file else {})
+
+
+def _own_settings() -> dict[str, str]:
+    from seapost.runtime.settings import DJANGO_VARIABLE
+
+    try:
+        return {DJANGO_VARIABLE: json.dumps(given, default=_as_json)} if (given := options().settings) else {}
+    except TypeError as error:
+        raise ImproperlyConfigured(f"SEAPOST['SETTINGS']: {error}.") from None
+
+
+def _as_json(value: object) -> str:
+    if not isinstance(value, Path):
+        raise TypeError(f"values must be text, numbers, booleans, paths or lists, not {type(value).__name__}")
+    return str(value)
 
 
 def settings() -> Settings:
     """Seapost's settings with the project's database, for `Worker`, `Operator` and the rest of `seapost.runtime`."""
+    from seapost.runtime.settings import load_settings
+
     found = discover()
     looked_up = (name for one in found.applications for name, _ in one.endpoint_lookups)
     local = (*(inbox.destination for inbox in found.inboxes), *looked_up)

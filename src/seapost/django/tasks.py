@@ -1,39 +1,54 @@
-"""The backend for `django.tasks`, in Django 6.0 and later."""
-# pyright: basic, reportMissingImports=false
-# Django has no types of its own, and `django.tasks` only since 6.0.
+"""The backend for `django.tasks` and its backport, `django_tasks`."""
+# pyright: basic
+# Django has no types of its own.
 
 from __future__ import annotations
 
-from dataclasses import replace
+import json
+from datetime import UTC, datetime
+from functools import cached_property
 
 from django.apps import apps
 from django.core import checks
 from django.db import transaction
-from django.tasks.backends.base import BaseTaskBackend
-from django.tasks.base import Task, TaskResult
-from django.tasks.signals import task_enqueued
 from django.utils import timezone
 
 from seapost.adapters._django.routing import project_alias
 from seapost.adapters.django import append_many
-from seapost.django._task_events import call_of
+from seapost.django._task_events import call_of, unpacked
+from seapost.django._task_packages import DEFAULT, Package, Task, TaskResult, in_use, package_of
 from seapost.django._task_queues import stored_name
-from seapost.django._task_runs import DECLARED, path_of, ready
+from seapost.django._task_results import changed, progressed, read, ready
+from seapost.django._task_runs import DECLARED, declared, path_of
+from seapost.inbox.failures import HandlerMissing
+from seapost.model.task_names import DESTINATION_PREFIX
 from seapost.outbox.append import prepare
 
 __all__ = ["SeapostBackend"]
 
 
-class SeapostBackend(BaseTaskBackend):
+class SeapostBackend(DEFAULT.backend_class):
     """Stores each task as an event, which `manage.py seapost_worker` delivers to the inbox of its queue."""
 
     supports_defer = True
     supports_async_task = True
-    supports_get_result = False
+    supports_get_result = True
     supports_priority = False
+
+    @cached_property
+    def _package(self) -> Package:
+        """Both packages read `TASKS`, and each makes its own instances."""
+        return next((one for one in in_use() if self in one.backends.all(initialized_only=True)), DEFAULT)
+
+    @cached_property
+    def task_class(self) -> type:
+        """What `@task` makes."""
+        return self._package.base.Task
 
     def validate_task(self, task: Task) -> None:
         """Django calls this when a task is declared."""
+        if (package := package_of(task)) is not DEFAULT:  # for its own exceptions
+            package.backend_class.validate_task(self, task)
         super().validate_task(task)
         DECLARED.setdefault(path_of(task), task)
 
@@ -42,12 +57,27 @@ class SeapostBackend(BaseTaskBackend):
         self.validate_task(task)
         result, due, database = ready(task, args, kwargs), task.run_after, project_alias()
         call = call_of(stored_name(self.alias, task.queue_name), path_of(task), result.args, result.kwargs)
-        event = prepare(call, not_before=timezone.make_aware(due) if due and timezone.is_naive(due) else due)
+        due, now = timezone.make_aware(due) if due and timezone.is_naive(due) else due, datetime.now(UTC)
+        event = prepare(call, not_before=due, occurred_at=now)
         with transaction.atomic(using=database, savepoint=False):  # pyright: ignore[reportGeneralTypeIssues]
             append_many([event], using=database)
-        result = replace(result, id=str(event.event_id))
-        task_enqueued.send(type(self), task_result=result)
+        result = changed(result, "READY", id=str(event.event_id), enqueued_at=now)
+        package_of(task).signals.task_enqueued.send(type(self), task_result=result)
         return result
+
+    def get_result(self, result_id: str) -> TaskResult:
+        """The state of a task in this backend's queues. One that waits for a retry is `READY`, and has errors."""
+        queues = {DESTINATION_PREFIX + stored_name(self.alias, one): one for one in self.queues}
+        if (stored := read(result_id)) is None or stored.destination not in queues:
+            raise self._package.exceptions.TaskResultDoesNotExist(result_id)
+        event = json.loads(stored.envelope)
+        call, enqueued_at = event["payload"], datetime.fromisoformat(event["occurredAt"])
+        try:
+            task = declared(call["task"]).using(backend=self.alias, queue_name=queues[stored.destination])
+        except HandlerMissing as error:
+            raise self._package.exceptions.TaskResultDoesNotExist(f"{result_id}: {error}") from error
+        result = ready(task, unpacked(call["args"]), unpacked(call["kwargs"]))
+        return progressed(changed(result, "READY", id=event["eventId"], enqueued_at=enqueued_at), stored)
 
     def check(self, **_: object) -> list[checks.CheckMessage]:
         """The app checks everything else when Django starts."""

@@ -4,11 +4,13 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Generator
 from contextlib import ExitStack, contextmanager
 from datetime import timedelta
 from functools import partial
 from typing import Any, Literal
+from unittest.mock import patch
 
 from asgiref.sync import async_to_sync, sync_to_async
 from django.apps import apps
@@ -23,6 +25,7 @@ from seapost.django import project
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.transaction import Open
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.settings import DJANGO_VARIABLE
 from seapost.testing.databases import is_temporary
 from seapost.testing.rolled_back import Lent, link_of
 
@@ -53,15 +56,16 @@ def run_until_idle(
         run, target = async_to_sync(testing.run_until_idle_async), Lent(connection.connection, _join, _in_test_thread)
     else:
         run, target = testing.run_until_idle, testing.TestDatabase(connection.settings_dict["NAME"], project.dsn())
-    return run(
-        target,
-        *found.applications,
-        *(consumers or found.inboxes),
-        attempts_max=attempts_max,
-        receipts=merged_receipts([one.receipts for one in found.applications]),
-        advance=advance,
-        config=project.config_file(),
-    )
+    with patch.dict(os.environ, {DJANGO_VARIABLE: project.environment().get(DJANGO_VARIABLE, "")}):
+        return run(
+            target,
+            *found.applications,
+            *(consumers or found.inboxes),
+            attempts_max=attempts_max,
+            receipts=merged_receipts([one.receipts for one in found.applications]),
+            advance=advance,
+            config=project.config_file(),
+        )
 
 
 @sync_to_async

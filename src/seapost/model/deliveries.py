@@ -12,6 +12,7 @@ DeliveryState = Literal["quarantined", "retrying", "blocked", "running", "pendin
 ALL_STATES: Final[tuple[DeliveryState, ...]] = get_args(DeliveryState)
 STATES: Final = ALL_STATES[:-1]
 """The states of unfinished deliveries."""
+WAITING: Final = ("pending", "scheduled", "blocked")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -23,7 +24,8 @@ class DeliveryFilter:
             only if it is named.
         event_type: `order.placed@1`, or `order.placed` for all versions.
         error_code, cause: of the last attempt, as in `DeliverySummary`.
-        key: the aggregate ID, or the kind and ID as in `order/17`. Events that are only in an archive have none.
+        key: the aggregate ID, the kind and ID as in `order/17`, or a whole kind as in `order/`. Events that are only
+            in an archive have none.
         message_id: the last attempt's message, as identified by a `MessageGroup`.
     """
 

@@ -89,6 +89,7 @@ class Running:
     event_type: str
     started_at: datetime
     oldest_due_at: datetime
+    task: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

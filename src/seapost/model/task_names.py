@@ -6,12 +6,38 @@ lists have at hand and may show without the permission to read payloads.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Final
+
+from seapost.model.deliveries import DeliveryState
 
 TYPE_PREFIX: Final = "django.tasks."
 DESTINATION_PREFIX: Final = "tasks-"
+_CLASS: Final = "Exception class: "
+
+
+@dataclass(frozen=True, slots=True)
+class TaskCount:
+    """Unfinished deliveries of one task, or of other events. With `is_capped`, the count is a lower bound."""
+
+    destination: str
+    state: DeliveryState
+    task: str | None
+    count: int
+    is_capped: bool
 
 
 def task_name(event_type: str | None, key: str | None) -> str | None:
     """The name of the task, if the event is one. `key` is the aggregate kind, or kind/ID."""
     return key.partition("/")[0] if key and (event_type or "").startswith(TYPE_PREFIX) else None
+
+
+def with_class(trace: str | None, error: BaseException) -> str:
+    """A task's stored traceback ends with the import path of the exception's class, which its result needs."""
+    return f"{trace or ''}\n{_CLASS}{type(error).__module__}.{type(error).__qualname__}".lstrip("\n")
+
+
+def split_class(stored: str | None) -> tuple[str, str | None]:
+    """The traceback and the path that `with_class` has joined."""
+    trace, _, last = (stored or "").rpartition("\n")
+    return (trace, last.removeprefix(_CLASS)) if last.startswith(_CLASS) else (stored or "", None)

@@ -39,6 +39,7 @@ from seapost.runtime.cli.output import write_stderr
 from seapost.runtime.databases import connected, dsn_of
 from seapost.runtime.endpoints import check_lookup_settings, endpoints_of, lookups_of
 from seapost.runtime.keys import signing_key
+from seapost.runtime.retries import with_retries
 from seapost.runtime.settings import AddressSettings, DatabaseSettings, DestinationEntry, Settings
 from seapost.runtime.streaming import publisher_opener
 from seapost.runtime.transports import Endpoint, factories_of, read_receipt
@@ -187,9 +188,7 @@ def chosen_destinations(
             raise InvalidSetting(f"destinations.{name}: must not have both an inbox and webhook settings.")
         if name in local and entry.address.stream is not None:
             raise InvalidSetting(f"destinations.{name}: must not have both an inbox and a stream to publish to.")
-        declared = (one.max_attempts for one in inboxes if one.destination == name and one.max_attempts)
-        limit = entry.worker.max_attempts or max(declared, default=None)
-        found[name] = replace(entry, worker=replace(entry.worker, max_attempts=limit))
+        found[name] = replace(entry, worker=with_retries(entry, inboxes))
     return found
 
 

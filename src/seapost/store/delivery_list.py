@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import product
 from typing import Any, Final
 from uuid import UUID
 
 from psycopg import AsyncConnection
 
-from seapost.model.deliveries import DeliveryFilter, DeliveryGroup, DeliverySummary, MessageGroup
+from seapost.model.deliveries import STATES, WAITING, DeliveryFilter, DeliveryGroup, DeliverySummary, MessageGroup
+from seapost.model.task_names import TaskCount, task_name
 from seapost.store.calls import call_async
 
 Connection = AsyncConnection[Any]
@@ -39,6 +41,13 @@ from (select destination, state, place, error_code, cause, sum(count)::bigint as
       group by 1, 2, 3, 4, 5 window part as (partition by destination, state)) as g
 where count > 0 or total = 0
 order by count = 0, place, count desc, destination, cause, error_code"""
+_COUNTS: Final = """
+select l.state, e.event_type, e.aggregate_kind, count(*)
+from seapost.delivery_list_v2(%s, %s::text[], null, null, null, null, null, false, %s, 100000, 1000000) as l
+left join lateral (
+    select event_type, aggregate_kind from seapost.outbox_event_summaries as e
+    where e.event_id = l.event_id limit 1) as e on true
+group by 1, 2, 3"""
 
 
 async def page(
@@ -64,6 +73,22 @@ async def groups(
     """Count the first `scan` matches of each destination and state, in the order of `where.states`."""
     rows = await call_async(connection, _GROUPS, (list(destinations), *_filters(where), messages, UUID(int=0), scan))
     return [DeliveryGroup(*row[:-1], messages=tuple(MessageGroup(*one) for one in row[-1] or ())) for row in rows]
+
+
+async def counts(connection: Connection, destinations: Sequence[str]) -> list[TaskCount]:
+    """Count by state and task, trouble first. Failures are sought apart, so that a backlog does not hide them."""
+    found: list[TaskCount] = []
+    for name, states in product(destinations, (["quarantined", "running"], ["retrying"], list(WAITING))):
+        rows = await call_async(connection, _COUNTS, (name, states, UUID(int=0)))
+        is_capped = any(state is None for state, *_ in rows)
+        found += [TaskCount(name, one[0], task_name(one[1], one[2]), one[3], is_capped) for one in rows if one[0]]
+    return sorted(found, key=lambda one: (STATES.index(one.state), one.destination, -one.count))
+
+
+async def task_of(connection: Connection, event_id: UUID) -> str | None:
+    """The name of the task, if the event is one."""
+    query = "select event_type, aggregate_kind from seapost.outbox_event_summaries where event_id = %s"
+    return next((task_name(*row) for row in await call_async(connection, query, (event_id,))), None)
 
 
 def _filters(where: DeliveryFilter) -> tuple[object, ...]:

@@ -40,7 +40,8 @@ from seapost.model.delivery import Claim
 from seapost.model.errors import InvalidSetting
 from seapost.model.outcome import Outcome, Retryable
 from seapost.outbox.application import Application
-from seapost.runtime.settings import load_settings
+from seapost.runtime.retries import with_retries
+from seapost.runtime.settings import AddressSettings, DestinationEntry, load_settings
 from seapost.store import schedules
 from seapost.store.destination import shorten_waits
 from seapost.telemetry.error_details import showing_details
@@ -166,23 +167,23 @@ async def run_until_idle_async(
             context = drain_context(cast("AsyncPool", lent), receipts, _LentContext)
         stack.enter_context(showing_tracebacks())
         stack.enter_context(showing_details())
-        configured, lines = _configured_limits(config, destinations), list[tuple[Line, int]]()
+        configured, lines = _configured(config, destinations), list[tuple[Line, int]]()
         for one, receiver in zip(served, receivers, strict=True):
             declared = one.max_attempts if isinstance(one, Inbox) else None
-            limit = configured.get(one.destination) or declared
+            limit = with_retries(configured[one.destination], [one] if isinstance(one, Inbox) else []).max_attempts
             default = max(limit, ATTEMPTS_MAX) if declared and limit else ATTEMPTS_MAX
             attempts = default if attempts_max is None else attempts_max
             lines.append((Line(context, one.destination, receiver, quarantine_after=limit), attempts))
         return await _drain(lines)
 
 
-def _configured_limits(config: Path | None, destinations: list[str]) -> dict[str, int | None]:
+def _configured(config: Path | None, destinations: list[str]) -> dict[str, DestinationEntry]:
+    entries = {name: DestinationEntry(DestinationSettings(name=name), AddressSettings()) for name in destinations}
     try:
-        entries = load_settings(file=config, destinations=tuple(destinations)).destinations
+        entries |= load_settings(file=config, destinations=tuple(destinations)).destinations
     except InvalidSetting as error:  # the file may rely on variables that only production has
         sys.stderr.write(f"seapost: run_until_idle takes no max_attempts from the settings: {error}\n")
-        return {}
-    return {name: entry.worker.max_attempts for name, entry in entries.items()}
+    return entries
 
 
 async def _drain(turns: Sequence[tuple[Line, int]]) -> Drained:

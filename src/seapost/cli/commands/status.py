@@ -115,6 +115,7 @@ def _document(report: Status, tasks: Sequence[Mapping[str, object]]) -> dict[str
                 "blockedKeys": [blocked_document(key) for key in report.blocked_keys.get(one.destination, ())],
                 "running": [
                     {"eventId": run.event_id, "eventType": run.event_type, "startedAt": run.started_at}
+                    | ({"task": run.task} if run.task else {})
                     for run in report.running.get(one.destination, ())
                 ],
                 "failingEndpoints": [
@@ -231,7 +232,12 @@ def _blocks(report: Status, tasks: Sequence[Mapping[str, object]]) -> list[Block
 
 def _running(report: Status) -> list[Block]:
     rows = [
-        (_duration((one.read_at - run.started_at).total_seconds()), one.destination, run.event_type, run.event_id)
+        (
+            _duration((one.read_at - run.started_at).total_seconds()),
+            one.destination,
+            run.task or run.event_type,
+            run.event_id,
+        )
         for one in report.destinations
         for run in report.running.get(one.destination, ())
     ]

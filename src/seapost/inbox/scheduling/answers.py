@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
@@ -24,6 +25,7 @@ from seapost.model.causes import NO_RESULTS, ROLLED_BACK
 from seapost.model.errors import Reject, Retry
 from seapost.model.failure import Blame, Failure, Want
 from seapost.model.outcome import RECEIPT_EXPIRED, Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
+from seapost.model.task_names import TYPE_PREFIX, with_class
 from seapost.store.inbox import KnownReceipt
 from seapost.telemetry import metrics
 from seapost.telemetry.catalog import LogEvent
@@ -103,7 +105,9 @@ class Answers:
                 _log.error(LogEvent.HANDLER_FAILED, **fields)
             case _:
                 _log.error(LogEvent.TRANSACTION_FAILED, **fields)
-        return outcome_of(cause, reference, failure=failure)
+        outcome = outcome_of(cause, reference, failure=failure)
+        is_task = delivery.event_type.startswith(TYPE_PREFIX) and not isinstance(outcome, Acknowledged)
+        return replace(outcome, traceback=with_class(outcome.traceback, cause)) if is_task else outcome
 
     def split(self, delivery: IncomingDelivery | None, error: BaseException, events: int) -> None:
         """Log why a shared transaction was rolled back; the error may not recur when its events run again."""

@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from seapost.database.doctor.activity import SNAPSHOT_SECONDS
-from seapost.model.health import Diagnosis
+from seapost.model.health import Diagnosis, Running
 from seapost.model.streams import SubscriptionStatus
 from seapost.outbox import rollback
 from seapost.runtime.databases import Session
@@ -17,6 +17,7 @@ from seapost.runtime.operator.endpoints import read_endpoints
 from seapost.runtime.operator.growth import overdue_notices
 from seapost.runtime.operator.results import Status
 from seapost.store import health, inspection, quarantine, schedules, status, streams
+from seapost.store.delivery_list import task_of
 from seapost.store.destination import blocked_keys
 from seapost.store.status import DestinationRecord
 from seapost.telemetry.error_details import class_and_place
@@ -46,7 +47,7 @@ async def read_status(connection: Session, destinations: Sequence[str], *, audit
         blocked_keys={name: one.blocked_keys[:BLOCKED_KEYS_MAX] for name, one in evidence.items() if one.queue.ordered},
         workers={name: one.workers for name, one in evidence.items()},
         diagnoses={name: await _with_place(connection, name, diagnose(one)) for name, one in evidence.items()},
-        running={name: one.long_running for name, one in evidence.items()},
+        running={name: await _with_tasks(connection, one.long_running) for name, one in evidence.items()},
         streams=subscriptions,
         failing_endpoints={name: one.endpoints.failing for name, one in evidence.items() if one.endpoints},
         overdue=await overdue_notices(connection),
@@ -108,6 +109,10 @@ async def _with_place(connection: Session, destination: str, found: Diagnosis) -
     text = next((one.error_message for one in reversed(tries) if one.error_message), None)
     place = class_and_place(text, found.cause)
     return replace(found, message=found.message.replace(f"{found.cause}).", f"{place}).")) if place else found
+
+
+async def _with_tasks(connection: Session, running: Sequence[Running]) -> list[Running]:
+    return [replace(one, task=await task_of(connection, one.event_id)) for one in running]
 
 
 async def _unreviewed(connection: Session, destination: str) -> health.Failure | None:

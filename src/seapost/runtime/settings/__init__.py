@@ -6,6 +6,7 @@ only in the class that owns the setting. The settings reference is generated fro
 
 from __future__ import annotations
 
+import json
 import os
 import re
 from collections.abc import Iterator, Mapping
@@ -30,6 +31,8 @@ from seapost.transport.brokers.settings import BrokerSettings
 
 DEFAULT_FILE: Final = Path("seapost.toml")
 FILE_VARIABLE: Final = "SEAPOST_CONFIG"
+DJANGO_VARIABLE: Final = "SEAPOST_FROM_DJANGO"
+"""Internal: carries `SEAPOST["SETTINGS"]` as JSON to a project's commands and their child processes."""
 DEV_DIRECTORY: Final = Path(".seapost/dev")
 """Data directory of `seapost dev`. If it exists, it is the database of a process that has no other."""
 
@@ -192,6 +195,7 @@ class DestinationEntry:
 
     worker: DestinationSettings
     address: AddressSettings
+    sets_backoff: bool = field(default=False, kw_only=True, compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -276,8 +280,9 @@ def load_settings(
     """
     variables = os.environ if environment is None else environment
     path = find_file(file, variables.get(FILE_VARIABLE), DEFAULT_FILE)
+    django = json.loads(variables.get(DJANGO_VARIABLE) or "{}")
     layer = read_layers(
-        known_fields(), file=path, environment=variables, flags=flags, names=destinations, values=values
+        known_fields(), file=path, environment=variables, flags=flags, names=destinations, values=values, django=django
     )
     choose_databases(layer, variables, DEV_DIRECTORY)
     named = sorted({place[1] for place in layer if place[0] == "destinations"})
@@ -329,6 +334,7 @@ def _destination(name: str, layer: Layer) -> DestinationEntry:
         return DestinationEntry(
             validate_section(DestinationSettings, place, worker, name=name),
             validate_section(AddressSettings, place, address),
+            sets_backoff=any(key[2].startswith("backoff_") for key in worker),
         )
     except InvalidSetting as error:
         if "(" not in error.message:  # the destination's name is invalid

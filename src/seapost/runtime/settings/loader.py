@@ -59,13 +59,15 @@ def read_layers(
     flags: Mapping[Place, object] | None = None,
     values: Mapping[str, object] | None = None,
     names: Iterable[str] = (),
+    django: Mapping[str, object] | None = None,
 ) -> Layer:
-    """Merge all sources. Flags override `values`, which override variables, which override the file.
+    """Merge all sources. Flags override `values`, which override variables, then `django`, then the file.
 
     Raises:
         InvalidSetting: the file is unreadable, or a source has an unknown setting.
     """
     from_file = {} if file is None else file_layer(file, known)
+    from_file |= _document_layer(django or {}, known, "SEAPOST['SETTINGS']", Path())
     from_values = _document_layer(values or {}, known, "values", Path())
     tables = {place[1] for place in (*from_file, *from_values) if place[2:]}
     from_flags = {

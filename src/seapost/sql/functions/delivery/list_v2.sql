@@ -2,7 +2,7 @@
 -- The states are pending, retrying, running, scheduled, blocked and quarantined. `since` is when the delivery became
 -- due, or was quarantined. `cause` is the label of the error's reference, such as http-401, or else its code. `p_type`
 -- may omit its @version. One call considers at most `p_scan` waiting and `p_scan` quarantined deliveries. If that may
--- not be all, a last row without a state has the ID to continue after. `p_key` is an aggregate ID or kind/ID.
+-- not be all, a last row without a state has the ID to continue after. `p_key` is an aggregate ID, kind/ID or kind/.
 -- The state retired lists stored events instead, with their last error and the time of their retirement.
 -- `p_messages` adds the error's message, and `message_id`, a digest of it that `p_message_id` matches.
 -- Locks: none.
@@ -139,7 +139,8 @@ begin
         where (p_messages or p_message_id is not null) and t.event_id = d.event_id
           and t.attempt_id = coalesce(d.attempt_id, f.attempt_id) limit 1) as m on true
     where e.state = any (p_states) and (p_message_id is null or m.message_id = p_message_id)
-      and (p_key is null or (select p_key in (v.aggregate_id, v.aggregate_kind || '/' || v.aggregate_id)
+      and (p_key is null or (select p_key in (v.aggregate_id, v.aggregate_kind || '/' || v.aggregate_id,
+                                              v.aggregate_kind || '/')
                              from seapost.event as v where v.event_id = d.event_id limit 1))
       and (p_error_code is null or e.code = p_error_code) and (p_cause is null or e.cause = p_cause)
       and (p_type is null or coalesce(d.member_id,

@@ -1,5 +1,5 @@
 -- Purpose: drops the next table detached by a retention run, once no transaction can see it. Returns the number of
--- tables left. With the last, it deletes the names and ticks of the purged events.
+-- tables left. With the last, it deletes the names, ticks and task results of the purged events.
 -- Locks: the retention run's row; ACCESS EXCLUSIVE on the detached table.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.retention_drop_v1(p_run_id int)
@@ -22,6 +22,8 @@ begin
         execute format('drop table if exists seapost.%I', v_run.detached[1]);
     end if;
     if cardinality(v_run.detached) <= 1 and v_run.source_kind = 'event' then
+        delete from seapost.task_result as t where t.event_id < v_run.border
+          and not exists (select from seapost.event as e where e.event_id = t.event_id offset 0);
         delete from seapost.named_event as n where n.event_id < v_run.border
           and not exists (select from seapost.event as e where e.event_id = n.event_id offset 0);
         delete from seapost.schedule_tick as k where k.event_id < v_run.border

@@ -1,0 +1,122 @@
+"""A task's result. Only the return value is stored for it; the rest is derived from the delivery."""
+# pyright: basic
+# Django has no types of its own.
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from dataclasses import replace
+from datetime import datetime
+from typing import Any, Final, NamedTuple
+from uuid import UUID
+
+from django.conf import settings
+from django.db import InterfaceError, OperationalError, connections
+from django.utils import timezone
+
+from seapost.adapters._django.routing import project_alias
+from seapost.database.sqlstates import translated_cause
+from seapost.django._task_packages import Missing, Task, TaskResult, package_of
+from seapost.inbox.metadata import Received
+from seapost.model.causes import advice_for, cause_of
+from seapost.model.error_text import bounded_message
+from seapost.model.task_names import split_class
+
+VALUE_BYTES_MAX: Final = 2**20
+RECONNECTS_MAX: Final = 4
+_STATUSES: Final = {"pending": "READY", "leased": "RUNNING", "acknowledged": "SUCCESSFUL"}
+
+
+class Stored(NamedTuple):
+    """A row of `task_read_v1`."""
+
+    envelope: bytes
+    destination: str
+    status: str
+    finished_at: datetime | None
+    attempts: str
+    value: str | None
+    problem: str | None
+
+
+def ready(task: Task, args: object, kwargs: object) -> TaskResult:
+    """The result of a task that has no ID yet. Django checks here that the arguments are JSON."""
+    package, times = package_of(task), dict.fromkeys(("enqueued_at", "started_at", "finished_at", "last_attempted_at"))
+    fields = {"id": "", "status": package.base.TaskResultStatus.READY, "errors": [], "worker_ids": []}
+    return package.result_class(task=task, args=args, kwargs=kwargs, backend=task.backend, **times, **fields)
+
+
+def changed(result: TaskResult, status: str, returned: object = None, **fields: object) -> TaskResult:
+    """A copy with another status, whose times follow `USE_TZ`."""
+    for name, one in fields.items():
+        if not settings.USE_TZ and isinstance(one, datetime) and timezone.is_aware(one):
+            fields[name] = timezone.make_naive(one)
+    result = replace(result, status=package_of(result.task).base.TaskResultStatus(status), **fields)
+    object.__setattr__(result, "_return_value", returned)  # the field that `refresh` copies; it has no setter
+    return result
+
+
+def store(task: Task, received: Received, returned: object) -> None:
+    """Store the value or why it is missing, in the task's transaction if it has one."""
+    is_atomic = connections[project_alias()].in_atomic_block
+    if returned is None and (is_atomic or received.attempt_number == 1):  # no earlier attempt has left a value
+        return
+    statement = "select seapost.task_return_v1(%s, %s, %s, %s)", received.event_id, received.consumer
+    encoded = (None, None) if returned is None else _encoded(task, returned)
+    for _ in range(0 if is_atomic else RECONNECTS_MAX):  # a connection that broke while idle must not repeat the task
+        with suppress(InterfaceError, OperationalError):
+            _row(*statement, *encoded)
+            return
+    _row(*statement, *encoded)
+
+
+def _encoded(task: Task, returned: object) -> tuple[str | None, str | None]:
+    try:
+        text = json.dumps(ready(task, [returned], {}).args[0], separators=(",", ":"))
+    except Exception as error:  # noqa: BLE001 - the value's own methods run, and their messages may quote data
+        detail = error if str(error).startswith("Unsupported type") else type(error).__name__
+        return None, bounded_message(f"it is not JSON ({detail})")
+    if len(text) > VALUE_BYTES_MAX:
+        return None, f"its JSON has {len(text):,} bytes, and the limit is {VALUE_BYTES_MAX:,}"
+    return text, None
+
+
+def read(result_id: object) -> Stored | None:
+    """The task with this ID, as the caller's transaction sees it."""
+    try:
+        event_id = UUID(str(result_id))
+    except ValueError:
+        return None
+    row = _row("select * from seapost.task_read_v1(%s)", event_id)
+    return Stored(*row) if row else None
+
+
+def _row(query: str, *arguments: object) -> tuple[Any, ...] | None:
+    with translated_cause(), connections[project_alias()].cursor() as cursor:
+        cursor.execute(query, arguments)
+        return cursor.fetchone()
+
+
+def progressed(result: TaskResult, stored: Stored) -> TaskResult:
+    """The result with all that has happened since it was enqueued."""
+    attempts, error_class = json.loads(stored.attempts), package_of(result.task).base.TaskError
+    starts = [datetime.fromisoformat(one["started_at"]) for one in attempts] or [None]
+    return changed(
+        result,
+        _STATUSES.get(stored.status, "FAILED"),
+        Missing(stored.problem) if stored.problem else json.loads(stored.value or "null"),
+        started_at=starts[0],
+        last_attempted_at=starts[-1],
+        finished_at=stored.finished_at,
+        worker_ids=[one["worker"] for one in attempts],
+        errors=[error_class(**_error(one)) for one in attempts if one["code"]],
+    )
+
+
+def _error(attempt: dict[str, Any]) -> dict[str, str]:
+    """An attempt that ended without an exception, as in a crash, has the class `Exception`."""
+    (trace, path), message = split_class(attempt["traceback"]), attempt["message"]
+    text = trace if "\n" in trace else ": ".join(filter(None, (trace, message)))  # one line is only a refusal's place
+    text = text or advice_for(attempt["code"], cause_of(attempt["code"], attempt["reference"]))
+    return {"exception_class_path": path or "builtins.Exception", "traceback": f"{text}\n"}

@@ -1,0 +1,36 @@
+-- Purpose: returns a task of Django, and no other event, with its delivery's status and its return value. A receipt
+-- counts as the acknowledgement that will follow it. `attempts` is a JSON array of those that were tried, in order.
+-- Locks: none.
+-- Errors: none.
+create or replace function seapost.task_read_v1(p_event_id uuid)
+returns table (
+    envelope bytea, destination text, status text, finished_at timestamptz, attempts text, value text, problem text
+)
+language plpgsql
+stable
+security definer
+set search_path = pg_catalog, pg_temp
+set enable_seqscan = off
+set jit = off
+as $$
+begin
+    return query
+    select e.envelope, d.destination::text, case when i.event_id is null then d.status else 'acknowledged' end,
+        coalesce(d.delivered_at, i.committed_at, case when d.status not in ('pending', 'leased') then greatest(
+            a.finished_at, (select max(g.finished_at) from seapost.delivery_generation as g
+                            where g.event_id = p_event_id and g.destination = d.destination), e.created_at) end),
+        coalesce(a.attempts, '[]')::text, r.value, r.problem
+    from seapost.event as e
+    join seapost.outbox_deliveries as d on d.event_id = e.event_id
+    left join seapost.inbox_receipt as i on i.consumer = d.consumer_name and i.event_id = e.event_id
+    left join seapost.task_result as r on r.event_id = e.event_id
+    cross join lateral (
+        select max(f.finished_at) as finished_at, json_agg(json_build_object(
+            'started_at', s.started_at, 'worker', s.owner, 'code', f.error_code, 'reference', f.error_ref,
+            'message', f.error_message, 'traceback', f.error_traceback) order by s.attempt_number) as attempts
+        from seapost.delivery_attempt_start as s
+        left join seapost.delivery_attempt_finish as f on f.event_id = p_event_id and f.attempt_id = s.attempt_id
+        where s.event_id = p_event_id and s.destination = d.destination
+          and (f.error_code in ('deferred', 'worker_stopped') and f.failure in ('none', 'none turn')) is not true) as a
+    where e.event_id = p_event_id and e.event_type like 'django.tasks.%' and d.destination like 'tasks-%';
+end $$;

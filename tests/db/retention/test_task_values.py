@@ -1,0 +1,30 @@
+"""The return values of Django's tasks are removed with their events."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from tests.db.retention.test_deletion import DAY, run_pass
+from tests.kit import old_events
+from tests.kit.clock import Clock
+from tests.kit.redelivery import archive_all, purge
+
+pytestmark = pytest.mark.req("DJG-02")
+
+
+@pytest.mark.parametrize("way", ["deletion", "purge"])
+def test_a_value_goes_with_its_event(database, lean_kernel, tmp_path, way):
+    """The function that reads tasks shows no other event."""
+    kernel, clock = lean_kernel, Clock(lean_kernel.connection)
+    clock.set(datetime.now(UTC))
+    old_events.delivered(kernel, clock, 2)
+    kernel.rows("select seapost.task_return_v1(event_id, 'tasks-default', '7', null) from seapost.event")
+    assert kernel.rows("select 1 from seapost.event, seapost.task_read_v1(event_id)") == []
+    assert kernel.count("task_result") == 2
+    if way == "deletion":
+        clock.advance(10 * DAY)
+        run_pass(database)
+    else:
+        archive_all(database, kernel, clock, tmp_path)
+        purge(database)
+    assert (kernel.count("event"), kernel.count("task_result")) == (0, 0)
