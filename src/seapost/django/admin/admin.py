@@ -7,8 +7,9 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Callable
-from dataclasses import asdict
-from typing import Any, Final, TypeAlias
+from dataclasses import asdict, replace
+from itertools import groupby
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 from uuid import UUID, uuid4
 
 from asgiref.sync import async_to_sync
@@ -19,32 +20,30 @@ from django.template.response import TemplateResponse
 from django.urls import path
 from psycopg.errors import InsufficientPrivilege
 
+from seapost import runtime
 from seapost.django import project
 from seapost.django._task_events import unpacked
+from seapost.django.admin._counts import FILTERS, count_table, query_of
 from seapost.django.admin.models import Delivery
 from seapost.model.causes import cause_of
-from seapost.model.deliveries import STATES, DeliveryFilter
+from seapost.model.deliveries import DeliveryFilter
 from seapost.model.errors import SeapostError
 from seapost.model.redelivery import RedeliveryOptions, Selection
-from seapost.model.task_names import task_name
-from seapost.runtime import Operator
+from seapost.model.task_names import split_class, task_name
 from seapost.runtime.masking import masked
-from seapost.runtime.operator.arguments import check_uuid
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.error_details import class_and_place
 from seapost.telemetry.logging import get_logger
 
+if TYPE_CHECKING:
+    from seapost.runtime import Operator
+
 __all__ = ["DeliveryAdmin"]
 
 _Request: TypeAlias = Any  # middleware adds `user`
-_FILTERS: Final = {
-    "all": STATES,
-    "quarantined": ("quarantined",),
-    "failing": ("retrying",),
-    "running": ("running",),
-    "waiting": ("pending", "scheduled", "blocked"),
-}
-_log = get_logger("seapost.console")
+_FAILED: Final = frozenset({"quarantined", "retrying"})
+_SEARCH_SECONDS: Final = 10.0
+_SELECTION_MAX: Final = 10_000
 
 
 @admin.register(Delivery)
@@ -70,7 +69,7 @@ class DeliveryAdmin(admin.ModelAdmin):
         def view(request: _Request, **arguments: object) -> HttpResponse:
             if not _may(request, "view_delivery"):
                 raise PermissionDenied
-            operator = Operator(settings=project.settings(), actor=str(request.user.get_username()))
+            operator = runtime.Operator(settings=project.settings(), actor=str(request.user.get_username()))
             try:
                 return page(request, operator, **arguments)
             except InsufficientPrivilege:
@@ -88,16 +87,22 @@ class DeliveryAdmin(admin.ModelAdmin):
         return TemplateResponse(request, f"seapost_admin/{name}.html", context, status=status)
 
     def _list(self, request: _Request, operator: Operator) -> HttpResponse:
+        state = request.GET.get("state", "all")
+        task, destination = request.GET.get("task", ""), request.GET.get("destination", "")
+        states, key = FILTERS.get(state, [state]), f"{task}/" if task else None
+        where = DeliveryFilter(states=states, destination=destination or None, key=key)
         if request.method == "POST":
-            return self._act(request, operator)
-        state, destination = request.GET.get("state", "all"), request.GET.get("destination", "")
-        where = DeliveryFilter(states=_FILTERS.get(state, [state]), destination=destination or None)
-        page = async_to_sync(operator.deliveries)(where, limit=100, cursor=request.GET.get("cursor"), messages=True)
+            return _retry_all(request, operator, where) if "retry_all" in request.POST else self._act(request, operator)
+        page = async_to_sync(operator.deliveries)(
+            where, limit=100, cursor=request.GET.get("cursor"), search_seconds=_SEARCH_SECONDS, messages=True
+        )
         rows = [
             (one, task_name(one.event_type, one.key) or one.event_type, _error(request, one.error_message, one.cause))
             for one in page.items
         ]
-        filters = {"states": list(_FILTERS), "state": state, "destination": destination}
+        filters = {"states": list(FILTERS), "state": state, "task": task, "destination": destination}
+        filters |= {"query": query_of(state, task, destination), "has_failed": _FAILED & {*states}}
+        filters["counts"] = async_to_sync(count_table)(operator)
         return self._render(request, "list", title="Unfinished deliveries", rows=rows, next=page.next, **filters)
 
     def _show(self, request: _Request, operator: Operator, destination: str, event_id: UUID) -> HttpResponse:
@@ -107,14 +112,17 @@ class DeliveryAdmin(admin.ModelAdmin):
         if _may(request, "view_payload"):
             fields = masked(unpacked(stored) if task else stored, operator.settings.display.masked_fields)
             payload = json.dumps(fields, indent=2, ensure_ascii=False)
-            _log.info(LogEvent.PAYLOAD_VIEWED, actor=operator.actor, event_id=event_id)
+            get_logger("seapost.console").info(LogEvent.PAYLOAD_VIEWED, actor=operator.actor, event_id=event_id)
         for one in reversed(found.attempts):
             error = _error(request, one.error_message, cause_of(one.normalized_error_code, one.sanitized_error_ref))
-            attempts.append(asdict(one) | {"error_message": error, "error_traceback": payload and one.error_traceback})
+            trace, _ = split_class(one.error_traceback)
+            attempts.append(asdict(one) | {"error_message": error, "error_traceback": payload and trace})
         title = task or event.event_type
         return self._render(request, "show", title=title, delivery=found.delivery, attempts=attempts, payload=payload)
 
     def _act(self, request: _Request, operator: Operator) -> HttpResponse:
+        from seapost.runtime.operator.arguments import check_uuid  # noqa: PLC0415 - it loads much of a worker
+
         action, ticked = "retire" if "retire" in request.POST else "retry", request.POST.getlist("delivery")
         if not _may(request, f"{action}_delivery"):
             raise PermissionDenied
@@ -129,6 +137,25 @@ class DeliveryAdmin(admin.ModelAdmin):
         for destination, event_ids in selected.items():
             messages.add_message(request, *async_to_sync(_change)(operator, action, destination, event_ids, case))
         return HttpResponseRedirect(request.get_full_path())
+
+
+def _retry_all(request: _Request, operator: Operator, where: DeliveryFilter) -> HttpResponse:
+    """Retry the failed deliveries that match. The cursor only advances, so one that fails again is not met twice."""
+    if not _may(request, "retry_delivery"):
+        raise PermissionDenied
+    where, cursor, is_empty = replace(where, states=_FAILED & {*where.states}), None, True
+    while True:
+        page = async_to_sync(operator.deliveries)(
+            where, limit=_SELECTION_MAX, cursor=cursor, search_seconds=_SEARCH_SECONDS
+        )
+        for name, items in groupby(page.items, lambda one: one.destination):
+            ids, is_empty = [one.event_id for one in items], False
+            messages.add_message(request, *async_to_sync(_change)(operator, "retry", name, ids, "admin retry"))
+        if (cursor := page.next) is None:
+            break
+    if is_empty:
+        messages.warning(request, "No failing or quarantined delivery matches.")
+    return HttpResponseRedirect(request.get_full_path())
 
 
 async def _change(operator: Operator, action: str, destination: str, ids: list[UUID], case: str) -> tuple[int, str]:

@@ -1,0 +1,46 @@
+"""The admin after an outage."""
+
+from tests.django_tasks import test_admin_pages as admin
+from tests.django_tasks.test_task_results import SETTINGS, TASKS
+
+TESTS = r"""
+import re
+from unittest.mock import patch
+from django.contrib.auth.models import Permission, User
+from django.test import TransactionTestCase
+from django.utils.html import strip_tags
+from jobs.tasks import *
+from seapost.django.testing import run_until_idle
+
+LIST = "/admin/seapost_admin/delivery/"
+
+class Outage(TransactionTestCase):
+    def counts(self):
+        table = self.client.get(LIST).content.decode().partition("seapost-counts")[2].partition("</table>")[0]
+        rows = [strip_tags(row.replace("><", "> <")).split() for row in table.split("<tr>")[2:]]
+        return {row[0].rpartition(".")[2]: " ".join(row[-5:]) for row in rows}
+
+    @patch("seapost.django.admin.admin._SELECTION_MAX", 2)
+    def test_outage(self):
+        refused = {refuse.enqueue("Reject").id for _ in range(5)}
+        flaky.using(queue_name="Once").enqueue(9)
+        run_until_idle()
+        echo.enqueue()
+        self.client.force_login(user := User.objects.create(username="ada", is_staff=True))
+        user.user_permissions.set(Permission.objects.filter(codename="view_delivery"))
+        before = {"Total": "7 6 0 0 1", "refuse": "5 5 0 0 0", "flaky": "1 1 0 0 0", "echo": "1 0 0 0 1"}
+        page = LIST + "?task=jobs.tasks.refuse"
+        self.assertEqual(self.client.post(page, {"retry_all": ""}).status_code, 403)
+        self.assertEqual(self.counts(), before)
+        self.assertEqual({*re.findall(r'href="tasks-\w+/(.*?)/', self.client.get(page).content.decode())}, refused)
+        user.user_permissions.add(Permission.objects.get(codename="retry_delivery"))
+        self.assertContains(self.client.post(page + "&state=waiting", {"retry_all": ""}, follow=True), "No failing")
+        self.client.post(page, {"retry_all": ""})
+        self.assertEqual(self.counts(), before | {"Total": "7 1 0 0 6", "refuse": "5 0 0 0 5"})
+"""
+
+
+def test_staff_count_filter_and_retry_all_that_match(site):
+    """Over several selections, and without touching another task."""
+    site.write(admin.SETTINGS + SETTINGS, urls=admin.URLS, tasks=TASKS, tests=TESTS)
+    assert "Ran 1 test" in site.manage("test", "jobs")
