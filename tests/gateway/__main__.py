@@ -16,7 +16,7 @@ from pathlib import Path
 import httpx
 import openai
 
-from tests.gateway import calls, processes
+from tests.gateway import breaks, calls, processes
 from tests.gateway.check import HOLD_SECONDS, Check, client_of, say
 from tests.oceanway.kit.stripe_events import event, signed
 
@@ -269,6 +269,7 @@ async def run(check, count):
     await outage(check, client)
     await check.mix(client, calls.PLAIN + calls.ODD, is_calm=True)
     await broken_streams(check)
+    await breaks.every_provider(check, client)
     await own_calls(check, proxy, client)
     await exhaust(check, client)
     await kills(check, proxy, client, count - len(check.made))

@@ -5,7 +5,11 @@ from typing import NamedTuple
 import httpx
 import openai
 
-REVIEWED = {"uncounted", "cut", "unpriced", "unfinished", "slow", "substituted", "hung", "reset", "dropped"}
+from tests.gateway.provider import BREAKS
+
+BROKEN = {*BREAKS, "recanted"}
+"""A `recanted` stream has an error after its finish reason and count."""
+REVIEWED = {*BROKEN, "uncounted", "unpriced", "unfinished", "slow", "substituted", "hung", "reset", "dropped"}
 """The fates that leave an attempt without usage that can be billed."""
 
 

@@ -9,6 +9,10 @@ PRICES = {  # per million fresh input, cached input and output tokens
     "spare": ("0.15", "0.075", "0.6"),
     "claude": ("3", "0.3", "15"),
     "llama": ("0.59", "0.11", "0.79"),
+    "running": ("0.5", "0.1", "0.7"),
+    "gemini-pro": ("1.25", "0.31", "10"),
+    "nova": ("0.8", "0.2", "3.2"),
+    "anthropic.claude": ("3.3", "0.33", "16.5"),
     "shadow": ("1", "1", "1"),
     "embed": ("0.02",),
 }

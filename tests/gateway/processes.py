@@ -15,12 +15,19 @@ import httpx
 ROOT = Path(__file__).parents[2]
 MASTER_KEY = "sk-0b7c1e5a9d3f4c68a2e1b5d7f9c3a6e4"
 STRIPE_SECRET = "whsec_gateway"
+AWS = {"aws_region_name": "us-east-1", "aws_access_key_id": "none", "aws_secret_access_key": "none"}
 MODELS = [  # the public name, the model, and other parameters
     ("gpt", "openai/gpt", {}),
     ("spare", "openai/spare", {}),
     ("flaky", "openai/flaky", {}),
     ("claude", "anthropic/claude", {}),
     ("llama", "hosted_vllm/llama", {}),
+    ("running", "hosted_vllm/running", {}),
+    ("azure", "azure/gpt", {"api_version": "2025-04-01-preview"}),
+    ("openrouter", "openrouter/llama", {}),
+    ("gemini", "gemini/gemini-pro", {}),
+    ("nova", "bedrock/converse/nova", AWS),
+    ("anthropic.claude", "bedrock/invoke/anthropic.claude", AWS),
     ("embed", "openai/embed", {}),
     ("priceless", "openai/priceless", {}),
     ("mixed", "azure/gpt", {"api_version": "2025-04-01-preview"}),
@@ -82,7 +89,7 @@ def proxy(directory, name, provider, settings, *, workers=1, has_keys=True, text
     """A proxy without a database, and without the plug-in if `settings` is None. It can reach only the fake."""
 
     def base(model):
-        path = "" if model.startswith(("anthropic/", "azure/")) else "/v1"
+        path = "" if model.startswith(("anthropic/", "azure/", "bedrock/")) else "/v1"
         return {"model": model, "api_key": "none", "api_base": provider.url + path}
 
     models = [{"model_name": public, "litellm_params": base(model) | more} for public, model, more in MODELS]
@@ -108,6 +115,7 @@ def proxy(directory, name, provider, settings, *, workers=1, has_keys=True, text
         "HTTPS_PROXY": provider.url,
         **{f"{one}_API_BASE": provider.url for one in ("OPENAI", "ANTHROPIC")},
         **{f"{one}_API_KEY": "none" for one in ("OPENAI", "ANTHROPIC")},
+        "AWS_EC2_METADATA_DISABLED": "true",
         "NO_PROXY": "127.0.0.1",
         "INITIAL_RETRY_DELAY": "0.01",
         "JITTER": "0",

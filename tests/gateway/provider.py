@@ -1,15 +1,20 @@
-"""A fake of OpenAI and Anthropic that remembers what it served. A prompt `<<17 cut>>` is a number and fate."""
+"""A fake of the providers that remembers what it served. A prompt `<<17 cut>>` is a number and fate."""
 
 import asyncio
 import json
 import random
 import re
+from base64 import b64encode
 from collections import Counter, defaultdict
 from contextlib import suppress
 from typing import NamedTuple
 from uuid import uuid4
+from zlib import crc32
 
 from aiohttp import web
+
+BREAKS = ("cut", "ended", "failed")
+"""After some words, the connection is lost, the body ends as if it were complete, or an error event comes."""
 
 
 class Served(NamedTuple):
@@ -41,13 +46,13 @@ class Provider:
         self.url = f"http://127.0.0.1:{self.runner.addresses[0][1]}"
 
     async def _answer(self, request):
-        write = {"completions": _chat, "embeddings": _embedding, "responses": _response, "messages": _message}.get(
-            request.path.rpartition("/")[2]
-        )
+        write = _WRITERS.get(request.path.rpartition("/")[2])
         if write is None:
             return self._other(request.message.path)
         text = await request.text()
         body, (number, fate) = json.loads(text), re.search(r"<<(\d+) (\w+)>>", text).groups()
+        named = re.search(r"/models?/([^/:]+)", request.path)
+        body |= {"model": named[1], "stream": True} if named else {}
         self.tries[number] += 1
         is_first = self.tries[number] == 1
         if fate == "error" or (fate == "retry" and is_first) or (fate == "fallback" and body["model"] != "spare"):
@@ -56,7 +61,7 @@ class Provider:
             return await self._fail(request, write, body, fate)
         draw = self._random.randint
         counts = (draw(1, 900), 0, 0) if write is _embedding else (draw(1, 900), draw(0, 1) * 128, draw(2, 50))
-        served = Served(body.get("models", [body["model"]])[0], *counts)
+        served = Served(body.get("models", [body["model"]])[0].removeprefix("openrouter/"), *counts)
         if served.model in {"shadow", "judge"}:
             self.own[served.model] += 1
         else:
@@ -101,15 +106,17 @@ class Provider:
         try:
             await response.prepare(request)
             for place, event in enumerate(events):
-                if fate == "cut" and place == 3:
+                if fate in BREAKS and place == 3:
                     with suppress(TimeoutError):  # a busy proxy loses what it has not read before the break
                         await asyncio.wait_for(self.heard[number].wait(), 10)
-                    request.transport.abort()
-                    break
-                name = f"event: {event['type']}\n" if "type" in event else ""
-                await response.write(f"{name}data: {json.dumps(event)}\n\n".encode())
-                await asyncio.sleep(0.05 if fate in {"hangup", "cut"} else 0)
-            await response.write(end)
+                    if fate == "cut":
+                        request.transport.abort()
+                    elif fate == "failed":
+                        await response.write(_encode(request.path, _failure(request.path, events[-1])))
+                    return response
+                await response.write(_encode(request.path, event))
+                await asyncio.sleep(0.05 if fate in {"hangup", *BREAKS} else 0)
+            await response.write(_encode(request.path, _failure(request.path, {})) if fate == "recanted" else end)
         except ConnectionError:
             pass
         return response
@@ -123,8 +130,10 @@ def _chat(served, body, *, has_count):
     choice = {"index": 0, "message": {"role": "assistant", "content": "a b c d"}, "finish_reason": "stop"}
     chunk = head | {"object": "chat.completion.chunk"}
     events = [chunk | {"choices": [{"index": 0, "delta": {"role": "assistant", "content": word}}]} for word in "abcd"]
+    if served.model == "running":  # vLLM's continuous_usage_stats
+        events = [one | {"usage": usage | {"completion_tokens": 1, "total_tokens": prompt + 1}} for one in events]
     events.append(chunk | {"choices": [{"index": 0, "delta": {}, "finish_reason": "stop"}]})
-    if counted and body.get("stream_options", {}).get("include_usage"):
+    if counted and (body.get("stream_options", {}).get("include_usage") or body.get("usage")):
         events.append(chunk | {"choices": []} | counted)
     return head | {"object": "chat.completion", "choices": [choice]} | counted, events
 
@@ -170,3 +179,62 @@ def _message(served, _body, *, has_count):
         {"type": "message_delta", "delta": {"stop_reason": "end_turn"}, "usage": last},
         {"type": "message_stop"},
     ]
+
+
+def _gemini(served, _body, **_):
+    """Each chunk has a count, but only the last one counts the output."""
+    prompt, head = served.fresh + served.cached, {"responseId": f"resp_{uuid4().hex}"}
+    usage = {"promptTokenCount": prompt, "cachedContentTokenCount": served.cached, "totalTokenCount": prompt}
+    candidates = [{"content": {"role": "model", "parts": [{"text": word}]}} for word in "abcd"]
+    candidates[-1]["finishReason"] = "STOP"
+    usages = [usage] * 3 + [usage | {"candidatesTokenCount": served.output, "totalTokenCount": prompt + served.output}]
+    return None, [head | {"candidates": [one], "usageMetadata": n} for one, n in zip(candidates, usages, strict=True)]
+
+
+def _converse(served, _body, **_):
+    usage = {"inputTokens": served.fresh, "cacheReadInputTokens": served.cached, "outputTokens": served.output}
+    return None, [
+        ("messageStart", {"role": "assistant"}),
+        *(("contentBlockDelta", {"contentBlockIndex": 0, "delta": {"text": word}}) for word in "abcd"),
+        ("contentBlockStop", {"contentBlockIndex": 0}),
+        ("messageStop", {"stopReason": "end_turn"}),
+        ("metadata", {"usage": usage | {"totalTokens": sum(served[1:])}, "metrics": {"latencyMs": 5}}),
+    ]
+
+
+def _failure(path, last):
+    """The event with which a provider gives up. The Responses API sends a count with it."""
+    error = {"message": "overloaded", "type": "overloaded_error", "code": 503}
+    if path.startswith("/model/"):
+        return "modelStreamErrorException", error
+    if "response" in last:
+        failed = {"status": "failed", "error": error | {"code": "server_error"}}
+        return {"type": "response.failed", "response": last["response"] | failed}
+    return {"error": error} | ({"type": "error"} if "type" in last else {})
+
+
+def _encode(path, event):
+    """A server-sent event, or for Bedrock a frame of an AWS event stream."""
+    if not path.startswith("/model/"):
+        name = f"event: {event['type']}\n" if "type" in event else ""
+        return f"{name}data: {json.dumps(event)}\n\n".encode()
+    if isinstance(event, dict):
+        event = "chunk", {"bytes": b64encode(json.dumps(event).encode()).decode()}
+    kind = b"exception" if event[0].endswith("Exception") else b"event"
+    headers = (b":message-type", kind), (b":%b-type" % kind, event[0].encode())
+    head = b"".join(b"%c%b\7%b%b" % (len(name), name, len(value).to_bytes(2), value) for name, value in headers)
+    content = head + json.dumps(event[1]).encode()
+    frame = (len(content) + 16).to_bytes(4) + len(head).to_bytes(4)
+    frame += crc32(frame).to_bytes(4) + content
+    return frame + crc32(frame).to_bytes(4)
+
+
+_WRITERS = {
+    "completions": _chat,
+    "embeddings": _embedding,
+    "responses": _response,
+    "messages": _message,
+    "gemini-pro:streamGenerateContent": _gemini,
+    "converse-stream": _converse,
+    "invoke-with-response-stream": _message,
+}

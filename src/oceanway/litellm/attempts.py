@@ -42,6 +42,7 @@ class Attempt:
         earlier_error: the error that was being handled when the attempt began.
         is_sent: whether LiteLLM began a request to the provider.
         has_answered: whether any of its output went on to the caller.
+        has_failed: whether its stream ended in an error.
         streams: LiteLLM's wrappers of the provider's chat stream.
         has_own_events: whether the provider's events are seen before LiteLLM translates them.
         sent_counts: the kinds of count in the provider's own answer, or None if only LiteLLM's version was seen.
@@ -55,12 +56,19 @@ class Attempt:
     is_sent: bool = False
     has_answered: bool = False
     is_finished: bool = False
+    has_failed: bool = False
     streams: list[Any] = field(default_factory=list[Any])
     has_own_events: bool = False
     sent_counts: set[str] | None = None
     _response: object = None
     _events: list[object] = field(default_factory=list[object])
     _line: bytes = b""
+    _candidates: dict[object, bool] = field(default_factory=dict[object, bool])  # whether each has finished
+
+    @property
+    def is_broken(self) -> bool:
+        """Whether its stream broke, whatever LiteLLM's chunks say."""
+        return self.has_failed or not all(self._candidates.values())
 
     def finish(self) -> None:
         """Report the call, once."""
@@ -83,6 +91,14 @@ class Attempt:
         self._see_id(event.get("response"))
         if event.get("type") in _LAST_EVENTS:
             self._response = deepcopy(event.get("response"))
+            self.has_failed = event["type"] == "response.failed"
+
+    def see_gemini_event(self, event: Mapping[str, Any]) -> None:
+        """Note which candidates Gemini has finished. LiteLLM gives every chunk the finish reason `stop`."""
+        for one in items(event, "candidates"):
+            index, parts = member(one, "index") or 0, items(member(one, "content"), "parts")
+            was_finished = self._candidates.get(index) and not any(member(part, "text") for part in parts)
+            self._candidates[index] = bool(member(one, "finishReason") or was_finished)
 
     def see_message_event(self, event: Mapping[str, Any]) -> None:
         """Keep the events with usage that a provider's Messages API sends. Translation drops the service tier."""
@@ -140,6 +156,8 @@ class Attempt:
         counted = json.dumps(usage)
         tools = {unit: n for unit, n in self.deployment.own_tools.items() if not re.search(rf'"{unit}": \d', counted)}
         self.call.usage = usage | tools
+        if self.is_broken:
+            self.call.review = "the stream failed, but has the provider's final count"
         model = member(whole, "model")
         if isinstance(model, str) and self.deployment.is_other(model):
             self.call.review, self.call.cause = f"{model} answered in place of {self.deployment.model}", "other_model"

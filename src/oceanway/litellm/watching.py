@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextvars import ContextVar
 from copy import copy
 from functools import wraps
@@ -18,6 +18,9 @@ litellm: Any = import_module("litellm")
 ChunkProcessor: Any = import_module("litellm.litellm_core_utils.streaming_chunk_builder_utils").ChunkProcessor
 ResponseStream: Any = import_module("litellm.responses.streaming_iterator").BaseResponsesAPIStreamingIterator
 MessageStream: Any = import_module("litellm.llms.anthropic.chat.handler").ModelResponseIterator
+GeminiStream: Any = import_module(
+    "litellm.llms.vertex_ai.gemini.vertex_and_google_ai_studio_gemini"
+).ModelResponseIterator
 HttpClient: Any = import_module("litellm.llms.custom_httpx.http_handler").AsyncHTTPHandler
 hidden_params: Any = import_module("litellm.litellm_core_utils.hidden_params").get_hidden_params
 
@@ -38,20 +41,49 @@ def watch_answers() -> None:
     HttpClient.post = watch_post
 
 
+def _watch_events(stream: Any, see: Callable[[Mapping[str, Any]], None]) -> None:
+    parse = stream.chunk_parser
+
+    def watch_event(chunk: Mapping[str, Any]) -> object:
+        see(chunk)
+        return parse(chunk)
+
+    stream.chunk_parser = watch_event
+
+
 def _watch_opening(stream: Any, attempt: Attempt) -> None:
     """LiteLLM opens some providers' streams after the call has returned, so no hook sees their refusal."""
     make_call = stream.make_call
 
     async def watch_call(**options: Any) -> object:
         try:
-            return await make_call(**options)
+            opened = await make_call(**options)
         except Exception as error:
             if was_not_served(error, attempt):
                 attempt.finish()
             raise
+        if isinstance(opened, GeminiStream):
+            _watch_events(opened, attempt.see_gemini_event)
+        return opened
 
     if iscoroutinefunction(make_call):
         stream.make_call = watch_call
+
+
+def _watch_errors() -> None:
+    read_chat = litellm.CustomStreamWrapper.__anext__
+
+    @wraps(read_chat)
+    async def watch_chunk(stream: Any) -> object:
+        try:
+            return await read_chat(stream)
+        except StopAsyncIteration:
+            raise
+        except Exception:  # a fallback or a translation can hide it from the hooks
+            stream.oceanway_has_failed = True
+            raise
+
+    litellm.CustomStreamWrapper.__anext__ = watch_chunk
 
 
 def watch_streams() -> None:
@@ -82,20 +114,16 @@ def watch_streams() -> None:
     def watch_message(stream: Any, *arguments: Any, **options: Any) -> None:
         begin_message(stream, *arguments, **options)
         if attempt := ATTEMPT.get():
-            parse = stream.chunk_parser
-
-            def watch_event(chunk: Mapping[str, Any]) -> object:
-                attempt.see_message_event(chunk)
-                return parse(chunk)
-
-            stream.chunk_parser = watch_event
+            _watch_events(stream, attempt.see_message_event)
 
     litellm.CustomStreamWrapper.__init__, ResponseStream.__init__ = watch_chat, watch_response
     MessageStream.__init__ = watch_message
+    _watch_errors()
 
 
 def read_stream(attempt: Attempt) -> None:
     """Take the usage from what was seen of a stream."""
+    attempt.has_failed |= any(hasattr(one, "oceanway_has_failed") for one in attempt.streams)
     if response := attempt.final_events():
         attempt.read(response)
         return
@@ -105,7 +133,7 @@ def read_stream(attempt: Attempt) -> None:
     stream = attempt.streams[0]
     counted = [chunk for chunk in stream.chunks if getattr(chunk, "usage", None)]
     attempt.call.response_id = stream.response_id
-    if not counted or not (stream.received_finish_reason or stream.intermittent_finish_reason):
+    if attempt.is_broken or not counted or not (stream.received_finish_reason or stream.intermittent_finish_reason):
         attempt.break_off("the stream ended without the provider's final count", [one.usage for one in counted[-1:]])
         return
     usage = ChunkProcessor(counted).calculate_usage(counted, stream.model, "", count_prompt_tokens=lambda: 0)

@@ -14,6 +14,7 @@ from tests.kit.documents import ROOT
 
 START = {"type": "message_start", "message": {"id": "msg_1", "usage": {"input_tokens": 90, "output_tokens": 1}}}
 TEXT = {"type": "content_block_delta", "delta": {"type": "text_delta", "text": "a"}}
+WORD, STOP = {"content": {"parts": [{"text": "a"}]}}, {"finishReason": "STOP"}
 
 
 @pytest.fixture
@@ -55,6 +56,35 @@ def test_a_broken_message_has_its_id_and_counts_but_no_usage(attempt):
     attempt.read(attempt.final_events())
     assert (attempt.call.response_id, attempt.call.usage) == ("msg_1", None)
     assert attempt.call.review.endswith("; counted so far input_tokens=90 output_tokens=1")
+
+
+@pytest.mark.req("REF-59")
+@pytest.mark.parametrize(
+    ("candidates", "is_broken"),
+    [
+        ([], False),
+        ([WORD, WORD], True),
+        ([WORD, WORD | STOP], False),
+        ([WORD, STOP, {"groundingMetadata": {}}], False),
+        ([WORD, WORD | {"index": 1}, STOP], True),
+        ([WORD, {"finishReason": "MAX_TOKENS"}, WORD], True),
+    ],
+)
+def test_gemini_must_finish_each_candidate(attempt, candidates, is_broken):
+    """A blocked prompt has none. LiteLLM can continue an answer that has reached its limit."""
+    for one in candidates:
+        attempt.see_gemini_event({"candidates": [one]})
+    assert attempt.is_broken is is_broken
+
+
+@pytest.mark.req("REF-59")
+@pytest.mark.parametrize("status", ["completed", "incomplete", "failed"])
+def test_a_failed_response_is_listed_with_its_count(attempt, status):
+    """An incomplete one has only reached its limit."""
+    usage = {"input_tokens": 9, "output_tokens": 2}
+    attempt.see_response_event({"type": f"response.{status}", "response": {"status": status, "usage": usage}})
+    attempt.read(attempt.final_events())
+    assert (attempt.call.usage, bool(attempt.call.review)) == (usage, status == "failed")
 
 
 def test_a_broken_response_has_its_id(attempt):
