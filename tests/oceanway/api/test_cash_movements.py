@@ -58,14 +58,14 @@ def test_an_entry_that_replaces_stripes_counts_once(client, tenant, take, pi, pa
     assert (client.statement("acme").top_ups, client.statement("acme").refunds) == (51, 10)
 
 
-@pytest.mark.parametrize(("month", "february"), [(1, (0, 0)), (2, (0, 0)), (3, (10, 0))])
-def test_a_replacement_leaves_a_closed_month_alone(client, tenant, take, pi, papers, month, february):
-    """A reversal stays a top-up on a statement without a refund to net it against."""
+@pytest.mark.parametrize("month", [1, 2, 3])
+def test_a_replacement_leaves_a_closed_month_alone(client, tenant, take, pi, papers, month):
+    """The entry and the reversal cancel out in an open month."""
     take(checkout(pi, "acme", 5000, tenant=tenant), refund(pi, "re_1", 1000))
     client.close_period("2025-01")
     january = papers(1)
     client.refund("acme", 10, reference="ticket", top_up=pi, occurred_at=during(month))
-    assert (papers(1), papers(2)[:2]) == (january, february)
+    assert (papers(1), papers(2)[:2], papers(3)[:2]) == (january, (0, 0), (0, 0))
 
 
 def test_cash_that_stripe_returns_is_a_top_up_in_its_own_month(client, tenant, take, pi, papers):

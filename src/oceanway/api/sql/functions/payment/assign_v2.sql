@@ -54,7 +54,9 @@ begin
         update api.payment as p set tenant = p_tenant, account = p_account where p.payment_id = p_payment;
     end if;
     if p_is_separate then
-        update api.payment as p set (checked_at, dismissed_at) = (select t, t from clock_timestamp() as t)
+        update api.payment as p set (checked_at, dismissed_at, separate) = (
+            select t, t, p.separate + multirange(tstzrange(least(p.checked_at, t), t, '(]'))
+            from clock_timestamp() as t)
         where p.payment_id = coalesce(v_payment.part_of, p_payment);
     end if;
     v_result := api.payment_book(p_payment, p_amount, true);

@@ -11,22 +11,16 @@ stable
 set search_path = pg_catalog, pg_temp
 as $$
     with entry as (
-        select d.*, strpos(d.deposit_ref, p_payment.top_up || '|') > 0 as is_own
-        from billing.deposit as d join billing.deposit as t on t.deposit_ref = p_payment.top_up
-        where d.billing_account_id = p_payment.account and coalesce(d.origin_ref, t.deposit_ref) = t.deposit_ref
-          and (d.kind = 'refund' or starts_with(d.deposit_ref, '|'))
-          and (d.origin_ref is not null or d.booked_at > coalesce(t.occurred_at, t.booked_at))
+        select * from api.payment_entries(p_payment)
+    ), booking as (  -- payment_post can divide one among months
+        select sum(o.amount) as amount from entry as o where o.is_own
+        group by substring(o.reference from '[|]([^|.]+)[^|]*$')
     )
-    select coalesce(-sum(d.amount), 0), coalesce(-sum(d.amount) filter (where d.kind <> 'void' and (
-            abs(d.amount) in (select -o.amount from entry as o where o.is_own) or exists (
+    select coalesce(sum(d.amount), 0), coalesce(sum(d.amount) filter (where d.kind <> 'void' and (
+            abs(d.amount) in (select b.amount from booking as b) or exists (
                 select from api.payment_events(p_payment.payment_id) as e
                 where e.kind in ('refund', 'refund_total', 'dispute')
-                  and (e.amount = abs(d.amount) or e.subject = regexp_replace(d.deposit_ref, '^.*[|]', ''))))), 0),
-        max(d.booked_at), (select coalesce(-sum(o.amount), 0) from entry as o where o.is_own and o.kind <> 'void')
+                  and (e.amount = abs(d.amount) or e.subject = regexp_replace(d.reference, '^.*[|]', ''))))), 0),
+        max(d.booked_at), (select coalesce(sum(o.amount), 0) from entry as o where o.is_own and o.kind <> 'void')
     from entry as d where not d.is_own and d.booked_at > p_payment.checked_at
-      and (d.origin_ref is not null or starts_with(d.deposit_ref, '|') or not exists (
-        -- The dismissal of another payment has used this refund up. `separate` leaves the two times equal.
-        select from api.payment as p join billing.deposit as t on t.deposit_ref = p.top_up
-        where p.account = p_payment.account and p.by_hand >= -d.amount and p.dismissed_at > p.checked_at
-          and d.booked_at between coalesce(t.occurred_at, t.booked_at) and p.checked_at))
 $$;

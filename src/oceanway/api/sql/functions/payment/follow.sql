@@ -10,7 +10,6 @@ set search_path = pg_catalog, pg_temp
 as $$
 declare
     v_paid api.payment_event := api.payment_paid(p_payment.payment_id);
-    v_places constant integer := greatest(scale(p_payment.amount), 2);
     v_taken record;
     v_hand record;
     v_posted record;
@@ -22,11 +21,7 @@ begin
     select coalesce(v_paid.currency, a.currency), nullif(coalesce(v_paid.amount, p_payment.amount), 0)
     into v_paid.currency, v_paid.amount from billing.account as a
     where a.billing_account_id = p_payment.account for no key update;
-    select t.refunded as reported,
-        coalesce(round(p_payment.amount * least(t.refunded, v_paid.amount) / v_paid.amount, v_places), 0) as refunded,
-        coalesce(round(p_payment.amount * least(t.disputed, v_paid.amount) / v_paid.amount, v_places), 0) as disputed,
-        round(p_payment.credit * least(t.refunded + t.disputed, v_paid.amount) / v_paid.amount, v_places) as credit
-    into v_taken from api.payment_taken(p_payment.payment_id, v_paid.currency) as t;
+    select * into v_taken from api.payment_share(p_payment, v_paid, 'infinity');
     select * into v_hand from api.payment_by_hand(p_payment);
     select count(*) as entries, coalesce(-sum(d.amount) filter (
             where starts_with(d.deposit_ref, '|chargeback') and strpos(d.deposit_ref, d.origin_ref || '|') > 0),
@@ -43,14 +38,7 @@ begin
     v_disputed := greatest(
         least(v_posted.disputed + v_taken.disputed - p_payment.disputed, v_taken.disputed, v_total),
         v_total - v_taken.refunded, 0);
-    perform api.account_take_back(
-        p_payment.account, c.reason || case when c.amount < 0 then '_reversed' else '' end,
-        format('%s|%s', p_payment.top_up, v_posted.entries + row_number() over ()), c.amount, p_payment.top_up,
-        (select least(max(e.created_at), now()) from api.payment_events(p_payment.payment_id) as e
-         where e.kind = any (c.kinds)))
-    from (values ('refund', v_total - v_disputed - v_hand.posted + v_posted.disputed, array['refund', 'refund_total']),
-        ('chargeback', v_disputed - v_posted.disputed, array['dispute'])) as c (reason, amount, kinds)
-    where c.amount <> 0;
+    perform api.payment_post(p_payment, v_paid, v_total, v_disputed, v_posted.entries);
     select least(v_taken.credit - v_posted.credit, c.unspent) into v_credit from api.credit as c
     where c.credit_ref = p_payment.top_up || ':discount' and c.ends_at = 'infinity' and v_taken.credit is not null
       and p_payment.credit > 0;

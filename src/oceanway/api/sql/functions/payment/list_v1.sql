@@ -26,7 +26,7 @@ as $$
     cross join lateral (
         select coalesce(e.created_at, min(f.created_at)), coalesce(e.currency, m.currency) from api.payment_event as f
         where f.payment_id = p.payment_id and f.kind not in ('unpaid', 'failed')) as k (at, currency)
-    cross join api.payment_taken(p.payment_id, k.currency) as t
+    cross join api.payment_taken(p.payment_id, k.currency, 'infinity') as t
     where (p.amount is not null or p.cause is not null) and api.payment_is_handled_by(p, p_tenant) and m.span @> k.at
     order by k.at, p.payment_id offset p_offset limit p_limit
 $$;

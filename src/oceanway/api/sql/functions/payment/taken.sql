@@ -1,21 +1,22 @@
--- Purpose: what refunds and disputes have taken back of a payment, in its own currency. It depends on the set of its
---   events, not on their order of arrival (REF-68).
+-- Purpose: what refunds and disputes have taken back of a payment by p_until, in its own currency. It depends on the
+--   set of its events, not on their order of arrival (REF-68).
 --   A charge reports the total of its refunds at one time, which includes those that failed later. Each such total
 --   gives a lower bound, and so does the sum of the refunds that were reported singly.
 -- Locks: none.
 -- Errors: none.
 create or replace function api.payment_taken(
-    p_payment text, p_currency text, out refunded numeric, out disputed numeric
+    p_payment text, p_currency text, p_until timestamptz, out refunded numeric, out disputed numeric
 )
 language sql
 stable
 set search_path = pg_catalog, pg_temp
 as $$
     with event as (
-        select * from api.payment_events(p_payment) as e where e.currency = p_currency
+        select * from api.payment_events(p_payment) as e
+        where e.currency = p_currency and least(e.subject_created_at, e.created_at) <= p_until
     ), refund as (
         select max(e.amount) as amount, min(e.subject_created_at) as created_at,
-            min(e.created_at) filter (where e.stage > 0) as failed_at
+            min(e.created_at) filter (where e.stage > 0 and e.created_at <= p_until) as failed_at
         from event as e where e.kind = 'refund' group by e.subject
     ), dispute as (
         select distinct on (e.subject) e.amount from event as e where e.kind = 'dispute'

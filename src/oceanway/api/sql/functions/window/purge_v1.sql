@@ -16,11 +16,7 @@ begin
     with gone as (
         delete from api.call as c where c.call_id = any (v_calls.call_ids)
         returning c.account, c.price_book, c.occurred_at, c.share, coalesce(c.tags, '{}') as tags,
-            -- Every time zone's month ends on a quarter hour within 14 hours of UTC's.
-            case when date_trunc('month', c.occurred_at - interval '14 hours', 'UTC')
-                    = date_trunc('month', c.occurred_at + interval '14 hours', 'UTC')
-                then date_trunc('day', c.occurred_at, 'UTC') + interval '1 second'  -- unlike any quarter hour
-                else date_bin('15 minutes', c.occurred_at, 'epoch') end as day
+            api.period_bin('day', c.occurred_at) as day
     ), quantity as (
         select s.price_book, s.day, s.tags, jsonb_object_agg(s.unit, trim_scale(s.quantity)::text) as share
         from (
