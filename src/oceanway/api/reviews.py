@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from psycopg import Connection
+from psycopg.rows import dict_row
 
 from oceanway.api import records, repeats, runs
 from oceanway.api.prices import read_price_book
@@ -45,6 +46,14 @@ def undecided(
     rows = call(connection, "review_select_v1", offset, limit, *only or ())
     found = [Names(row["tenant"]).shown(row, "id", "account", "price_book") for row in rows]
     return [row | {"held": money.text(row["held"])} for row in found], rows[0]["total"] if rows else 0
+
+
+def most_unanswered(connection: Connection[Any]) -> Row | None:
+    """The account with the most unanswered calls, its tenant and their number."""
+    query = """select tenant, account, count(*) from api.review_select_v1(0, null, p_cause => 'unanswered')
+        group by tenant, account order by count(*) desc, account limit 1"""
+    row = connection.cursor(row_factory=dict_row).execute(query).fetchone()
+    return row and Names(row["tenant"]).shown(row, "account")
 
 
 def decide(session: Session, run_id: str, decision: Decision) -> RecordResult:

@@ -54,6 +54,9 @@ def decide_all(settings: Settings, visit: Visit) -> Response:
         raise InvalidSetting("price_book: select a cause first, because these prices apply to every selected call.")
     with reading(settings, Database.BILLING, Kind.DRIVE, WRITING) as billing:
         rows, total = _select(billing, visit, 0, BULK_MAX)
+        if rows and not (visit.get("waive") or visit.get("cause")):  # unanswered calls come last, and have no count
+            total = rows[0]["served"]
+            rows = rows[:total]
         digests = [""]  # of each prefix, because later calls keep arriving during an outage
         for one in rows:
             digests.append(sha256(f"{digests[-1]} {one['tenant']} {one['id']}".encode()).hexdigest())

@@ -16,8 +16,9 @@ from seapost.telemetry import Gauges, Kind, Metric, metrics
 UNBILLED: Final = Metric("oceanway_runs_overdue", Kind.GAUGE, "Runs still unbilled after policy.stuck_after_seconds.")
 UNBOOKED: Final = Metric("oceanway_payments_unbooked", Kind.GAUGE, "Payments from Stripe that need an operator.")
 IN_REVIEW: Final = Metric("oceanway_calls_in_review", Kind.GAUGE, "Calls served but not billed.", ("cause",))
+UNANSWERED: Final = Metric("oceanway_calls_unanswered", Kind.GAUGE, "Listed calls whose caller received nothing.")
 CAUSES: Final = ("no_count", "unpriced", "other_model", "expired")
-_REVIEWS: Final = "select cause, count(*) from api.review_select_v1(0, %s) group by cause"
+_REVIEWS: Final = "select cause, count(*) from api.review_select_v1(0, null) group by cause"
 RUNS_MAX: Final = 10_000
 QUERY_SECONDS_MAX: Final = 10.0
 
@@ -35,7 +36,8 @@ def counting_unbilled(settings: Settings, billing: SyncPool) -> Generator[WorkLo
                     gauges.set(UNBILLED, count_overdue(connection, age, limit))
                     unbooked = connection.execute("select total from api.payment_unbooked_v1(null, 0, 1)").fetchone()
                     gauges.set(UNBOOKED, unbooked[0] if unbooked else 0)
-                    counts = dict(connection.execute(_REVIEWS, (limit,)).fetchall())
+                    counts = dict(connection.execute(_REVIEWS).fetchall())
+                    gauges.set(UNANSWERED, counts.get("unanswered", 0))
                     for cause in CAUSES:
                         gauges.set(IN_REVIEW, counts.get(cause, 0), cause)
             except Exception:

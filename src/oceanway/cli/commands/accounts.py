@@ -183,7 +183,8 @@ def close(
         output.note(f"Warning: the month is closed, but its calls in review cannot be listed: {error}")
     found = closed.model_dump(mode="json")
     advice = "These calls are on no statement. Any that you bill with `oceanway review` are adjustments on the next."
-    output.emit(found | {"reviews": calls}, _fields(found), *([review.table(calls), advice] if calls else []))
+    served = [one for one in calls or () if one["cause"] != "unanswered"]
+    output.emit(found | {"reviews": calls}, _fields(found), *([review.table(served), advice] if served else []))
     return ExitCode.DONE
 
 

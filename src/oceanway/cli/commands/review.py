@@ -38,8 +38,8 @@ def review(
 ) -> ExitCode:
     """List the calls in review, or bill or waive them and release their holds. Repeat --usage for each unit.
 
-    Without RUN, it shows a preview and asks, and bills another model's answers only with --price-book. Exits with 7 if
-    it has to leave a selected call in review.
+    Without RUN, it shows a preview and asks. --bill then leaves out unanswered calls, and bills another model's
+    answers only with --price-book. Exits with 7 if it has to leave a selected call in review.
     """
     from oceanway.client import Client, RecordResult
     from oceanway.client.base import send
@@ -65,6 +65,7 @@ def review(
         if bill is None:
             output.emit({"reviews": calls}, table(calls, "detail"), f"Calls in review: {len(calls)}")
             return ExitCode.DONE
+        calls = [one for one in calls if cause or not bill or one["cause"] != "unanswered"]
         for one in calls:
             needs_book = bill and not price_book and one["cause"] == "other_model"
             one.update(charge=None, problem="needs --price-book with --cause other_model" if needs_book else None)

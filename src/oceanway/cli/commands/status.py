@@ -40,7 +40,7 @@ def status(
     no operator has acknowledged.
     """
     from oceanway.api.payments import unbooked  # noqa: PLC0415 - for this command alone
-    from oceanway.api.reviews import undecided  # noqa: PLC0415
+    from oceanway.api.reviews import most_unanswered, undecided  # noqa: PLC0415
 
     settings = load_settings(config)
     output = Output(as_json=as_json)
@@ -51,6 +51,7 @@ def status(
     with session(settings, Kind.AUDIT, Database.BILLING) as billing:
         kept, kept_count = unbooked(billing, None, 0, limit)
         calls, call_count = undecided(billing, 0, limit)
+        most = most_unanswered(billing)
     served = calls[0]["served"] if calls else 0
     document = {
         "destinations": [
@@ -66,6 +67,7 @@ def status(
         "reviews": [{name: one[name] for name in REVIEW_KEYS} for one in calls],
         "reviewCount": call_count,
         "unansweredCount": call_count - served,
+        "mostUnanswered": most,
     }
     listed = [Table(STUCK_COLUMNS, runs), f"{len(runs)} of {stuck.total} stuck runs, oldest first"] if runs else []
     if kept:
@@ -74,6 +76,9 @@ def status(
         table = Table(("call in review", *REVIEW_KEYS[1:]), [[one[name] for name in REVIEW_KEYS] for one in calls])
         listed += [table, f"{len(calls)} of {served} calls in review; see `oceanway review`"]
     free = f"Unanswered calls, which hold nothing: {call_count - served}; see `oceanway review --cause unanswered`"
+    if most:
+        tenant = "" if most["tenant"] == "default" else f" of tenant {most['tenant']}"
+        free += f"\nAccount {most['account']}{tenant} has the most: {most['count']}"
     output.emit(document, Table(COLUMNS, rows), *listed, *([free] if call_count > served else []))
     return ExitCode.CHECK_FAILED if listed or any(row[4] for row in rows) else ExitCode.DONE
 

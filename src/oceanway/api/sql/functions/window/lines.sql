@@ -1,5 +1,5 @@
 -- Purpose: returns the calls that a purge of the window deletes, as the JSON Lines of its archive file. Each is
---   followed by the credit that paid for it. Calls with a run of their own or an undecided review stay.
+--   followed by the credit that paid for it. Calls with a run of their own stay, and so do served ones in review.
 -- Locks: none.
 -- Errors: none.
 create or replace function api.window_lines(p_window bigint, out call_ids text[], out lines bytea)
@@ -16,5 +16,6 @@ as $$
     from api.call as c
     where c.window_id = p_window and c.run_due_at is null
       and not exists (select from api.run as a where a.run_id = c.call_id)
-      and not exists (select from api.review as v where v.call_id = c.call_id and v.run_id is null)
+      and not exists (
+        select from api.review as v where v.call_id = c.call_id and v.run_id is null and v.cause <> 'unanswered')
 $$;
