@@ -135,7 +135,7 @@ def test_without_a_comparable_proof_nothing_is_verified(database: TestDatabase, 
     assert summary(compare(kernel.connection, sensible)) == (*UNVERIFIED, "definition_not_comparable")
     broken = kit.accounts("2", semantic_check=breaks)
     assert summary(compare(kernel.connection, broken)) == (*UNVERIFIED, "guard_unavailable")
-    with pytest.raises(InvalidSetting, match="could not be run"):
+    with pytest.raises(InvalidSetting, match=r"could not be run: DivisionByZero at \S*test_completeness.py:\d+"):
         _ = prove(kernel.connection, broken)
     assert prove(kernel.connection, sensible).is_complete
     assert summary(compare(kernel.connection, sensible)) == ("verified", "verified_current", COMPLETE, "passed", None)

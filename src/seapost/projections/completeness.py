@@ -27,6 +27,9 @@ from seapost.projections.problems import problems_of
 from seapost.projections.semantic_check import CheckResult
 from seapost.store import completeness as store
 from seapost.telemetry import metrics
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.error_details import place_of
+from seapost.telemetry.logging import get_logger
 
 if TYPE_CHECKING:
     from psycopg import Connection
@@ -108,12 +111,10 @@ def prove(
         producers: the result of `Producers.consult` or `gather`. The proof names them, and requires their events.
 
     Raises:
-        InvalidSetting: the connection is inside a transaction.
+        InvalidSetting: the connection is inside a transaction, or the semantic check has raised.
     """
     with _snapshot(connection):
         semantic = _semantic(connection, projection)
-        if semantic is None:
-            raise InvalidSetting(f"The semantic check of {projection.target.name} could not be run.")
         manifest = store.prove(
             connection, target=projection.target, semantic=semantic, rehash=rehash, producers=producers
         )
@@ -132,7 +133,11 @@ def compare(connection: Connection[Any], projection: Projection, *, producers: S
     producer that is not covered makes a complete proof `stale`.
     """
     with _snapshot(connection):
-        semantic = _semantic(connection, projection)
+        try:
+            semantic = _semantic(connection, projection)
+        except InvalidSetting as error:
+            semantic, log = None, get_logger("seapost.projections")
+            log.exception(LogEvent.CHECK_FAILED, projection=projection.target.name, exc_info=error.__cause__)
         found = store.query(connection, target=projection.target, semantic=semantic)
     if found["projectionCompleteness"] == COMPLETE and not all(one["isCovered"] for one in producers):
         found |= {"snapshotCurrency": "stale", "projectionCompleteness": "unknown"}
@@ -164,15 +169,16 @@ def _snapshot(connection: Connection[Any]) -> Generator[None]:
         connection.isolation_level = before
 
 
-def _semantic(connection: Connection[Any], projection: Projection) -> dict[str, str] | None:
-    """Run the projection's semantic check and return its identity and result; None if it cannot run."""
+def _semantic(connection: Connection[Any], projection: Projection) -> dict[str, str]:
+    """Run the projection's semantic check and return its identity and result. Raises InvalidSetting."""
     check = projection.semantic_check
     name = "none" if check is None else f"{check.__module__}.{check.__qualname__}"
     try:
         with connection.transaction():
             checked = _NO_CHECK_RESULT if check is None else check(connection)
-    except Exception:  # noqa: BLE001 - a check may raise anything; its result is then unknown
-        return None
+    except Exception as error:
+        raised = f"{type(error).__name__} at {place_of(error) or name}"  # its message may quote a row
+        raise InvalidSetting(f"The semantic check of {projection.target.name} could not be run: {raised}.") from error
     return {
         "id": name,
         "version": SEMANTIC_VERSION,
