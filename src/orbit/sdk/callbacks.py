@@ -8,11 +8,19 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import logging
 import threading
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
 from concurrent.futures import Future
 from contextlib import AsyncContextDecorator, ContextDecorator
+from contextvars import Context, copy_context
 from typing import Final, cast
+
+from orbit.sdk.forks import IN_HANDLER
+from orbit.sdk.log_relay import LogRelay
+
+for _name in ("orbit.sdk.runner", "orbit.sdk.consumer"):
+    logging.getLogger(_name).addFilter(LogRelay())
 
 CANCEL_SECONDS: Final = 5.0
 """How long a cancelled callback may take to clean up before the consumer ends without it."""
@@ -32,6 +40,13 @@ def check_callback(name: str, callback: object) -> None:
             raise TypeError(f"{name} must not be a generator function: calling it does not run its body")
 
 
+def handler_context() -> Context:
+    """The context variables of one handler call, which the next does not see."""
+    context = copy_context()
+    context.run(IN_HANDLER.set, True)  # noqa: FBT003
+    return context
+
+
 def is_pending(name: str, result: object) -> bool:
     """Whether what a callback returned must be waited for. Raises TypeError for a generator."""
     if result is None:
@@ -45,6 +60,7 @@ def is_pending(name: str, result: object) -> bool:
 
 async def complete(name: str, result: object) -> object:
     """Wait for what a callback returned, and for what that returns in turn; gives the final value."""
+    IN_HANDLER.set(True)
     while is_pending(name, result):
         if isinstance(result, Future):
             result = asyncio.wrap_future(cast("Future[object]", result))

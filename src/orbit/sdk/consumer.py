@@ -11,13 +11,14 @@ import asyncio
 import contextlib
 import time
 from collections.abc import Awaitable, Callable, Coroutine
+from contextvars import Context, copy_context
 from typing import Any, Final
 
 from websockets.asyncio.client import ClientConnection as AsyncSocket
 from websockets.exceptions import ConnectionClosed as SocketClosed
 
 from orbit.sdk.addresses import CertificateAuthority
-from orbit.sdk.callbacks import CANCEL_SECONDS, complete, is_pending
+from orbit.sdk.callbacks import CANCEL_SECONDS, complete, handler_context, is_pending
 from orbit.sdk.consumer_base import OPEN_SECONDS, BaseConsumer
 from orbit.sdk.consuming import GRACE_SECONDS, ErrorReport
 from orbit.sdk.dialing import broken, closing, dial_async, ended_by, send_together
@@ -114,8 +115,8 @@ class AsyncEventConsumer(BaseConsumer):
         if self._has_run and asyncio.current_task() not in self._tasks:
             await self._ended.wait()
 
-    def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-        task = asyncio.create_task(coroutine)
+    def _spawn(self, coroutine: Coroutine[Any, Any, None], context: Context | None = None) -> asyncio.Task[None]:
+        task = asyncio.create_task(coroutine, context=context)
         self._tasks.add(task)
         task.add_done_callback(self._forget)
         return task
@@ -140,7 +141,7 @@ class AsyncEventConsumer(BaseConsumer):
         was_silent = False
         while not serving.done() and not self._core.finished_draining:
             while len(self._tasks) - len(self._reports) < self._capacity:  # also replaces a task that was cancelled
-                self._spawn(self._work())
+                self._spawn(self._work(), handler_context())
             self._core.log_slow_handlers()
             nudged = asyncio.create_task(self._nudge.wait())
             until = self._core.deadline
@@ -214,8 +215,12 @@ class AsyncEventConsumer(BaseConsumer):
                 self._nudge.set()
 
     async def _work(self) -> None:
-        """Run one handler after another."""
+        """Run one handler after another. If one has set a context variable, a new task takes over."""
+        untouched = copy_context()
         while not self._is_closed:
+            if any(untouched.get(variable) is not value for variable, value in copy_context().items()):
+                self._spawn(self._work(), untouched)
+                return
             event = await self._events.get()
             started = time.monotonic()
             try:

@@ -14,7 +14,7 @@ from websockets.exceptions import ConnectionClosed as SocketClosed
 from websockets.sync.client import ClientConnection as Socket
 
 from orbit.sdk.addresses import CertificateAuthority
-from orbit.sdk.callbacks import CallbackLoop
+from orbit.sdk.callbacks import CallbackLoop, handler_context
 from orbit.sdk.consumer_base import OPEN_SECONDS, BaseConsumer
 from orbit.sdk.consuming import GRACE_SECONDS, ErrorReport
 from orbit.sdk.dialing import broken, closing, dial, ended_by
@@ -193,7 +193,7 @@ class EventConsumer(BaseConsumer):
         self._inside.add(threading.get_ident())
         while (event := self._events.get()) is not None:
             try:
-                self._loop.complete("handler", self._start_handler(event))
+                handler_context().run(lambda: self._loop.complete("handler", self._start_handler(event)))
             except BaseException as error:  # noqa: BLE001 - the user's code
                 self._reports.add(threading.current_thread())
                 with self._lock:

@@ -8,6 +8,8 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Future
 
+from orbit.sdk.callbacks import handler_context
+
 
 class HandlerThreads:
     """A pool of daemon threads. `ThreadPoolExecutor` would let a hung handler keep the process from exiting."""
@@ -41,10 +43,11 @@ class HandlerThreads:
             if not future.set_running_or_notify_cancel():
                 continue
             try:
-                future.set_result(function())
+                future.set_result(handler_context().run(function))
             except StopIteration as error:  # an asyncio future cannot carry it and would never complete
                 failure = RuntimeError("the handler raised StopIteration")
                 failure.__cause__ = error
                 future.set_exception(failure)
             except BaseException as error:  # noqa: BLE001 - raised again in the caller
                 future.set_exception(error)
+            del job, function, future  # an idle thread must not keep the result, or the variables of a traceback
