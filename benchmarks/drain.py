@@ -13,11 +13,11 @@ from seapost.database.pool import open_pool
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
+from seapost.inbox.drivers import CONCURRENCY
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving
 from seapost.model.delivery import Claim
 from seapost.model.outcome import Acknowledged, Outcome
-from seapost.runtime.assembly import CONSUMER_POOL_SIZE
 from seapost.transport.inprocess import InProcessTransport
 from seapost.transport.protocol import Transport
 
@@ -61,7 +61,7 @@ def consumer(arrived: list[tuple[int, float]] | None = None) -> Inbox:
 async def inbox_transport(dsn: str, inbox: Inbox) -> AsyncGenerator[InProcessTransport]:
     """The inbox in this process, with a pool of its own."""
     async with AsyncExitStack() as stack:
-        pool = await stack.enter_async_context(open_pool(dsn, part="inbox", size_max=CONSUMER_POOL_SIZE))
+        pool = await stack.enter_async_context(open_pool(dsn, part="inbox", size_max=CONCURRENCY))
         receiving = await stack.enter_async_context(Receiving(inbox, pool))
         yield InProcessTransport(receiving.receive)
 

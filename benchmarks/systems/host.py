@@ -30,7 +30,7 @@ def main() -> None:
     logging.disable(logging.WARNING)
     _, module, name, *arguments = sys.argv
     system: System = getattr(importlib.import_module(module), name)(*arguments)
-    gc.set_threshold(50_000)  # as `seapost dispatch` does; every hosted system gets the same
+    gc.set_threshold(50_000)  # every hosted system gets the same
     uvloop.run(_serve(system, answers))
 
 

@@ -1,4 +1,4 @@
-"""A worker raises the garbage collector's threshold, so it also collects by the clock."""
+"""A worker keeps the garbage collector's thresholds, and also collects by the clock."""
 
 import gc
 import weakref
@@ -19,7 +19,10 @@ def test_a_reference_cycle_is_freed_long_before_the_threshold(monkeypatch):
     monkeypatch.setattr(event_loop, "COLLECT_SECONDS", 0.001)
     monkeypatch.setattr(event_loop, "PAUSE_PER_COLLECTION", 0)
 
+    thresholds = gc.get_threshold()
+
     async def main():
+        assert gc.get_threshold() == thresholds
         for _ in range(2):
             node = Node()
             gc.collect()

@@ -14,13 +14,12 @@ from time import thread_time
 from typing import Any, Final, TypeVar
 
 from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.relay import RELAY
 from seapost.telemetry.sink import SINK
 
 CLEANUP_SECONDS: Final = 5.0
-YOUNG_OBJECTS: Final = 50_000
-"""Threshold of the garbage collector. At Python's default it traverses each batch in flight several times."""
 COLLECT_SECONDS: Final = 30.0
-"""Light traffic takes hours to reach that threshold, and meanwhile reference cycles keep all that they refer to."""
+"""Python seldom collects its oldest generation, where the reference cycles of a long job end up."""
 PAUSE_PER_COLLECTION: Final = 1_000
 
 ResultT = TypeVar("ResultT")
@@ -48,8 +47,6 @@ def run_worker(main: Coroutine[Any, Any, ResultT], loop: Loop) -> ResultT:
             collector.cancel()
             timers.append(exit_after(CLEANUP_SECONDS, "a handler's task or thread did not end"))
 
-    thresholds = gc.get_threshold()
-    gc.set_threshold(max(YOUNG_OBJECTS, thresholds[0]))
     try:
         if loop is Loop.AUTO and _is_asyncio_untouched() and find_spec("uvloop") is not None:
             import uvloop  # noqa: PLC0415 - not available on every platform
@@ -57,7 +54,6 @@ def run_worker(main: Coroutine[Any, Any, ResultT], loop: Loop) -> ResultT:
             return uvloop.run(bounded())
         return asyncio.run(bounded())
     finally:
-        gc.set_threshold(*thresholds)
         for timer in timers:
             timer.cancel()
 
@@ -68,6 +64,7 @@ def exit_after(seconds: float, reason: str) -> Timer:
 
     def exit_now() -> None:
         get_logger("seapost.cli").error(LogEvent.EXIT_FORCED, reason=reason)
+        RELAY.flush(1.0)
         SINK.flush()
         os._exit(1)
 

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from contextvars import copy_context
 from functools import partial
-from threading import Thread
 from typing import Any, Final
 
 from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.relay import RELAY
 
 FAILURES: Final = frozenset(
     {
@@ -37,14 +37,17 @@ _KIND: Final = ("consumer", "event_type", "code")
 _NOT_IN_MESSAGE: Final = frozenset({"at", "level", "event", "logger", "error", "error_messages", *_KIND})
 
 
-def forward(level: int, line: Mapping[str, Any], error: BaseException | None, *, is_printed: bool = False) -> bool:
+def forward(
+    level: int, line: Mapping[str, Any], error: BaseException | None, on_lost: Callable[[], object], *, is_printed: bool
+) -> bool:
     """Log a record with its fields in the attribute `seapost`, and `error` attached. Never raises.
 
     Args:
+        on_lost: called, possibly later, if a handler raises or the handlers are too far behind.
         is_printed: Seapost prints the record itself, so the application's console handlers skip it.
 
     Returns:
-        False if the application has no handler for it, or a handler raised.
+        False if the application has no handler for it.
     """
     # Loggers are created on first use, since `dictConfig` disables those that exist by then.
     logger = logging.getLogger(line["logger"])
@@ -66,11 +69,21 @@ def forward(level: int, line: Mapping[str, Any], error: BaseException | None, *,
         if is_printed and is_console(getattr(handler, "stream", None)):
             handler.addFilter(_is_not_printed)
     extra = {"seapost": dict(line), "seapost_printed": is_printed}
-    log = partial(logger.log, level, template, _one_line(["", *rest]), exc_info=exc_info, extra=extra)
+    if not logger.isEnabledFor(level):
+        return bool(handlers)
+    try:  # here, where tracers find the span, and the time and thread are right
+        record = logger.makeRecord(
+            logger.name, level, __file__, 0, template, (_one_line(["", *rest]),), exc_info, "forward", extra
+        )
+    except Exception:  # noqa: BLE001 - the application's record factory
+        return False
+    on_lost = on_lost if handlers else lambda: None
     # Sentry sends the local variables of the stack that logs, which hold the event and the withheld exception.
-    # A library's record stays on its stack, where the lock of a handler may be held.
-    hides_stack = "sentry_sdk" in sys.modules and error is None and "library" not in line
-    return _succeeds(log, in_thread=hides_stack and logger.isEnabledFor(level)) and bool(handlers)
+    if _is_in_loop() or ("sentry_sdk" in sys.modules and error is None):
+        RELAY.submit(partial(_handle, logger, record, on_lost), on_lost)
+    else:
+        _handle(logger, record, on_lost)
+    return bool(handlers)
 
 
 def is_console(stream: object) -> bool:
@@ -82,21 +95,17 @@ def _is_not_printed(record: logging.LogRecord) -> bool:
     return not getattr(record, "seapost_printed", False)
 
 
-def _succeeds(log: Callable[[], None], *, in_thread: bool) -> bool:
-    done: list[None] = []
+def _handle(logger: logging.Logger, record: logging.LogRecord, on_lost: Callable[[], object]) -> None:
+    try:
+        logger.handle(record)
+    except (Exception, SystemExit):  # noqa: BLE001 - the application's handlers must not stop delivery
+        _ = on_lost()
 
-    def run() -> None:
-        with suppress(Exception, SystemExit):  # the application's handlers and exceptions must not stop delivery
-            done.append(log())
 
-    if in_thread:
-        with suppress(RuntimeError):  # no thread can start
-            thread = Thread(target=copy_context().run, args=(run,), name="seapost-log", daemon=True)
-            thread.start()
-            thread.join()
-    else:
-        run()
-    return bool(done)
+def _is_in_loop() -> bool:
+    with suppress(RuntimeError):
+        return asyncio.get_running_loop().is_running()
+    return False
 
 
 def _one_line(parts: list[str]) -> str:

@@ -29,6 +29,7 @@ from structlog.typing import FilteringBoundLogger, WrappedLogger
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.error_details import application_traceback, follows_setting, shows_details
 from seapost.telemetry.forwarding import FAILURES, forward, is_console
+from seapost.telemetry.relay import RELAY
 from seapost.telemetry.sink import SINK
 
 LEVELS: Final = {"debug": 10, "info": 20, "warning": 30, "error": 40}
@@ -126,6 +127,7 @@ def showing_tracebacks() -> Generator[None]:
         yield
     finally:
         _OUTPUT.tests.pop()
+        RELAY.flush()
         SINK.flush()
 
 
@@ -240,17 +242,21 @@ def _compose(_logger: WrappedLogger, method: str, record: MutableMapping[str, An
             line |= _advice(error.__cause__) | _advice(error)
     for name, value in list(record.items())[:FIELDS_MAX]:
         line.setdefault(name, WITHHELD if name.lower() in _SECRET_FIELDS else _safe(value, 0))
+    text = _as_text(line, error) if is_text else json.dumps(line, allow_nan=False).replace("\x7f", "\\u007f")
     if event in FAILURES or _OUTPUT.sink.to_python:
         # Other exceptions are never attached: their messages and local variables may hold a connection string.
         attached = error if event in FAILURES and shows_details() else None
         is_printed = not _OUTPUT.sink.to_python and is_console(_OUTPUT.sink.stream or sys.stderr)
-        if forward(LEVELS[line["level"]], line, attached, is_printed=is_printed) and _OUTPUT.sink.to_python:
+
+        def on_lost() -> None:
+            if _OUTPUT.sink.to_python:  # otherwise it is printed anyway
+                SINK.write(_OUTPUT.sink.stream or sys.stderr, text)
+
+        if forward(LEVELS[line["level"]], line, attached, on_lost, is_printed=is_printed) and _OUTPUT.sink.to_python:
             raise structlog.DropEvent
     if is_shown and _OUTPUT.sink.stream is not None:
         SINK.write(sys.stderr, _as_text(line, error))
-    if is_text:
-        return _as_text(line, error)
-    return json.dumps(line, ensure_ascii=True, allow_nan=False).replace("\x7f", "\\u007f")
+    return text
 
 
 def _advice(error: BaseException | None) -> dict[str, str]:

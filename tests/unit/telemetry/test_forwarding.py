@@ -6,13 +6,15 @@ import io
 import json
 import logging as standard
 import sys
+import threading
 from contextlib import nullcontext
+from contextvars import ContextVar
 from logging.handlers import BufferingHandler
 from pathlib import Path
 
 import pytest
 
-from seapost.telemetry import logging
+from seapost.telemetry import logging, relay
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.error_details import showing_details
 from tests.kit.commands import finished
@@ -107,6 +109,23 @@ def test_the_whole_log_can_go_to_python(stream, handler):
     assert record.getMessage() == "dispatcher.claim_failed error=OSError message=postgresql://u:(withheld)@db/x"
     assert "hunter2" not in repr(vars(record))
     assert _events(stream) == []
+
+
+@pytest.mark.req("DLV-25")
+async def test_a_slow_handler_does_not_hold_the_event_loop(stream, handler, monkeypatch):
+    """It gets the records in order and in their context. Those beyond the queue are printed instead."""
+    sending, sent, trace, seen = threading.Event(), threading.Event(), ContextVar("trace"), []
+    handler.addFilter(lambda _: sending.set() or seen.append((sent.wait(10), trace.get())))
+    monkeypatch.setattr(relay, "RECORDS_MAX", 2)
+    logging.use_python_logging()
+    for number in range(4):
+        trace.set(number)
+        _log.error(LogEvent.HANDLER_FAILED, event_id=number)
+        sending.wait(10)
+    sent.set()
+    relay.RELAY.flush()
+    assert seen == [(True, 0), (True, 1), (True, 2)]
+    assert json.loads(stream.getvalue())["event_id"] == 3
 
 
 @pytest.mark.parametrize("fault", ["no handler", "disabled", "raises"])

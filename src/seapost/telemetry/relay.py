@@ -1,0 +1,71 @@
+"""Calls the application's log handlers in a thread, in order, because one of them may send mail."""
+
+from __future__ import annotations
+
+import atexit
+import os
+from collections.abc import Callable
+from contextlib import suppress
+from contextvars import copy_context
+from functools import partial
+from queue import Empty, SimpleQueue
+from threading import Event, Lock, Thread
+from time import monotonic
+from typing import Final
+
+RECORDS_MAX: Final = 1_000
+WAIT_SECONDS_MAX: Final = 0.25
+WAIT_SHARE: Final = 0.01
+FLUSH_SECONDS_MAX: Final = 3.0
+
+
+class Relay:
+    """A bounded queue. Callers wait for a hundredth of their time at most, so quick handlers see a record at once."""
+
+    def __init__(self) -> None:
+        self.reset()
+
+    def reset(self) -> None:
+        """Start empty, as a forked child must."""
+        self._queue = SimpleQueue[tuple[Callable[[], object], Callable[[], object], Event]]()
+        self._started = Lock()
+        self._last: Event | None = None
+        self._credit_seconds, self._credit_at = WAIT_SECONDS_MAX, monotonic()
+
+    def submit(self, log: Callable[[], object], on_lost: Callable[[], object]) -> None:
+        """Call `log` with the caller's context variables, or else `on_lost`."""
+        if self._started.acquire(blocking=False):
+            try:
+                Thread(target=self._serve, name="seapost-log-handlers", daemon=True).start()
+            except RuntimeError:  # the next record tries again
+                self._started.release()
+        if self._queue.qsize() >= RECORDS_MAX:
+            _ = on_lost()
+            return
+        self._last = done = Event()
+        self._queue.put((partial(copy_context().run, log), on_lost, done))
+        now = monotonic()
+        credit = min(self._credit_seconds + WAIT_SHARE * (now - self._credit_at), WAIT_SECONDS_MAX)
+        _ = done.wait(credit)
+        self._credit_seconds, self._credit_at = credit - (monotonic() - now), now
+
+    def flush(self, seconds: float = FLUSH_SECONDS_MAX) -> None:
+        """Wait for the queued records, and give up those that are left after `seconds`."""
+        last, self._last = self._last, None
+        if last is not None and not last.wait(seconds):
+            with suppress(Empty):
+                while True:
+                    _ = self._queue.get_nowait()[1]()
+
+    def _serve(self) -> None:
+        while True:
+            log, _, done = self._queue.get()
+            log()
+            done.set()
+            del log  # an attached exception holds the variables of its job
+
+
+RELAY: Final = Relay()
+_ = atexit.register(RELAY.flush)
+if hasattr(os, "fork"):
+    os.register_at_fork(after_in_child=RELAY.reset)
