@@ -125,6 +125,7 @@ nav:
       - Python API: reference/python.md
       - reference/events.md
       - Django: reference/django.md
+      - reference/worker-process.md
       - CLI: reference/cli.md
       - Settings: reference/settings.md
       - SQL: reference/sql-functions.md

@@ -215,7 +215,11 @@ async def test_effects_share_a_few_connections_and_still_run_at_once(database, o
 @pytest.fixture
 def lender(database, monkeypatch):
     """One connection, and a function that tries a query in another thread."""
-    monkeypatch.setattr(lending, "WAIT_SECONDS", 0.05)
+
+    def give_up(_caller):
+        raise OperationalError("Other effects held all 1 connections")
+
+    monkeypatch.setattr(lending.Caller, "waiting", give_up)
     alias, made = add_database(database.dsn), lending.Lender(1)
 
     def elsewhere(statement="select 1"):

@@ -28,6 +28,7 @@ from seapost.database.statement_monitor import Scope, StatementMonitor, text_of
 from seapost.inbox.drivers import CLEAN_UPS, CONCURRENCY, Known, Transactions
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
+from seapost.inbox.permits import PERMITS
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
 from seapost.outbox import route_check
 from seapost.outbox.append import EventOptions, Key, Revision, batches_of, prepare
@@ -168,7 +169,8 @@ class DjangoTransaction:
 
     def note_unsent(self) -> None:
         """Django skips the callbacks after one that raises, so only one event of a transaction may register any."""
-        if self.link is not None and (len(self.handed.run_on_commit) != 1 or self.handed.needs_rollback):
+        has_state = self.handed.needs_rollback or cleaning.has_tenant(self.handed)
+        if self.link is not None and (len(self.handed.run_on_commit) != 1 or has_state):
             self.link.monitor.widen(Scope.TRANSACTION)
 
     def committed_at(self) -> datetime:
@@ -204,6 +206,7 @@ class DjangoTransactions(Transactions):
         self._using = using
         self._threads = threads
         self._lender = Lender(threads)
+        PERMITS[self] = self._lender.permits
         self.also_writes = frozenset(also_writes)
         CLEAN_UPS.add(cleaning.between_calls)  # as the Django app does, which is optional
 

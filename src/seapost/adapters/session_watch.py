@@ -10,12 +10,15 @@ from typing import Any, Final, cast
 from sqlalchemy import Connection
 from sqlalchemy import event as events
 from sqlalchemy.engine import AdaptedConnection, TwoPhaseTransaction
+from sqlalchemy.exc import DisconnectionError
 from sqlalchemy.orm import Session
 from sqlalchemy.pool import ConnectionPoolEntry, Pool
 
 from seapost.adapters import sqlalchemy_calls as calls
 from seapost.adapters import uncommitted
 from seapost.adapters._other_sessions import reporting_lost_writes
+from seapost.database.checkout import has_input
+from seapost.database.forks import IN_CHILD
 from seapost.database.statement_monitor import Scope, text_of
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link
@@ -141,3 +144,12 @@ def _commit_blocked(connection: Connection) -> Generator[None]:
         yield
     finally:
         events.remove(connection, "commit", refuse)
+
+
+def _replace_inherited(connection: Any, *_: object) -> None:  # noqa: ANN401 - the driver's
+    """In a job's child, the connections that were in a pool at the fork are cut."""
+    if hasattr(connection, "pgconn") and has_input(connection):
+        raise DisconnectionError
+
+
+IN_CHILD.append(lambda: events.listen(Pool, "checkout", _replace_inherited))

@@ -16,6 +16,7 @@ from contextlib import (
     asynccontextmanager,
     contextmanager,
     nullcontext,
+    suppress,
 )
 from dataclasses import dataclass
 from datetime import datetime
@@ -293,6 +294,17 @@ class SessionTransactions(Transactions):
     def needs_transaction_per_event(self) -> bool:
         """True with a `context`, which may cache a user or a tenant."""
         return self.context is not nullcontext
+
+    @override
+    @contextmanager
+    def outside(self) -> Generator[None]:
+        """Close the thread's scoped session after an effect, so that the next one does not commit its writes."""
+        try:
+            yield
+        finally:
+            if isinstance(self.sessions, scoped_session) and self.context is nullcontext:
+                with suppress(Exception):  # its scope needs a context, or its connection is lost
+                    self.sessions.remove()
 
     @override
     def wrap_effect(self, function: Callable[..., Any]) -> Callable[..., Any]:

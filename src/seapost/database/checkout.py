@@ -21,6 +21,7 @@ from psycopg.pq import TransactionStatus
 from psycopg_pool import AsyncConnectionPool, ConnectionPool
 
 from seapost.database.cancellation import abort_on_cancel, keeping_cancellation, to_completion
+from seapost.database.forks import note_server
 from seapost.database.parameters import FROZEN, is_read_only
 from seapost.database.sessions import AsyncSession, Session, SessionOptions, SessionState, connect, connect_async
 from seapost.database.slots import ConnectionLimitReached, Slots
@@ -87,6 +88,7 @@ class Connector:
     def _adopt(self, session: Session | AsyncSession) -> None:
         session.opened_at, session.slots = time.monotonic(), self.slots
         self.slots.add(session)
+        note_server(session.pgconn.socket)
 
     @contextmanager
     def _attempt(self) -> Generator[None]:

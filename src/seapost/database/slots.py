@@ -36,6 +36,11 @@ class ConnectionLimitReached(psycopg.OperationalError):
     """The server grants no more connections: `max_connections`, or a role's or database's `CONNECTION LIMIT`."""
 
 
+def is_limit_reached(error: BaseException) -> bool:
+    """Whether the error, or its cause, is the server's refusal of one more connection."""
+    return bool(_LIMIT.search(f"{error} {error.__cause__}"))
+
+
 class Slots:
     """The open connections of one pool. Thread-safe.
 

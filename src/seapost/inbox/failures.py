@@ -10,6 +10,7 @@ from typing import Final, cast
 import psycopg
 from psycopg_pool import PoolClosed, PoolTimeout, TooManyRequests
 
+from seapost.database.slots import is_limit_reached
 from seapost.database.sqlstates import DatabaseReadOnly, driver_error, sqlstate_of
 from seapost.model.causes import UNHANDLED
 from seapost.model.error_text import MESSAGE_LENGTH_MAX, bounded_message
@@ -105,7 +106,14 @@ def outcome_of(
         failure = Failure(Blame.EVENT, wants=Want.RETIREMENT if isinstance(error, Retire) else None)
     elif failure and not isinstance(error, Retry) and outcome.code in _OVERLOAD_CODES:
         failure = replace(failure, blame=Blame.CONSUMER)
+    elif failure == Failure(Blame.CONSUMER) and isinstance(outcome, Retryable) and _lacked_connection(error):
+        outcome = replace(outcome, counted=False)
     return replace(outcome, failure=failure, message=_message(error), traceback=trace)
+
+
+def _lacked_connection(error: BaseException) -> bool:
+    """The function has not started, so its attempt does not count."""
+    return isinstance(error, PoolTimeout | TimeoutError) or (isinstance(error, NotOpened) and is_limit_reached(error))
 
 
 def _message(error: BaseException) -> str | None:

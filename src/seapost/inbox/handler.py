@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Awaitable, Callable, Iterable
+import types
+from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable
 from contextvars import copy_context
 from copy import deepcopy
 from dataclasses import dataclass
@@ -11,6 +12,7 @@ from typing import Any, Final, Protocol, cast
 
 from seapost.contracts.envelope import open_envelope
 from seapost.contracts.events import Event
+from seapost.database.forks import IN_JOB
 from seapost.inbox.metadata import Received
 from seapost.inbox.signatures import check_event_position, signature_of
 from seapost.model.errors import InvalidSetting, Reject, Retry
@@ -133,6 +135,7 @@ class Handler:
         return result
 
     def _call(self, transaction: object, event: Event | list[Event], item: Applied) -> object:
+        _ = IN_JOB.set(True)
         if self.effect is not None:
             return self.function(event, item.received) if self.wants_received else self.function(event)
         if self.prepare is not None:
@@ -141,6 +144,21 @@ class Handler:
         if self.wants_received:
             return self.function(transaction, event, item.received)
         return self.function(transaction, event)
+
+
+@types.coroutine
+def in_own_context(call: Coroutine[Any, Any, object]) -> Generator[Any, Any, object]:
+    """Await it in this task, but with a copy of the context variables."""
+    context, resume, value = copy_context(), call.send, cast("Any", None)
+    while True:
+        try:
+            awaited = context.run(resume, value)
+        except StopIteration as stop:
+            return stop.value
+        try:
+            resume, value = call.send, (yield awaited)
+        except BaseException as error:  # noqa: BLE001 - passed on
+            resume, value = call.throw, error
 
 
 def _copied(prepared: object) -> object:

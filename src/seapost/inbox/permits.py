@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from threading import Condition
 from time import monotonic
 from typing import Final
+from weakref import WeakKeyDictionary
 
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -65,3 +66,7 @@ class Permits:
         with self._changed:
             self._holders.discard(caller)
             self._changed.notify()
+
+
+PERMITS: Final[WeakKeyDictionary[object, Permits]] = WeakKeyDictionary()
+"""By adapter, for those that lend connections to effects."""

@@ -30,6 +30,7 @@ from seapost.inbox.failures import (
     TransactionLost,
 )
 from seapost.inbox.guard import LOCK_TIMEOUT_MILLISECONDS, DatabaseTraits, Guard
+from seapost.inbox.handler import in_own_context
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import Link
 from seapost.inbox.scheduling.pacing import CHANGED_PARAMETER, SLOW_SECONDS
@@ -164,7 +165,8 @@ class HandlerTransaction:
         receipts: list[NewReceipt] = []
         for position in await self._begin(guard, short_locks=is_shared):
             try:
-                await self._handle(position)
+                handling = self._handle(position)
+                await (in_own_context(handling) if is_shared and self.items[position].handler.is_async else handling)
             except HandlerFailed as failure:
                 if self._monitor.scope is not _UNUSED or not isinstance(failure.__cause__, Exception):
                     raise

@@ -1,17 +1,13 @@
 """Opens and closes the pools, inboxes and transports of `dispatch` and `serve`.
 
-Connections per process (F79): `dispatch` uses up to `database.pool_size` (8 by default), and one for LISTEN. With
-`--app`, it also uses those of `serve`. `serve` uses
-`consumer.pool_size` (16 by default) for the registry, reads and async handlers, and as many again for sync handlers.
-Inboxes share these evenly, with at least two each, so a hung inbox cannot exhaust another's connections (F23).
-One more records which slow functions the process runs, and another follows two versions of a projection.
-At the limit, work waits for a free connection.
+Each inbox has its own connections, so a hung inbox cannot exhaust another's (F23). `budget` counts them.
 """
 
 from __future__ import annotations
 
 import asyncio
 import codecs
+import math
 import random
 import ssl
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
@@ -28,13 +24,14 @@ from seapost.database.pool import RoleTimeouts, open_pool, open_sync_pool
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.inbox.database_check import DatabaseCheck
-from seapost.inbox.drivers import CONCURRENCY
 from seapost.inbox.inbox import Inbox
+from seapost.inbox.permits import PERMITS
 from seapost.inbox.receive import Receiving, needs_sync_pool
 from seapost.inbox.versions import by_place
 from seapost.model.errors import AddressRefused, InvalidSetting, SchemaMissing
 from seapost.outbox.application import Application
 from seapost.projections.following import following
+from seapost.runtime.budget import Budget, has_async_handlers, inbox_pool_size
 from seapost.runtime.cli.output import write_stderr
 from seapost.runtime.databases import connected, dsn_of
 from seapost.runtime.endpoints import check_lookup_settings, endpoints_of, lookups_of
@@ -45,6 +42,7 @@ from seapost.runtime.streaming import publisher_opener
 from seapost.runtime.transports import Endpoint, factories_of, read_receipt
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
+from seapost.telemetry.relay import RELAY
 from seapost.transport.address import AddressPolicy
 from seapost.transport.http import HttpTransport
 from seapost.transport.inprocess import InProcessTransport
@@ -54,8 +52,6 @@ from seapost.transport.token import TokenSigner
 from seapost.transport.webhook import WebhookTransport
 from seapost.transport.webhook_message import parse_headers
 
-CONSUMER_POOL_SIZE: Final = CONCURRENCY
-INBOX_POOL_SIZE_MIN: Final = 2
 CONNECTED_INBOXES_MAX: Final = 4
 BACKOFF_BASE_SECONDS: Final = 0.1
 BACKOFF_MAX_SECONDS: Final = 5.0
@@ -101,18 +97,28 @@ async def wait_for_database(
 
 @asynccontextmanager
 async def opened_inboxes(
-    inboxes: Sequence[Inbox], database: DatabaseSettings, dsn: str
+    inboxes: Sequence[Inbox], database: DatabaseSettings, dsn: str, budget: Budget | None = None
 ) -> AsyncGenerator[list[Receiving]]:
     """Open the inboxes, each with its own connection pools. Many inboxes keep no connection while they are idle."""
-    size = database.pool_size or CONSUMER_POOL_SIZE
-    if len(inboxes) > 1:
-        size = max(INBOX_POOL_SIZE_MIN, size // len(inboxes))
+    size, share = inbox_pool_size(inboxes, database), budget and budget.share
     concurrency = size if database.pool_size else None  # only an explicit size limits an adapter
+    if share:
+        size, concurrency = min(size, share), min(concurrency or share, share)
+        for adapter, permits in PERMITS.items():
+            if any(one.transactions is adapter for one in inboxes):
+                permits.ceiling = min(permits.size, share)
     session = _Session(role_timeouts=database.timeouts, role=database.role, behind_pooler=database.behind_pooler)
     async with AsyncExitStack() as stack:
+        stack.push_async_callback(asyncio.to_thread, RELAY.flush)
         kept = int(len(inboxes) <= CONNECTED_INBOXES_MAX)
         shared = await stack.enter_async_context(
-            open_pool(dsn, part="inbox-checks", size_min=1 - kept, size_max=1, **session)
+            open_pool(
+                dsn,
+                part="inbox-checks",
+                size_min=1 if share else 1 - kept,
+                size_max=math.ceil((share or 1) / 2),
+                **session,
+            )
         )
         check = None if kept else DatabaseCheck(shared)
         receivings: list[Receiving] = []
@@ -120,19 +126,24 @@ async def opened_inboxes(
             handling = session.copy()
             if inbox.transactions is None and any(one.effect is None for one in inbox.handlers.values()):
                 handling["role_timeouts"] = database.handler_timeouts(inbox.handler_timeout_seconds)
-            pool = await stack.enter_async_context(
-                open_pool(dsn, part="inbox", size_min=kept, size_max=size, **handling)
-            )
+            pool = shared
+            if not share or has_async_handlers(inbox):
+                pool = await stack.enter_async_context(
+                    open_pool(dsn, part="inbox", size_min=kept, size_max=size, **handling)
+                )
             threads = None
             if needs_sync_pool(inbox):
                 threads = stack.enter_context(
                     open_sync_pool(dsn, part="inbox-threads", size_min=kept, size_max=size, **handling)
                 )
-            receiving = Receiving(inbox, pool, threads, concurrency=concurrency, check=check, owner_pool=shared)
+            most = None if inbox.transactions is None else concurrency
+            receiving = Receiving(inbox, pool, threads, concurrency=most, check=check, owner_pool=shared)
             receivings.append(receiving)
         stack.push_async_callback(_close_together, receivings)
         follower_pool = partial(open_sync_pool, dsn, part="follow", size_max=1, **session)
         await stack.enter_async_context(following(inboxes, follower_pool))
+        if budget is not None:
+            await budget.warn(receivings[0].check.pool)
         yield receivings
 
 

@@ -21,6 +21,7 @@ from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.failure import Blame, Failure
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
 from seapost.runtime.assembly import opened_inboxes, wait_for_database, warn_of_remote_limits
+from seapost.runtime.budget import Budget
 from seapost.runtime.draining import Drain
 from seapost.runtime.event_loop import Loop, run_worker
 from seapost.runtime.logs import follow_log_output
@@ -136,7 +137,9 @@ class Consumer:
             from seapost.runtime.maintenance import maintaining  # noqa: PLC0415 - loads archives and projections
 
             await stack.enter_async_context(maintaining(settings))
-        receivings = await stack.enter_async_context(opened_inboxes(self._inboxes, settings.consumer, dsn))
+        receivings = await stack.enter_async_context(
+            opened_inboxes(self._inboxes, settings.consumer, dsn, Budget(settings, self._inboxes))
+        )
         await stack.enter_async_context(route_watch(receivings[0].check.pool, Code(self._inboxes)))
         if settings.monitor.port is not None:
             await asyncio.gather(*(one.sampler.start() for one in receivings))

@@ -14,6 +14,7 @@ from seapost.database.pool import open_pool
 from seapost.dispatcher.destination import Destination, Observer
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import POOL_SIZE_MAX, DispatcherSettings, pool_size
+from seapost.inbox.drivers import CONCURRENCY
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving
 from seapost.outbox.application import Application
@@ -23,9 +24,11 @@ from seapost.runtime.assembly import (
     opened_inboxes,
     wait_for_database,
 )
+from seapost.runtime.budget import Budget
 from seapost.runtime.cli.exit_codes import ABANDONED, ExitCode
 from seapost.runtime.databases import direct_dsn_of
 from seapost.runtime.draining import has_abandoned
+from seapost.runtime.endpoints import lookups_of
 from seapost.runtime.monitor import monitoring, outbox_sampler
 from seapost.runtime.privileges import CONSUMER, DISPATCHER, PRODUCER
 from seapost.runtime.readiness import Readiness
@@ -40,6 +43,7 @@ from seapost.runtime.web_process import shared_monitoring
 from seapost.telemetry import logging, metrics
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.error_details import showing_details
+from seapost.telemetry.relay import RELAY
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,15 +165,18 @@ async def opened_dispatcher(
     work: Work, *, shares_port: bool = False
 ) -> AsyncGenerator[tuple[Dispatcher, Sequence[Receiving]]]:
     """Open the inboxes, transports, dispatcher and monitor that the settings describe."""
-    settings = work.settings
+    budget, settings = _budget(work)
     wait = partial(wait_for_database, wait_seconds=work.wait_seconds)
     dsn = await wait(settings.database, "database", roles=_outbox_roles(work))
     async with AsyncExitStack() as stack:
         stack.enter_context(showing_details(enabled=settings.log.error_details))
+        stack.push_async_callback(asyncio.to_thread, RELAY.flush)
         receivings: list[Receiving] = []
         if work.inboxes:
             consumer_dsn = await wait(settings.consumer, "consumer", roles=[CONSUMER])
-            receivings = await stack.enter_async_context(opened_inboxes(work.inboxes, settings.consumer, consumer_dsn))
+            receivings = await stack.enter_async_context(
+                opened_inboxes(work.inboxes, work.settings.consumer, consumer_dsn, budget)
+            )
         opening = opened_destinations(settings, work.destinations, receivings, work.applications)
         destinations = await stack.enter_async_context(opening)
         if (observer := work.on_outcome) is not None:
@@ -220,6 +227,21 @@ async def _work(work: Work, orders: StopSignals) -> tuple[dict[str, object], Exi
         "summary": summary,
     }
     return report, ExitCode.DONE if drained else ExitCode.NOT_DRAINED
+
+
+def _budget(work: Work) -> tuple[Budget, Settings]:
+    """The worker's connections, and its settings with the sizes that this leaves to the dispatcher and lookups."""
+    settings, entries = work.settings, work.destinations.values()
+    own = settings.database.pool_size or min(pool_size([one.worker for one in entries]) + 1, POOL_SIZE_MAX)
+    lookup = settings.consumer.pool_size or CONCURRENCY
+    lookups = [lookup for name in lookups_of(work.applications) if name in work.destinations]
+    single = 1 + len(settings.subscriptions) + 2 * sum(one.address.stream is not None for one in entries)
+    budget = Budget(settings, work.inboxes, [own, *lookups], single)
+    if budget.share is None:
+        return budget, settings
+    database = settings.database.model_copy(update={"pool_size": budget.cut(own)})
+    consumer = settings.consumer.model_copy(update={"pool_size": budget.cut(lookup)})
+    return budget, replace(settings, database=database, consumer=consumer)
 
 
 def _outbox_roles(work: Work) -> list[str]:

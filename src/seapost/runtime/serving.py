@@ -15,6 +15,7 @@ from seapost.database.urls import Dsn
 from seapost.inbox.inbox import Inbox
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.assembly import opened_inboxes, wait_for_database, warn_of_remote_limits
+from seapost.runtime.budget import Budget
 from seapost.runtime.draining import Drain
 from seapost.runtime.event_loop import Loop, run_worker
 from seapost.runtime.http import HttpServer, listen, url_of
@@ -100,7 +101,9 @@ class Receiver:
         dsn = await wait_for_database(settings.consumer, "consumer", wait_seconds=self._wait_seconds, roles=[CONSUMER])
         async with AsyncExitStack() as stack:
             stack.enter_context(showing_details(enabled=settings.log.error_details))
-            receivings = await stack.enter_async_context(opened_inboxes(self._inboxes, settings.consumer, dsn))
+            receivings = await stack.enter_async_context(
+                opened_inboxes(self._inboxes, settings.consumer, dsn, Budget(settings, self._inboxes))
+            )
             await stack.enter_async_context(route_watch(receivings[0].check.pool, Code(self._inboxes)))
             if settings.maintenance.delete_after_days is not None:
                 from seapost.runtime.maintenance import maintaining  # noqa: PLC0415 - loads archives and projections

@@ -14,6 +14,7 @@ from threading import Event
 from types import FrameType
 from typing import Final
 
+from seapost.database.forks import SIGNAL_OWNERS
 from seapost.runtime.event_loop import exit_after
 
 STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
@@ -62,9 +63,11 @@ def stop_signals() -> Generator[StopSignals]:
     for number in STOP_SIGNALS:
         loop.add_signal_handler(number, orders.order)
         signal.signal(number, watch_loop)
+    SIGNAL_OWNERS.add(orders)
     try:
         yield orders
     finally:
+        SIGNAL_OWNERS.discard(orders)
         for number in STOP_SIGNALS:
             _ = loop.remove_signal_handler(number)
 

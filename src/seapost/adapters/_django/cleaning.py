@@ -6,11 +6,16 @@ from __future__ import annotations
 
 import asyncio
 from threading import local
+from time import monotonic
 from typing import Any, Final
 
 from asgiref.sync import SyncToAsync
 from django.conf import settings
 from django.db import connections
+
+from seapost.database.forks import IN_CHILD
+
+SHARED_SECONDS: Final = 1.0
 
 _thread: Final = local()
 
@@ -21,16 +26,32 @@ def keep_connections() -> None:
 
 
 def between_calls(has_failed: bool, is_thread_ending: bool) -> None:  # noqa: FBT001 - a callback
-    """Empty the query log, and close the connections that are broken, too old or about to lose their thread."""
+    """Forget the tenant and query log, and close the connections that are broken, too old or lose their thread."""
     if is_thread_ending:
         connections.close_all()
     try:
         asyncio.get_running_loop()
     except RuntimeError:
         _clean(is_keeping=getattr(_thread, "is_keeping", False))
-    else:  # the async ORM queries in one shared thread, where another task may have a cursor open
-        if has_failed or settings.DEBUG:
-            SyncToAsync.single_thread_executor.submit(_clean, is_keeping=True)
+    # Even a plain function reaches this thread, through `asyncio.run`, and it may have caught the error.
+    if has_failed or settings.DEBUG or monotonic() >= getattr(_thread, "shared_due_at", 0):
+        _thread.shared_due_at = monotonic() + SHARED_SECONDS
+        SyncToAsync.single_thread_executor.submit(_clean_shared)
+
+
+def _clean_shared() -> None:
+    """The async ORM queries in one thread, where another job may have a cursor open on a working connection."""
+    for connection in connections.all(initialized_only=True):
+        connection.queries_log.clear()
+        if connection.connection is not None and connection.errors_occurred and not connection.in_atomic_block:
+            connection.errors_occurred = False
+            if not connection.is_usable():
+                connection.close()
+
+
+def has_tenant(connection: object) -> bool:
+    """Whether the wrapper remembers a schema, as that of django-tenants does."""
+    return hasattr(connection, "set_schema_to_public")
 
 
 def _clean(*, is_keeping: bool) -> None:
@@ -38,10 +59,25 @@ def _clean(*, is_keeping: bool) -> None:
         if connection.in_atomic_block:  # the thread of a rolled-back test
             continue
         connection.queries_log.clear()
+        if has_tenant(connection):
+            connection.set_schema_to_public()
         if is_keeping:
             close_if_broken(connection)
         else:
             connection.close_if_unusable_or_obsolete()
+
+
+def _after_fork() -> None:
+    """Let a job's child open connections of its own."""
+    for alias in connections if settings.configured else ():
+        connections.settings[alias]["OPTIONS"].pop("pool", None)  # pyright: ignore[reportIndexIssue]
+    for connection in connections.all(initialized_only=True) if settings.configured else ():
+        if connection.vendor == "postgresql":
+            connection.connection, connection.in_atomic_block = None, False
+            type(connection).close(connection)
+
+
+IN_CHILD.append(_after_fork)
 
 
 def close_if_broken(connection: Any) -> None:  # noqa: ANN401 - Django's connection wrapper

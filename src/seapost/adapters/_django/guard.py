@@ -15,6 +15,7 @@ from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from functools import partial
+from types import SimpleNamespace
 from typing import Any, Final
 
 from django.db import connections, transaction
@@ -22,6 +23,7 @@ from django.db.backends.signals import connection_created
 from psycopg.errors import ReadOnlySqlTransaction
 
 from seapost.adapters._django.routing import is_write, keywords_of
+from seapost.database.forks import IN_CHILD
 from seapost.database.statement_monitor import Scope
 from seapost.inbox.link import Link
 from seapost.model.errors import InvalidSetting
@@ -71,6 +73,15 @@ def guarding(connection: Any, link: Link, also_writes: frozenset[str]) -> Genera
     finally:
         handling.is_over = True  # a task that the handler started keeps its copy of the context
         _handling.reset(token)
+
+
+def _after_fork() -> None:
+    """In a handler's child, the same wrapper has another connection than the receipt."""
+    if handling := _handling.get():
+        handling.connection = SimpleNamespace(alias=handling.connection.alias)
+
+
+IN_CHILD.append(_after_fork)
 
 
 def refuse_write(connection: Any) -> None:  # noqa: ANN401 - Django's connection wrapper

@@ -8,37 +8,39 @@ while it has an open cursor or transaction, or has changed the session's state.
 
 from __future__ import annotations
 
+import os
+import time
 from collections import defaultdict, deque
 from collections.abc import Callable, Generator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
-from threading import Semaphore, get_ident
-from typing import Any, Final
+from threading import get_ident
+from typing import Any
 
-from django.db import OperationalError, connections
+from django.db import connections
 from psycopg.pq import TransactionStatus
 
+from seapost.database.slots import is_limit_reached
 from seapost.database.statement_monitor import StatementMonitor
-
-WAIT_SECONDS: Final = 60.0
+from seapost.inbox.permits import CALLER, LOOK_SECONDS, Caller, Permits
 
 
 class Lender:
-    """At most `size` threads hold connections at a time, so each database gets at most that many."""
+    """Only threads with a permit hold connections, so each database gets at most that many."""
 
     def __init__(self, size: int) -> None:
-        self.size = size
-        self.slots = Semaphore(size)
+        self.permits = Permits(size)
         self.free: defaultdict[str, deque[Any]] = defaultdict(deque)
 
     @contextmanager
     def lending(self) -> Generator[None]:
         """Let the PostgreSQL connections of this thread borrow during the block."""
         holders: set[_Borrower] = set()
+        caller = CALLER.get(None) or Caller()
         with ExitStack() as stack:
             for wrapper in connections.all():
                 if wrapper.vendor == "postgresql":
-                    stack.enter_context(_Borrower(self, wrapper, holders).installed())
+                    stack.enter_context(_Borrower(self, wrapper, holders, caller).installed())
             yield
 
     def close_free(self) -> None:
@@ -53,13 +55,13 @@ class _Borrower:
     """One of Django's connection wrappers during one call.
 
     Args:
-        holders: the thread's borrowers that have a connection. They share one slot, so they cannot deadlock.
+        holders: the thread's borrowers that have a connection. They share one permit, so they cannot deadlock.
     """
 
-    def __init__(self, lender: Lender, wrapper: Any, holders: set[_Borrower]) -> None:  # noqa: ANN401 - Django's
+    def __init__(self, lender: Lender, wrapper: Any, holders: set[_Borrower], caller: Caller) -> None:  # noqa: ANN401 - Django's
         self._lender = lender
         self._wrapper = wrapper
-        self._holders = holders
+        self._holders, self._caller, self._process = holders, caller, os.getpid()
         self._free = lender.free[wrapper.alias]
         self._thread = get_ident()
         self._cursors: set[object] = set()
@@ -79,7 +81,7 @@ class _Borrower:
             "close": self._close,
         }
         for name, hook in hooks.items():
-            setattr(self._wrapper, name, partial(hook, getattr(self._wrapper, name)))
+            setattr(self._wrapper, name, partial(self._intercept, hook, getattr(self._wrapper, name)))
         try:
             yield
         finally:
@@ -89,12 +91,15 @@ class _Borrower:
             if self in self._holders:
                 self._discard()
 
+    def _intercept(
+        self, hook: Callable[..., object], method: Callable[..., object], *args: Any, **kwargs: Any
+    ) -> object:
+        """A forked child borrows nothing."""
+        return hook(method, *args, **kwargs) if os.getpid() == self._process else method(*args, **kwargs)
+
     def _connect(self, connect: Callable[[], None]) -> None:
-        if not self._holders and not self._lender.slots.acquire(timeout=WAIT_SECONDS):
-            raise OperationalError(
-                f"Other effects held all {self._lender.size} connections for {WAIT_SECONDS:g} s. Close cursors and end "
-                "transactions before calling another service, or raise `threads` of DjangoTransactions."
-            )
+        if not self._holders:
+            self._lender.permits.acquire(self._caller)
         self._holders.add(self)
         self._is_connecting = True
         try:
@@ -109,11 +114,17 @@ class _Borrower:
         self._observing.enter_context(self._monitor.attached(self._wrapper.connection))
 
     def _reuse(self, open_new: Callable[..., object], *arguments: object) -> object:
-        """Django then prepares the connection, as it does one from its own pool."""
-        try:
-            return self._free.pop()
-        except IndexError:
-            return open_new(*arguments)
+        """Django then prepares the connection, as it does one from its own pool. At the server's limit, wait."""
+        while True:
+            with suppress(IndexError):
+                return self._free.pop()
+            try:
+                return open_new(*arguments)
+            except Exception as error:
+                if not is_limit_reached(error):
+                    raise
+            with self._caller.waiting():
+                time.sleep(LOOK_SECONDS)
 
     def _track(self, make: Callable[[object], Any], driver_cursor: object) -> object:
         cursor = make(driver_cursor)
@@ -174,4 +185,4 @@ class _Borrower:
         self._cursors.clear()
         self._holders.remove(self)
         if not self._holders:
-            self._lender.slots.release()
+            self._lender.permits.release(self._caller)

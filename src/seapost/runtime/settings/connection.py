@@ -48,6 +48,13 @@ class DatabaseSettings(BaseModel):
         description="In `consumer`, the connections for handlers (16 if unset). A process divides them among its "
         "inboxes, and gives each at least two. In `database`, the size of the dispatcher's pool (at most 8 if unset).",
     )
+    connections_max: int | None = Field(
+        default=None,
+        ge=1,
+        le=100_000,
+        description="The most connections that one worker opens in all, which it divides among its pools. Set it in "
+        "either section.",
+    )
     behind_pooler: bool = Field(
         default=False,
         description="Leave timeouts to the login role, which saves round trips through a pooler. Optional.",

@@ -1,0 +1,80 @@
+"""Separates a process that a job forks from its worker's signal handlers and database connections (F79)."""
+
+from __future__ import annotations
+
+import os
+import signal
+import socket
+from collections.abc import Callable
+from contextlib import suppress
+from contextvars import ContextVar
+from threading import get_ident
+from typing import Final
+
+IN_JOB: Final = ContextVar("seapost_in_job", default=False)
+"""In another program's process, such as a web server's, only the forks of a job are ours to change."""
+SIGNAL_OWNERS: Final[set[object]] = set()
+"""Not empty while Seapost handles the signals of this process."""
+IN_CHILD: Final[list[Callable[[], None]]] = []
+"""What each adapter does in such a child."""
+
+_DEFAULTS: Final = {signal.SIGTERM: signal.SIG_DFL, signal.SIGINT: signal.default_int_handler}
+_servers: Final[set[object]] = set()
+_masks: Final[dict[int, set[int]]] = {}  # by forking thread
+
+
+def note_server(descriptor: int) -> None:
+    """Remember the address that a database connection leads to."""
+    if peer := _peer(descriptor):
+        _servers.add(peer)
+
+
+def _peer(descriptor: int) -> object:
+    with suppress(OSError):
+        found = socket.socket(fileno=descriptor)
+        try:
+            return found.getpeername()
+        finally:
+            _ = found.detach()
+    return None
+
+
+def _block_signals() -> None:
+    """A pool may terminate its child before that has reset the handlers."""
+    if SIGNAL_OWNERS or IN_JOB.get():
+        _masks[get_ident()] = signal.pthread_sigmask(signal.SIG_BLOCK, _DEFAULTS)
+
+
+def _unblock_signals() -> None:
+    if (mask := _masks.pop(get_ident(), None)) is not None:
+        _ = signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+
+
+def _separate() -> None:
+    if get_ident() not in _masks:
+        return
+    _ = signal.set_wakeup_fd(-1)
+    for number, handler in _DEFAULTS.items():
+        _ = signal.signal(number, handler)
+    _unblock_signals()
+    SIGNAL_OWNERS.clear()
+    _ = IN_JOB.set(False)
+    _cut_connections()
+    for one in IN_CHILD:
+        one()
+
+
+def _cut_connections() -> None:
+    """The child must neither use or close a session, nor keep it and its locks alive after the worker's death."""
+    timeout = socket.getdefaulttimeout()
+    socket.setdefaulttimeout(None)  # else looking at a socket would make it non-blocking
+    dead, other_end = socket.socketpair()
+    with dead, other_end, suppress(OSError):
+        for descriptor in map(int, os.listdir("/dev/fd")):  # noqa: PTH208
+            if _peer(descriptor) in _servers:
+                _ = os.dup2(dead.fileno(), descriptor, inheritable=False)
+    socket.setdefaulttimeout(timeout)
+
+
+if hasattr(os, "fork"):
+    os.register_at_fork(before=_block_signals, after_in_parent=_unblock_signals, after_in_child=_separate)
