@@ -188,12 +188,15 @@ class EventConsumer(BaseConsumer):
             for request in requests:
                 socket.send(request)
 
+    def _handle(self, event: ReceivedEvent) -> None:
+        self._loop.complete("handler", self._start_handler(event))
+
     def _work(self) -> None:
         """Run one handler after another."""
         self._inside.add(threading.get_ident())
         while (event := self._events.get()) is not None:
             try:
-                handler_context().run(lambda: self._loop.complete("handler", self._start_handler(event)))
+                handler_context().run(self._handle, event)
             except BaseException as error:  # noqa: BLE001 - the user's code
                 self._reports.add(threading.current_thread())
                 with self._lock:

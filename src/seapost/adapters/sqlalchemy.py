@@ -304,7 +304,7 @@ class SessionTransactions(Transactions):
         finally:
             if isinstance(self.sessions, scoped_session) and self.context is nullcontext:
                 with suppress(Exception):  # its scope needs a context, or its connection is lost
-                    self.sessions.remove()
+                    self.sessions.remove()  # pyright: ignore[reportUnknownMemberType]
 
     @override
     def wrap_effect(self, function: Callable[..., Any]) -> Callable[..., Any]:

@@ -109,7 +109,7 @@ async def opened_inboxes(
                 permits.ceiling = min(permits.size, share)
     session = _Session(role_timeouts=database.timeouts, role=database.role, behind_pooler=database.behind_pooler)
     async with AsyncExitStack() as stack:
-        stack.push_async_callback(asyncio.to_thread, RELAY.flush)
+        stack.callback(RELAY.flush)
         kept = int(len(inboxes) <= CONNECTED_INBOXES_MAX)
         shared = await stack.enter_async_context(
             open_pool(

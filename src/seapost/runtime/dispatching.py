@@ -170,7 +170,7 @@ async def opened_dispatcher(
     dsn = await wait(settings.database, "database", roles=_outbox_roles(work))
     async with AsyncExitStack() as stack:
         stack.enter_context(showing_details(enabled=settings.log.error_details))
-        stack.push_async_callback(asyncio.to_thread, RELAY.flush)
+        stack.callback(RELAY.flush)
         receivings: list[Receiving] = []
         if work.inboxes:
             consumer_dsn = await wait(settings.consumer, "consumer", roles=[CONSUMER])
