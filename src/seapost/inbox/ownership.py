@@ -94,7 +94,7 @@ class Ownership:
     def mark_overdue(self, event: Pending, thread: int) -> None:
         """Report a function that has outlasted the default timeout."""
         self.overdue[event] = thread
-        get_logger("seapost.inbox").warning(
+        get_logger("seapost.inbox").error(
             LogEvent.FUNCTION_OVERDUE,
             consumer=self._key,
             event_id=event.item.event_id,

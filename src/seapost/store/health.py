@@ -113,10 +113,10 @@ async def note_overdue(connection: Connection, owner: str, claim: Claim, place: 
     _ = await call_async(connection, "select seapost.dispatcher_overdue_v1(%s, %s, %s, %s, %s)", arguments)
 
 
-async def overdue(connection: Connection, destination: str) -> tuple[UUID, str] | None:
-    """An event whose function is overdue, and the line that it has reached."""
-    query = "select event_id, place from seapost.overdue_attempts where destination = %s order by 1 limit 1"
-    return next(((row[0], row[1]) for row in await call_async(connection, query, (destination,))), None)
+async def overdue(connection: Connection, destination: str) -> tuple[UUID, str, str, int] | None:
+    """An event whose function is overdue, the line that it has reached, and its dispatcher's host and process ID."""
+    query = "select event_id, place, host, process_id from seapost.overdue_attempts where destination = %s order by 1"
+    return next(iter(await call_async(connection, query, (destination,))), None)
 
 
 async def workers(connection: Connection, destinations: list[str]) -> dict[str, list[WorkerRecord]]:

@@ -1,6 +1,7 @@
 """A thread that outlasts the default timeout frees its place and keeps its delivery."""
 
 import asyncio
+import os
 import threading
 from contextlib import AsyncExitStack, asynccontextmanager
 from types import SimpleNamespace
@@ -85,13 +86,14 @@ async def test_an_overdue_function_runs_once_and_holds_up_nothing(database, tmp_
         slow, place = site.append("slow"), f"test_overdue.py:{site.line}"
         found = await eventually_async(diagnosis)
         assert (found.event_id, place in found.message, "restart" in found.advice) == (slow, True, True)
+        assert f"process {os.getpid()} on " in found.message
         await site.reaches(site.append("quick"), "acknowledged")
         assert not any(one.overdue for one in site.worker._running[0].progress())
         site.release.set()
         await site.reaches(slow, "acknowledged")
         assert not await diagnosis()
     assert site.starts == ["slow", "quick"]
-    assert [place in one for one in caplog.messages if "function_overdue" in one] == [True]
+    assert [one.levelname for one in caplog.records if place in one.getMessage()] == ["ERROR"]
 
 
 async def test_an_overdue_function_can_still_fail(database, tmp_path, caplog):

@@ -309,6 +309,7 @@ class Scheduler:
             self._settle(running, None)
             running.events = [running.events[transaction.unshared_position or 0]]  # the one that has the callback
             transaction.durations, transaction.unshared_position = {}, 0
+            transaction.unshared_reason = "its commit or a commit callback is slow"
 
     def _abort(self, running: Running) -> None:
         if not running.transaction.is_aborted:

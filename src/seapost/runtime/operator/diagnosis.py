@@ -71,7 +71,7 @@ class Evidence:
     subscriptions: Sequence[SubscriptionStatus] = ()
     endpoints: Endpoints | None = None
     lost: Lost | None = None
-    overdue: tuple[UUID, str] | None = None
+    overdue: tuple[UUID, str, str, int] | None = None
 
     @property
     def long_running(self) -> list[Running]:
@@ -149,8 +149,8 @@ def _failures(seen: Evidence) -> Diagnosis | None:
         severity = "error" if key.state == "quarantined" else "warning"
         return _diagnosis("blocked_key", severity, text, next(known, Failure(key.event_id, key.error_code, None)))
     if seen.overdue is not None and not (seen.failure and seen.is_stalled):
-        event_id, place = seen.overdue
-        text = f"A function is overdue: after more than ten minutes it is still running, at {place}."
+        event_id, place, host, process = seen.overdue
+        text = f"A function is overdue, still at {place} after ten minutes; process {process} on {host} holds it."
         return Diagnosis("overdue", "warning", text, event_id, advice=OVERDUE_ADVICE)
     if seen.failure is None:
         return None
