@@ -116,7 +116,7 @@ class LentInbox:
                 item.prepare(await self._outside(item.handler.prepare, item))
             async with self._lent.savepoint():
                 return await self._handle(item)
-        except Exception as error:  # noqa: BLE001 - application code may raise anything
+        except (Exception, SystemExit) as error:  # noqa: BLE001 - application code may raise anything
             return self._answers.failed(delivery, error)
 
     async def _outside(self, handler: Handler, item: Accepted) -> object:
