@@ -38,6 +38,10 @@ def refuse(name):
     raise getattr(seapost, name)("no such address")
 
 @task(queue_name="Once")
+def leave():
+    raise SystemExit
+
+@task(queue_name="Once")
 def fail_at_commit():
     with connection.cursor() as cursor:
         cursor.execute("create table twice (n int unique initially deferred); insert into twice values (1), (1)")
@@ -99,6 +103,7 @@ class RolledBack(TestCase):
             (flaky.using(queue_name="Once").enqueue(9), [smtplib.SMTPException] * 2),
             (refuse.enqueue("Reject"), [seapost.Reject]),
             (refuse.enqueue("Retire"), [seapost.Retire]),
+            (leave.enqueue(), [SystemExit] * 2),
         ]:
             self.assertEqual(after_run(result).status, "FAILED")
             self.assertEqual([one.exception_class for one in result.errors], classes)

@@ -62,6 +62,8 @@ def test_the_counter_is_exact_although_one_of_two_workers_is_killed(site):
         eventually(lambda: len([*site.folder.glob("hangs-*")]) == 4, what="four running tasks", deadline_seconds=60)
         with site.worker() as survivor:
             survivor.logged("dispatcher.started")
+            running = r"\ds +tasks-default +jobs.tasks.mail "
+            eventually(lambda: re.search(running, site.manage("seapost", "status")), what="the longest running task")
             doomed.signal(signal.SIGKILL)
             doomed.finish()
             connection.execute(AFTER_THE_LEASES)

@@ -16,4 +16,4 @@ async def task_counts(operator: Operator, report: Status) -> list[dict[str, obje
     async with operator.readers.connection() as connection:
         found = [one for one in await counts(connection, queues) if one.task]
     fields = ("task", "destination", "state", "count")
-    return [{name: getattr(one, name) for name in fields} | {"isCapped": one.is_capped} for one in found]
+    return [{**{name: getattr(one, name) for name in fields}, "isCapped": one.is_capped} for one in found]

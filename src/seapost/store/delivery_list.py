@@ -8,12 +8,17 @@ from typing import Any, Final
 from uuid import UUID
 
 from psycopg import AsyncConnection
+from psycopg.errors import QueryCanceled
 
 from seapost.model.deliveries import STATES, WAITING, DeliveryFilter, DeliveryGroup, DeliverySummary, MessageGroup
 from seapost.model.task_names import TaskCount, task_name
 from seapost.store.calls import call_async
 
 Connection = AsyncConnection[Any]
+
+COUNT_SCAN: Final = 100_000
+QUICK_SCAN: Final = 1_000
+_COUNTED_TOGETHER: Final[Sequence[Sequence[Any]]] = (("quarantined", "running"), ("retrying",), WAITING)
 
 _PAGE: Final = """
 select l.event_id, l.state, e.event_type, e.aggregate_kind || '/' || e.aggregate_id,
@@ -43,7 +48,7 @@ where count > 0 or total = 0
 order by count = 0, place, count desc, destination, cause, error_code"""
 _COUNTS: Final = """
 select l.state, e.event_type, e.aggregate_kind, count(*)
-from seapost.delivery_list_v2(%s, %s::text[], null, null, null, null, null, false, %s, 100000, 1000000) as l
+from seapost.delivery_list_v2(%s, %s::text[], null, null, null, null, null, false, %s, %s::int, 1000000) as l
 left join lateral (
     select event_type, aggregate_kind from seapost.outbox_event_summaries as e
     where e.event_id = l.event_id limit 1) as e on true
@@ -77,11 +82,16 @@ async def groups(
 
 async def counts(connection: Connection, destinations: Sequence[str]) -> list[TaskCount]:
     """Count by state and task, trouble first. Failures are sought apart, so that a backlog does not hide them."""
-    found: list[TaskCount] = []
-    for name, states in product(destinations, (["quarantined", "running"], ["retrying"], list(WAITING))):
-        rows = await call_async(connection, _COUNTS, (name, states, UUID(int=0)))
+    found, scan = list[TaskCount](), COUNT_SCAN
+    for name, states in product(destinations, _COUNTED_TOGETHER):
+        arguments = name, list(states), UUID(int=0)
+        try:
+            rows = await call_async(connection, _COUNTS, (*arguments, scan))
+        except QueryCanceled:  # an overloaded server still gives lower bounds
+            rows = await call_async(connection, _COUNTS, (*arguments, scan := QUICK_SCAN))
         is_capped = any(state is None for state, *_ in rows)
         found += [TaskCount(name, one[0], task_name(one[1], one[2]), one[3], is_capped) for one in rows if one[0]]
+        found += [TaskCount(name, states[0], None, 0, is_capped)] * is_capped
     return sorted(found, key=lambda one: (STATES.index(one.state), one.destination, -one.count))
 
 

@@ -68,7 +68,7 @@ def _session_on(connection: Connection, sessions: Any) -> Any:  # noqa: ANN401 -
 def _outside(connection: Connection, adapter: object) -> AbstractContextManager[object]:
     if not (isinstance(adapter, SessionTransactions) and isinstance(adapter.sessions, scoped_session)):
         return nullcontext()
-    sessions = partial(_session_on, connection, adapter.sessions)
+    sessions = partial(_session_on, connection, cast("Any", adapter).sessions)
     return patch.object(adapter, "context", partial(_bound, copy(adapter), sessions))
 
 

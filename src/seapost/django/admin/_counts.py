@@ -25,7 +25,7 @@ async def count_table(operator: runtime.Operator) -> list[tuple[str, str, list[t
     async with operator.readers.connection() as connection:
         counts = await delivery_list.counts(connection, sorted(await health.routed(connection)))
     rows = {("", ""): counts}
-    for one in counts:
+    for one in (one for one in counts if one.count):
         rows.setdefault((one.task or "", one.destination), []).append(one)
     return [(*key, [(_total(own, state), query_of(state, *key)) for state in FILTERS]) for key, own in rows.items()]
 
