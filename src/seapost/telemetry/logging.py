@@ -21,16 +21,16 @@ from datetime import UTC, datetime
 from functools import partial
 from itertools import islice
 from types import TracebackType
-from typing import Any, Final, NamedTuple, TextIO, cast
-
-import structlog
-from structlog.typing import FilteringBoundLogger, WrappedLogger
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TextIO, cast
 
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.error_details import application_traceback, follows_setting, shows_details
 from seapost.telemetry.forwarding import FAILURES, forward, is_console
 from seapost.telemetry.relay import RELAY
 from seapost.telemetry.sink import SINK
+
+if TYPE_CHECKING:
+    from structlog.typing import FilteringBoundLogger, WrappedLogger
 
 LEVELS: Final = {"debug": 10, "info": 20, "warning": 30, "error": 40}
 TEXT_LENGTH_MAX: Final = 2_000
@@ -137,6 +137,8 @@ def get_logger(name: str, *, database_messages: bool = True) -> FilteringBoundLo
     Args:
         database_messages: False withholds PostgreSQL's error messages, which quote rows, even at level `debug`.
     """
+    import structlog  # noqa: PLC0415 - it loads rich, and a process that only appends has no logger
+
     logger: FilteringBoundLogger = structlog.wrap_logger(
         _OUTPUT,
         processors=[_drop_below_level, partial(_compose, database_messages=database_messages)],
@@ -213,11 +215,17 @@ def _frames(trace: TracebackType | None) -> list[str]:
     return places[-FRAMES_MAX:]
 
 
+def _dropped() -> BaseException:
+    import structlog  # noqa: PLC0415 - as in get_logger
+
+    return structlog.DropEvent()
+
+
 def _drop_below_level(
     _logger: WrappedLogger, method: str, record: MutableMapping[str, Any]
 ) -> MutableMapping[str, Any]:
     if LEVELS.get(method, LEVELS["error"]) < _OUTPUT.sink.level:
-        raise structlog.DropEvent
+        raise _dropped()
     return record
 
 
@@ -253,7 +261,7 @@ def _compose(_logger: WrappedLogger, method: str, record: MutableMapping[str, An
                 SINK.write(_OUTPUT.sink.stream or sys.stderr, text)
 
         if forward(LEVELS[line["level"]], line, attached, on_lost, is_printed=is_printed) and _OUTPUT.sink.to_python:
-            raise structlog.DropEvent
+            raise _dropped()
     if is_shown and _OUTPUT.sink.stream is not None:
         SINK.write(sys.stderr, _as_text(line, error))
     return text

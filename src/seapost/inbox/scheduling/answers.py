@@ -106,8 +106,9 @@ class Answers:
             case _:
                 _log.error(LogEvent.TRANSACTION_FAILED, **fields)
         outcome = outcome_of(cause, reference, failure=failure)
-        is_task = delivery.event_type.startswith(TYPE_PREFIX) and not isinstance(outcome, Acknowledged)
-        return replace(outcome, traceback=with_class(outcome.traceback, cause)) if is_task else outcome
+        if isinstance(outcome, Acknowledged) or not delivery.event_type.startswith(TYPE_PREFIX):
+            return outcome
+        return replace(outcome, traceback=with_class(outcome.traceback, cause))
 
     def split(self, delivery: IncomingDelivery | None, error: BaseException, events: int) -> None:
         """Log why a shared transaction was rolled back; the error may not recur when its events run again."""
