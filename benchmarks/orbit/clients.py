@@ -32,7 +32,8 @@ TRANSACTIONS: Final = "select xact_commit + xact_rollback from pg_stat_database 
 
 
 @asynccontextmanager
-async def _serving(dsn: str, port: int) -> AsyncGenerator[int]:
+async def serving(dsn: str, port: int) -> AsyncGenerator[int]:
+    """Run `orbit serve`, and yield its process ID."""
     program = ("-c", "from orbit.cli.main import main; main()", "serve", f"--port={port}")
     quiet = asyncio.subprocess.DEVNULL
     process = await asyncio.create_subprocess_exec(
@@ -45,7 +46,8 @@ async def _serving(dsn: str, port: int) -> AsyncGenerator[int]:
         await process.wait()
 
 
-async def _seconds_until(condition: Callable[[], bool]) -> float:
+async def seconds_until(condition: Callable[[], bool]) -> float:
+    """Wait for a condition, and return how long that took."""
     began = time.monotonic()
     async with asyncio.timeout(300):
         while not condition():  # noqa: ASYNC110 - consumers signal no change of state
@@ -76,23 +78,23 @@ async def measure(dsn: str, count: int) -> None:
     async def handle(event: ReceivedEvent) -> None:
         received.add(event.subscription_id)
 
-    async with _serving(dsn, port) as server:
+    async with serving(dsn, port) as server:
         for first, tenant in tenants.items():
             async with AsyncManagementClient(url, tenant.token, max_retries=20) as client:
                 for number in range(first, min(first + PER_NAMESPACE, count)):
                     made = await client.create_subscription(name=f"s{number}", queue=tenant.queue_names[0])
                     consumers.append(AsyncEventConsumer(url, tenant.token, made.subscription_id, handle))
         running = asyncio.gather(*(one.run() for one in consumers))
-        seconds = await _seconds_until(lambda: all(one.stats.connected for one in consumers))
+        seconds = await seconds_until(lambda: all(one.stats.connected for one in consumers))
         print(f"{count} consumers connected at once in {seconds:.1f} s")
         print(f"  idle: {await _idle_cost(dsn, server)}; {peak_mib(server):.0f} MiB", flush=True)
-    await _seconds_until(lambda: not any(one.stats.connected for one in consumers))
-    async with _serving(dsn, port) as server:
-        seconds = await _seconds_until(lambda: all(one.stats.connected for one in consumers))
+    await seconds_until(lambda: not any(one.stats.connected for one in consumers))
+    async with serving(dsn, port) as server:
+        seconds = await seconds_until(lambda: all(one.stats.connected for one in consumers))
         print(f"  restart: all back in {seconds:.1f} s, for {tree_cpu_seconds(server):.1f} s of Orbit's CPU")
         for tenant in tenants.values():
             await asyncio.to_thread(produce_results, dsn, tenant, 1, "1")
-        await _seconds_until(lambda: len(received) == count)
+        await seconds_until(lambda: len(received) == count)
         print("  each then received a result", flush=True)
         await asyncio.gather(running, *(one.stop() for one in consumers))
 

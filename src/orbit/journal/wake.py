@@ -8,16 +8,17 @@ event loop: call `wake_queue` and `wake_subscription` from that loop, after the 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Generator
+from collections.abc import Generator, Iterable
 from contextlib import contextmanager
 
 
 class Listener:
     """The listener of one pull. A wake-up that arrives outside `wait` is kept for the next call."""
 
-    __slots__ = ("_waiter", "_woken")
+    __slots__ = ("_waiter", "_woken", "application_id")
 
-    def __init__(self) -> None:
+    def __init__(self, application_id: str | None = None) -> None:
+        self.application_id = application_id
         self._woken = False
         self._waiter: asyncio.Future[None] | None = None
 
@@ -58,10 +59,12 @@ class WakeHub:
         """How many listeners are open."""
         return sum(len(listeners) for listeners in self._of_subscription.values())
 
-    def wake_queue(self, queue_id: str | None) -> None:
-        """Wake the queue's listeners after a result is committed; None (no result) does nothing."""
+    def wake_queue(self, queue_id: str | None, application_ids: Iterable[str | None] = ()) -> None:
+        """Wake the queue's listeners that receive results of these applications; None (no result) does nothing."""
+        wanted = {None, *application_ids}
         for listener in self._of_queue.get(queue_id or "", ()):
-            listener.wake()
+            if listener.application_id in wanted:
+                listener.wake()
 
     def wake_subscription(self, subscription_id: str | None) -> None:
         """Wake the subscription's listeners after a resume or a retry; None does nothing."""
@@ -69,9 +72,9 @@ class WakeHub:
             listener.wake()
 
     @contextmanager
-    def listen(self, queue_id: str, subscription_id: str) -> Generator[Listener]:
-        """Listen for the queue's results and the subscription's changes until the block ends."""
-        listener = Listener()
+    def listen(self, queue_id: str, subscription_id: str, application_id: str | None = None) -> Generator[Listener]:
+        """Listen for the queue's results, of one application or all, and the subscription's changes."""
+        listener = Listener(application_id)
         places = ((self._of_queue, queue_id), (self._of_subscription, subscription_id))
         for listeners, key in places:
             listeners.setdefault(key, set()).add(listener)

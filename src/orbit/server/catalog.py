@@ -18,6 +18,7 @@ class LogEvent(StrEnum):
     READY = "orbit.ready"
     ATTEMPTS_RECOVERED = "orbit.attempts_recovered"
     RECOVER_FAILED = "orbit.recover_failed"
+    CURSORS_FAILED = "orbit.cursors_failed"
     SESSION_FAILED = "orbit.session_failed"
     RETENTION_APPLIED = "orbit.retention_applied"
     RETENTION_FAILED = "orbit.retention_failed"

@@ -15,6 +15,7 @@ from typing import Final
 
 from orbit.model.limits import RECOVERY_DELAY_SECONDS, SHUTDOWN_SECONDS
 from orbit.server.catalog import LogEvent
+from orbit.server.cursors import move_idle_cursors
 from orbit.server.http.app import create_app
 from orbit.server.http.protocol import ProblemProtocol
 from orbit.server.recovery import Recovery
@@ -136,7 +137,7 @@ class OrbitServer:
 
     async def _serve(self, server: HttpServer, listening: socket.socket, services: Services) -> None:
         settings = self._settings
-        loops: list[asyncio.Task[None]] = []
+        loops = [asyncio.create_task(move_idle_cursors(services))]
         if settings.recovers:
             loops.append(asyncio.create_task(Recovery(services.tasks.recover).run()))
             loops.append(asyncio.create_task(warn_of_shared_results(services)))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 
@@ -26,7 +27,9 @@ class Settled:
 
     Attributes:
         wake_queue_id: queue that has a new result; None when there is none (WSS-17).
+        application_ids: the application of each task that the transaction settled.
     """
 
     answer: Answer
     wake_queue_id: str | None
+    application_ids: Sequence[str | None] = ()

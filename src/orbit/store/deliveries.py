@@ -138,7 +138,6 @@ class WaitingPull(NamedTuple):
     lease_floor: datetime
     ready_floor: int
     pending_count: int | None
-    follows_head: bool
 
 
 async def claim(
@@ -199,7 +198,7 @@ async def waiting(connection: AsyncConnection[Any], subscription_id: str, bounds
 
 async def due(connection: AsyncConnection[Any], pulls: Sequence[WaitingPull]) -> list[WaitingPull]:
     """The pulls that should claim; takes no lock (WSS-08)."""
-    query = "select orbit.delivery_probe_v1(%b::text[], %b::timestamptz[], %b::bigint[], %s::integer[], %b)"
+    query = "select orbit.delivery_probe_v1(%b::text[], %b::timestamptz[], %b::bigint[], %s::integer[], null)"
     return [pulls[i - 1] for (i,) in await call(connection, query, [list(one) for one in zip(*pulls, strict=True)])]
 
 

@@ -81,6 +81,12 @@ async def namespaces_due(database: Database) -> list[str]:
     return [name for (name,) in await database.call("select orbit.retention_namespaces_v1()")]
 
 
+async def follow_head(database: Database, after: str) -> str | None:
+    """Move the idle cursors of the next namespace after this ID. Returns its ID, or None after the last."""
+    ((namespace_id,),) = await database.call("select orbit.subscription_follow_v1(%s)", after)
+    return namespace_id
+
+
 async def advance_by_age(database: Database, namespace: str) -> int:
     """Move the watermark one batch under the policy, and return the distance."""
     ((distance,),) = await database.call("select orbit.retention_advance_v1(%s)", namespace)

@@ -91,6 +91,7 @@ class Greeting:
     types: list[str]
     max_pending: int
     server_time: datetime
+    only_application_id: str | None
 
 
 async def create(connection: AsyncConnection[Any], token_sha256: bytes, order: Creation) -> Managed:
@@ -191,8 +192,8 @@ async def hello(connection: AsyncConnection[Any], token_sha256: bytes, subscript
     """Check that the credential may consume a subscription, and read the data for `hello_ok` (TX-16)."""
     (row,) = await call(
         connection,
-        "select subscription_id, namespace_id, status, revision, queue_id, types, max_pending, server_time"
-        " from orbit.subscription_hello_v1(%s, %s)",
+        "select subscription_id, namespace_id, status, revision, queue_id, types, max_pending, server_time,"
+        " only_application_id from orbit.subscription_hello_v2(%s, %s)",
         (token_sha256, subscription_id),
     )
     return Greeting(*row)

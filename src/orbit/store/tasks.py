@@ -135,6 +135,7 @@ class Recovery:
     event_type: str | None
     sequence: int | None
     wake_queue_id: str | None
+    application_ids: Sequence[str | None]
 
 
 async def submit(connection: AsyncConnection[Any], token_sha256: bytes, order: Submission) -> Answer:
@@ -167,9 +168,10 @@ async def cancel(connection: AsyncConnection[Any], token_sha256: bytes, order: C
     """Cancel a task (TX-04)."""
     rows = await call(
         connection,
-        "select response_status, response_json, replayed, wake_queue_id"
+        "select response_status, response_json, replayed, wake_queue_id, orbit.task_applications_v1(array[%s], null)"
         " from orbit.task_cancel_v1(%s, %s, %s, %s, %s, %s)",
         (
+            order.task_id,
             token_sha256,
             order.task_id,
             order.expected_revision,
@@ -185,9 +187,10 @@ async def resolve(connection: AsyncConnection[Any], token_sha256: bytes, order: 
     """Give a task its authoritative result (TX-05)."""
     rows = await call(
         connection,
-        "select response_status, response_json, replayed, wake_queue_id"
+        "select response_status, response_json, replayed, wake_queue_id, orbit.task_applications_v1(array[%s], null)"
         " from orbit.task_resolve_v1(%s, %s, %s, %s, %s, %s, %s, %s, %s)",
         (
+            order.task_id,
             token_sha256,
             order.task_id,
             order.expected_revision,
@@ -215,10 +218,12 @@ async def rerun(connection: AsyncConnection[Any], token_sha256: bytes, order: Re
 
 async def confirm(connection: AsyncConnection[Any], token_sha256: bytes, order: Confirmation) -> Settled:
     """Confirm the result of an attempt (TX-03)."""
-    ((body, replayed, wake),) = await call(
+    ((body, replayed, *wake),) = await call(
         connection,
-        "select response_json, replayed, wake_queue_id from orbit.attempt_confirm_v2(%s, %s, %s, %s, %s, %s, %s, %s)",
+        "select response_json, replayed, wake_queue_id, orbit.task_applications_v1(null, array[%s])"
+        " from orbit.attempt_confirm_v2(%s, %s, %s, %s, %s, %s, %s, %s)",
         (
+            order.attempt_id,
             token_sha256,
             order.attempt_id,
             order.secret_sha256,
@@ -229,7 +234,7 @@ async def confirm(connection: AsyncConnection[Any], token_sha256: bytes, order: 
             order.may_be_late,
         ),
     )
-    return Settled(Answer(CONFIRMED_STATUS, body, replayed), wake)
+    return Settled(Answer(CONFIRMED_STATUS, body, replayed), *wake)
 
 
 async def submit_batch(
@@ -254,15 +259,16 @@ async def confirm_batch(
     """Confirm several attempts (TSK-11); one outcome each, in their order."""
     rows = await call(
         connection,
-        "select response_json, replayed, error_state, wake_queue_id from orbit.attempt_confirm_batch_v2("
+        "select response_json, replayed, error_state, wake_queue_id,"
+        " (select orbit.task_applications_v1(null, %b::text[])) from orbit.attempt_confirm_batch_v2("
         "%s, %b::text[], %b::bytea[], %b::text[], %b::text[], %b::boolean[], %b::text[], %b::boolean[])",
-        (token_sha256, *_columns(Confirmation, orders)),
+        ([order.attempt_id for order in orders], token_sha256, *_columns(Confirmation, orders)),
     )
     return [
-        Settled(Answer(CONFIRMED_STATUS, body, replayed), wake)
+        Settled(Answer(CONFIRMED_STATUS, body, replayed), *wake)
         if state is None
         else OrbitError(CODE_OF_SQLSTATE[state])
-        for body, replayed, state, wake in rows
+        for body, replayed, state, *wake in rows
     ]
 
 
@@ -311,8 +317,9 @@ async def recover(connection: AsyncConnection[Any], attempt_id: str) -> Recovery
     """Recover the task of one lost attempt (TX-06)."""
     (row,) = await call(
         connection,
-        "select recovered, event_type, sequence, wake_queue_id from orbit.attempt_recover_v1(%s)",
-        (attempt_id,),
+        "select recovered, event_type, sequence, wake_queue_id, orbit.task_applications_v1(null, array[%s])"
+        " from orbit.attempt_recover_v1(%s)",
+        (attempt_id, attempt_id),
     )
     return Recovery(*row)
 
@@ -323,5 +330,5 @@ async def fence(connection: AsyncConnection[Any]) -> None:
 
 
 def _settled(rows: Sequence[tuple[Any, ...]]) -> Settled:
-    ((status, body, replayed, wake),) = rows
-    return Settled(Answer(status, body, replayed), wake)
+    ((status, body, replayed, *wake),) = rows
+    return Settled(Answer(status, body, replayed), *wake)

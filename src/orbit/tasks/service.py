@@ -140,8 +140,9 @@ class Tasks:
             outcomes = await self._database.run(
                 lambda connection: store.confirm_batch(connection, token.sha256, orders)
             )
-            for queue_id in {one.wake_queue_id for one in outcomes if not isinstance(one, OrbitError)}:
-                self._wakes.wake_queue(queue_id)
+            wakes = {one.wake_queue_id: one.application_ids for one in outcomes if not isinstance(one, OrbitError)}
+            for queue_id, application_ids in wakes.items():
+                self._wakes.wake_queue(queue_id, application_ids)
             return [one if isinstance(one, OrbitError) else one.answer for one in outcomes]
         finally:
             await self.on_disk()
@@ -225,7 +226,7 @@ class Tasks:
                 if error.code is not ErrorCode.SERVICE_BUSY:
                     raise
                 continue
-            self._wakes.wake_queue(recovery.wake_queue_id)
+            self._wakes.wake_queue(recovery.wake_queue_id, recovery.application_ids)
             recovered += recovery.recovered
         return recovered
 
@@ -245,7 +246,7 @@ class Tasks:
         """
         try:
             settled = await self._database.run(work)
-            self._wakes.wake_queue(settled.wake_queue_id)
+            self._wakes.wake_queue(settled.wake_queue_id, settled.application_ids)
             return settled.answer
         finally:
             await self.on_disk()

@@ -67,9 +67,9 @@ RETENTION: Final = {
     "retention_subscriptions_v1",
     "retention_tasks_v1",
 }
-RECOVERY: Final = {"attempt_expired_v1", "attempt_recover_v1"}
+RECOVERY: Final = {"attempt_expired_v1", "attempt_recover_v1", "task_applications_v1"}
 STATUS: Final = {f"status_{name}_v1" for name in ("deliveries", "queues", "subscriptions", "task", "tasks")}
-AUDITED: Final = HISTORY | STATUS | {"stream_head", "status_shared_v1"}
+AUDITED: Final = HISTORY | STATUS | {"stream_head", "status_shared_v1", "subscription_next_v1"}
 """A view calls `stream_head` as its reader."""
 EXECUTE: Final[dict[str, set[str]]] = {
     "orbit_operator": AUDITED | ADMINISTRATION | RECOVERY | RETENTION | {"readiness_v1"},

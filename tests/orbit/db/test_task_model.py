@@ -195,10 +195,13 @@ class TaskMachine(RuleBasedStateMachine):
         """Cancel with the right revision or another."""
         with _refused() as codes:
             self.platform.cancel(task.task_id, task.revision + stale)
-        if task.state not in {"queued", "running"}:
+        in_review = task.state == "needs_review"
+        if task.state in {"succeeded", "failed"} or (in_review and task.current in task.receipts):
             assert codes == ["OB012"]
         elif stale:
             assert codes == ["OB014"]
+        elif task.state == "cancelled" or (in_review and task.current in self.cancelled):
+            assert codes == []
         else:
             assert codes == []
             self.cancelled.add(task.current)

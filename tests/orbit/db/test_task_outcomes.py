@@ -349,9 +349,7 @@ def test_a_change_needs_the_state_and_the_revision_it_was_made_for(platform: Pla
     assert json.loads(refused.value.diag.message_detail or "") == {"current_revision": 1}
     first = platform.cancel(task_id, 1, key="once")
     assert platform.cancel(task_id, 1, key="once") == (200, first[1], True, None)
-    with pytest.raises(psycopg.Error) as refused:
-        platform.cancel(task_id, 2)
-    assert refused.value.sqlstate == "OB012"
+    assert platform.cancel(task_id, 2)[:3] == (200, first[1], False)
     with pytest.raises(psycopg.Error) as refused:
         platform.resolve(task_id, 2)
     assert refused.value.sqlstate == "OB012"

@@ -148,7 +148,7 @@ async def test_a_claim_takes_back_lost_attempts_of_its_queue_first(
         cancelled = await desk.tasks.cancel(desk.token, task_id=late, expected_revision=1, **desk.key())
         assert json.loads(cancelled.body)["state"] == "cancelled"
         with pytest.raises(OrbitError) as refused:
-            await desk.tasks.cancel(desk.token, task_id=late, expected_revision=2, **desk.key())
+            await desk.tasks.cancel(desk.token, task_id=tasks[0], expected_revision=4, **desk.key())
         assert refused.value.code is ErrorCode.TASK_STATE_CONFLICT
 
 

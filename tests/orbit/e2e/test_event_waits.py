@@ -16,6 +16,7 @@ from tests.kit.eventually import eventually_async
 from tests.orbit.conformance.client import EventClient
 from tests.orbit.kit.events import event_server
 from tests.orbit.kit.scene import QUEUE, Scene
+from tests.orbit.kit.server import serving
 
 NEVER = 3600.0
 """A repetition that no test waits for: only a wake-up can end a pull."""
@@ -312,12 +313,11 @@ async def test_idle_connections_share_one_probe_and_repeat_no_claim(
 async def test_an_idle_cursor_follows_the_results_of_other_queues(
     orbit_database: TestDatabase, orbit_scene: Scene, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Otherwise it would hold back retention."""
-    monkeypatch.setattr("orbit.server.ws.pulling.IDLE_CURSOR_SECONDS", 0.5)
+    """It needs no consumer for that."""
+    monkeypatch.setattr("orbit.server.cursors.IDLE_CURSOR_SECONDS", 0.05)
     scene = orbit_scene
     scene.add_queue("other")
-    async with event_server(orbit_database.dsn) as events, events.greeted(scene, scene.subscribe()) as client:
-        await client.pull(1, 1000)
-        await client.send("pull", max=1, wait_ms=30_000)
+    scene.subscribe()
+    with serving(orbit_database.dsn, role="orbit_server"):
         scene.result(queue="other")
         await eventually_async(lambda: scene.value("select cursor_sequence from orbit.event_subscriptions") == 1)

@@ -141,6 +141,21 @@ async def test_a_coroutine_outlives_its_lease_until_an_operator_decides(access, 
     assert orbit_scene.rows(STATES) == [("succeeded", "true"), ("failed", None)]
 
 
+async def test_a_task_whose_worker_runs_on_is_cancelled_in_review(access, orbit_scene):
+    """A repetition publishes nothing, before or after the function has stopped."""
+    go = threading.Event()
+    _, run, (claim,) = await started(access, orbit_scene, [lambda task: go.wait(30) and stops(task)])
+    expire(orbit_scene, claim)
+    with ManagementClient(*access) as client:
+        assert client.cancel_task(claim.task_id) == client.cancel_task(claim.task_id)
+        assert client.get_task(claim.task_id).review_cause == "cancelled"
+        go.set()
+        await run
+        assert client.cancel_task(claim.task_id).state == "cancelled"
+    assert orbit_scene.head() == 3
+    assert_tasks_whole(orbit_scene.connection)
+
+
 SUCCESS, RETRY = {"outcome": "succeeded"}, {"outcome": "failed", "retryable": True}
 LATE = [
     ("expire", SUCCESS, "succeeded"),
@@ -148,6 +163,8 @@ LATE = [
     ("expire", {"outcome": "failed", "effect": "unknown"}, "ATTEMPT_LEASE_LOST"),
     ("cancel", {"outcome": "cancelled"}, "cancelled"),
     ("cancel", RETRY, "failed"),
+    ("expire cancel", RETRY, "failed"),
+    ("expire cancel cancel", SUCCESS, "succeeded"),
     ("expire resolve", SUCCESS, "ATTEMPT_LEASE_LOST"),
     ("expire rerun cancel", SUCCESS, "ATTEMPT_LEASE_LOST"),
     ("expire rerun claim cancel", SUCCESS, "ATTEMPT_LEASE_LOST"),

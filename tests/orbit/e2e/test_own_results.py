@@ -6,12 +6,13 @@ import psycopg
 import pytest
 
 from orbit.console import create_console
-from orbit.sdk import TaskClient, TaskResult
+from orbit.sdk import EventConnection, ManagementClient, NotFound, TaskClient, TaskResult
 from seapost.console import Access
 from tests.kit.commands import orbit
 from tests.kit.eventually import eventually_async
 from tests.kit.html_pages import mounted, read
-from tests.orbit.kit.scene import QUEUE, Credential
+from tests.kit.tree import ROOT
+from tests.orbit.kit.scene import QUEUE, Credential, Scene
 from tests.orbit.kit.server import serving
 
 pytestmark = pytest.mark.req("orbit:AUT-15")
@@ -67,6 +68,25 @@ def test_a_customer_receives_only_its_own_results(orbit_scene, orbit_server, cus
     assert received(scene, scene.subscribe(), scene.owner) == list(range(6))
     cli("events export facts.jsonl")
     cli("events verify facts.jsonl")
+
+
+def test_the_manual_sets_up_a_working_customer(orbit_scene, orbit_server, cli):
+    """It subscribes, submits, receives, reads and cancels, but reads no task of the seller."""
+    section = (ROOT / "docs/orbit/operations.md").read_text(encoding="utf-8").partition("Serve outside customers\n")[2]
+    commands = section.split("```")[1].removeprefix("sh\n").replace("\\\n", "").splitlines()
+    _, printed = (cli(line.removeprefix("orbit ")) for line in commands)
+    access, seller = (orbit_server.base_url, holder(printed).token), Scene(orbit_scene.connection, namespace="shop")
+    with TaskClient(*access) as tasks, ManagementClient(*access) as client:
+        subscription = client.create_subscription(name="acme", queue="billing")
+        foreign = seller.result(queue="billing")
+        task = tasks.submit("billing", {})
+        seller.confirm(*seller.claim(queue="billing"), "7")
+        with EventConnection.connect(*access, subscription.subscription_id, capacity=2) as connection:
+            assert [event.snapshot["task_id"] for event in connection.pull(2)] == [task.task_id]
+        assert client.get_task(task.task_id).result == 7
+        assert client.cancel_task(tasks.submit("billing", {}).task_id).state == "cancelled"
+        with pytest.raises(NotFound):
+            client.get_task(foreign["task_id"])
 
 
 def test_results_from_before_the_upgrade_are_kept_apart(orbit_scene, customer):

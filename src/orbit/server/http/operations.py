@@ -117,7 +117,7 @@ OPERATIONS: Final = (
         "heartbeatAttempt",
         "POST",
         ATTEMPT + "/heartbeat",
-        "Renew the lease of an attempt",
+        "Renew the lease of an attempt; after a 409, stop working unless it has `result_awaited`",
         Action.TASKS_WORK,
         answers.AttemptLease,
         body=bodies.AttemptHeartbeat,

@@ -13,7 +13,6 @@ from collections.abc import Iterator, Sequence
 from orbit.access.token import new_secret
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
-from orbit.model.limits import IDLE_CURSOR_SECONDS
 from orbit.model.states import PullReason
 from orbit.server.ws import writing
 from orbit.server.ws.connection import Connection
@@ -47,7 +46,7 @@ class Puller:
         self._settler = settler
         self._probe = probe
         self._empty: Claim | None = None  # the last claim, if the last pull waited in vain
-        self._claimed_at = self._ended_at = 0.0
+        self._ended_at = 0.0
         self.open = False
         self.task: asyncio.Task[None] | None = None
 
@@ -103,7 +102,6 @@ class Puller:
         async with connection.turn:
             claim = await self._settler.settle_and_claim(lease)
             self._bounds.claimed(claim)
-            self._claimed_at = connection.loop.time()
         return claim, [proof for proof, _ in secrets]
 
     async def _again(self, claim: Claim, ends_at: float, *, is_deferred: bool) -> bool:
@@ -114,11 +112,10 @@ class Puller:
             return not connection.stopping
         connection.waits_for_room = claim.reason in {PullReason.CAPACITY_FULL, PullReason.WINDOW_FULL}
         pending = claim.pending_count if is_deferred else None
-        follows_head = connection.loop.time() - self._claimed_at >= IDLE_CURSOR_SECONDS
 
         def pull() -> WaitingPull:
             low = self._bounds.next()
-            return WaitingPull(connection.subscription_id, low.lease_floor, low.ready_floor, pending, follows_head)
+            return WaitingPull(connection.subscription_id, low.lease_floor, low.ready_floor, pending)
 
         try:
             with self._probe.watching(pull, connection.listener.wake):

@@ -82,7 +82,7 @@ class Session:
             seen = await self._subscriptions.hello(self._token, subscription_id=hello.subscription_id)
         except OrbitError as error:
             raise Ended(ending_of(error, hello.request_id)) from None
-        with self._wakes.listen(seen.queue_id, seen.subscription_id) as listener:
+        with self._wakes.listen(seen.queue_id, seen.subscription_id, seen.only_application_id) as listener:
             connection = Connection(
                 self._channel,
                 self._token,

@@ -24,21 +24,24 @@ grant execute on function
     orbit.status_deliveries_v1, orbit.status_queues_v1, orbit.status_subscriptions_v1, orbit.status_task_v1,
     orbit.status_tasks_v1
     to orbit_operator, orbit_auditor;  -- `orbit console`
-grant execute on function orbit.status_shared_v1 to orbit_server, orbit_operator, orbit_auditor;
+grant execute on function orbit.status_shared_v1, orbit.subscription_next_v1
+    to orbit_server, orbit_operator, orbit_auditor;
 
 grant execute on function
     orbit.subscription_create_v1, orbit.subscription_get_v1, orbit.subscription_list_v1, orbit.subscription_pause_v1,
     orbit.subscription_resume_v1, orbit.subscription_hello_v1, orbit.delivery_list_v1, orbit.delivery_get_v1,
     orbit.delivery_retry_v1, orbit.delivery_claim_v1, orbit.delivery_acknowledge_v1, orbit.delivery_waiting_v1,
-    orbit.subscription_create_v2, orbit.delivery_probe_v1, orbit.subscription_denied_v1
+    orbit.subscription_create_v2, orbit.delivery_probe_v1, orbit.subscription_denied_v1, orbit.subscription_hello_v2,
+    orbit.subscription_follow_v1
     to orbit_server;
 
 grant execute on function
     orbit.task_submit_v1, orbit.task_get_v1, orbit.task_claim_v1, orbit.task_cancel_v1, orbit.task_resolve_v1,
     orbit.attempt_heartbeat_v1, orbit.attempt_confirm_v1, orbit.attempt_expired_v1, orbit.attempt_recover_v1,
-    orbit.journal_fence_v1, orbit.task_rerun_v1, orbit.task_submit_v2, orbit.task_submit_batch_v2
+    orbit.journal_fence_v1, orbit.task_rerun_v1, orbit.task_submit_v2, orbit.task_submit_batch_v2,
+    orbit.task_applications_v1
     to orbit_server;
-grant execute on function orbit.attempt_expired_v1, orbit.attempt_recover_v1
+grant execute on function orbit.attempt_expired_v1, orbit.attempt_recover_v1, orbit.task_applications_v1
     to orbit_operator;  -- `orbit tasks recover`
 
 grant execute on function

@@ -3,7 +3,7 @@
 --   and the 32 newest that were ever leased. The last acknowledgement is taken from the newest deliveries, and from
 --   those just before the oldest one that waits. Only an acknowledgement is progress; `reason` is null while there is
 --   some and more is due. `due` means that a claim would find work: a ready delivery, an expired lease, or results
---   after the cursor while the window is not full. `failed` counts deliveries whose last finished attempt failed.
+--   to materialise while the window is not full. `failed` counts deliveries whose last finished attempt failed.
 -- Locks: none
 -- Errors: none
 create view orbit.subscription_status as
@@ -60,9 +60,7 @@ with counted as (
         from (select d.lease_expires_at from orbit.event_deliveries as d
               where d.subscription_id = s.subscription_id and d.lease_epoch > 0
               order by d.event_sequence desc limit 32) as one) as c on true
-    left join lateral (
-        select e.created_at from orbit.result_events as e
-        where e.queue_id = s.queue_id and e.sequence > s.cursor_sequence order by e.sequence limit 1) as u on true
+    cross join orbit.subscription_next_v1(s, null) as u
     where s.closed_at is null
 )
 select c.namespace, c.namespace_id, c.subscription_id, c.name, c.queue, c.queue_id, c.owner_credential_id, c.legacy,

@@ -5,7 +5,7 @@
 --   the head only if every row fitted and the queue has no more (MAT-13). The first p_fresh new deliveries are created
 --   already leased, which saves a row version and its index entries (digests from p_secret_sha256[p_first]; p_audit as
 --   in orbit.delivery_lease). Returns the new cursor, the new pending_count, the head of the scan and the number
---   leased.
+--   leased. For a subscription of one application, only matching rows count within the first 20000 sequences.
 -- Locks: none of its own; the caller holds the subscription row
 -- Errors: OB022 cursor before the retained boundary (MIG-17, MIG-18)
 create or replace function orbit.delivery_materialise(
@@ -29,13 +29,12 @@ begin
         select v.last_sequence, v.retained_from_sequence from orbit.event_streams as v
         where v.namespace_id = p_subscription.namespace_id),
     examined as (
-        select e.sequence, e.event_id, e.type = any (p_subscription.types) and (
-            p_subscription.only_application_id is null or p_subscription.only_application_id
-                = orbit.journal_application(e.application_id, e.task_id)) is true as wanted
-        from stream as s cross join lateral (
-            select j.sequence, j.event_id, j.type, j.application_id, j.task_id from orbit.result_events as j
+        select e.* from stream as s cross join lateral (
+            select j.sequence, j.event_id, m.wanted from orbit.result_events as j cross join lateral (select
+                orbit.subscription_matches(p_subscription.types, p_subscription.only_application_id, j) as wanted) as m
             where j.queue_id = p_subscription.queue_id and j.sequence > p_subscription.cursor_sequence
-              and j.sequence <= s.last_sequence
+              and j.sequence <= s.last_sequence and (p_subscription.only_application_id is null or m.wanted
+                or j.sequence > p_subscription.cursor_sequence + 20000)
             order by j.sequence limit v_limit) as e),
     placed as materialized (  -- place: the number of matching rows up to this one
         select e.sequence, e.event_id, e.wanted,

@@ -1,4 +1,4 @@
--- Purpose: whether a claim would find work: a ready delivery, an expired lease, or a journal row after the cursor while
+-- Purpose: whether a claim would find work: a ready delivery, an expired lease, or a result to materialise while
 --   the window is not full (WSS-08). Takes no lock, so the result is only a hint for skipping a claim. The floors are
 --   the hints of LSE-35; null means no bound.
 -- Locks: none
@@ -30,7 +30,6 @@ begin
             select from orbit.event_deliveries as d
             where d.subscription_id = p_subscription_id and d.state = 'LEASED'
               and d.lease_expires_at > coalesce(p_lease_floor, '-infinity') and d.lease_expires_at <= v_now)
-        or (v_subscription.pending_count < v_subscription.max_pending and exists (
-            select from orbit.result_events as e
-            where e.queue_id = v_subscription.queue_id and e.sequence > v_subscription.cursor_sequence));
+        or (v_subscription.pending_count < v_subscription.max_pending
+            and (orbit.subscription_next_v1(v_subscription, null)).sequence is not null);
 end $$;

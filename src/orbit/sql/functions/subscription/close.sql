@@ -16,11 +16,8 @@ begin
         raise exception using errcode = 'OB017',
             message = format('subscription %s is closed', p_subscription.subscription_id);
     end if;
-    if p_discard is not true and (p_subscription.pending_count > 0 or exists (
-            select from orbit.result_events as e
-            where e.queue_id = p_subscription.queue_id and e.sequence > p_subscription.cursor_sequence
-              and e.type = any (p_subscription.types) and (p_subscription.only_application_id is null
-                or p_subscription.only_application_id = orbit.journal_application(e.application_id, e.task_id)))) then
+    if p_discard is not true and (p_subscription.pending_count > 0 or (orbit.subscription_next_v1(
+            p_subscription, orbit.stream_head(p_subscription.namespace_id))).sequence is not null) then
         raise exception using errcode = 'OB020', message = format(
             'subscription %s has unacknowledged results; consume them, or close it with the discard option',
             p_subscription.subscription_id);

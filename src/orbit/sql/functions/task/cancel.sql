@@ -1,5 +1,5 @@
 -- Purpose: cancels a task and stores the reason, for a credential or an operator (null). A null revision skips that
---   check.
+--   check. In review, an attempt that lost its lease may still run, so it is cancelled too. A repeat changes nothing.
 -- Locks: queue, task, attempt, permit, stream row last
 -- Errors: OB008, OB012 state, OB014 revision
 create or replace function orbit.task_cancel(
@@ -11,12 +11,17 @@ as $$
 declare
     v_task orbit.tasks;
     v_attempt text;
+    v_attempt_state text;
     v_review boolean;
     v_new record;
 begin
     v_task := orbit.task_lock(p_queue_id, p_task_id, null);
-    perform orbit.task_check_state(v_task, array['queued', 'running'], p_expected_revision);
-    if v_task.state = 'running' then
+    select a.state into v_attempt_state from orbit.task_attempts as a where a.attempt_id = v_task.current_attempt_id;
+    perform orbit.task_check_state(v_task, array['queued', 'running', 'cancelled']
+        || case when v_attempt_state is distinct from 'FAILED' then array['needs_review'] end, p_expected_revision);
+    if v_task.state = 'cancelled' or v_task.state = 'needs_review' and v_attempt_state is distinct from 'EXPIRED' then
+        return orbit.task_body(v_task);
+    elsif v_task.state <> 'queued' then
         v_attempt := v_task.current_attempt_id;
         perform orbit.attempt_end(v_attempt, 'ABANDONED');
     end if;
