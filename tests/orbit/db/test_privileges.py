@@ -125,6 +125,16 @@ def test_operator_and_auditor_run_exactly_their_functions(scene: Scene, role: st
     assert _functions(scene, role) == EXECUTE[role]
 
 
+@pytest.mark.req("orbit:OPS-06")
+@pytest.mark.parametrize("role", list(EXECUTE))
+def test_operator_and_auditor_read_the_status(scene: Scene, role: str) -> None:
+    """The view calls functions with its reader's rights."""
+    with scene.connection.transaction(force_rollback=True):
+        scene.subscribe()
+        scene.run("select set_config('role', %s, true)", role)
+        assert scene.value("select reason from orbit.subscription_status") == "IDLE"
+
+
 @pytest.mark.req("orbit:AUT-08", "orbit:LCK-14")
 def test_the_server_runs_every_versioned_function_that_is_not_the_operators(scene: Scene) -> None:
     """What it may run is the interface, and each of those functions checks a token; none of them makes a credential."""
@@ -182,7 +192,7 @@ def test_the_interface_runs_as_the_owner_with_its_search_path_pinned(scene: Scen
     )
     assert {name for name, definer, _ in rows if definer} == {
         name for name, _, _ in rows if PUBLIC_FUNCTION.fullmatch(name)
-    } | DEFERRED_GUARDS
+    } | DEFERRED_GUARDS | {"stream_head"}
     assert [name for name, definer, pinned in rows if definer and not pinned] == []
 
 

@@ -7,6 +7,7 @@ create or replace function orbit.stream_head(p_namespace_id text)
 returns bigint
 language plpgsql
 stable
+security definer  -- views call it as their reader, who cannot read the tables
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 set enable_sort = off
