@@ -12,7 +12,7 @@ import psycopg
 from benchmarks.formatting import table
 from benchmarks.meters import scalar, server_cpu_seconds, tree_cpu_seconds
 from benchmarks.orbit.clients import seconds_until, serving
-from orbit.access.token import digest_of, new_token
+from orbit.access.token import new_token
 from orbit.bench.hosting import bench_database, bench_server
 from orbit.model.states import Action
 from orbit.sdk import AsyncEventConsumer, AsyncManagementClient, AsyncTaskClient, ReceivedEvent
@@ -20,7 +20,7 @@ from seapost.harness import free_port
 
 COUNTS: Final = (1, 60)
 CPU_RATIO_MAX: Final = 1.5
-BOOTSTRAP: Final = "select orbit.access_bootstrap_v2('shop', %s, '{jobs}', 'customer', %s, %s::text[], null, true)"
+BOOTSTRAP: Final = "select orbit.access_bootstrap_v2('shop', %s, '{jobs}', 'c', sha256(%s), %s::text[], null, true)"
 
 
 async def measure(dsn: str, count: int, seconds: float) -> tuple[float, float, float]:
@@ -31,7 +31,7 @@ async def measure(dsn: str, count: int, seconds: float) -> tuple[float, float, f
     with psycopg.connect(dsn, autocommit=True) as connection:
         async with serving(dsn, port) as server, AsyncTaskClient(url, tokens[0]) as busy:
             for number, token in enumerate(tokens):
-                connection.execute(BOOTSTRAP, (f"c{number}", digest_of(token).sha256, [one.value for one in Action]))
+                connection.execute(BOOTSTRAP, (f"c{number}", token.encode(), [one.value for one in Action]))
                 async with AsyncManagementClient(url, token, max_retries=20) as client:
                     made = await client.create_subscription(name=f"c{number}", queue="jobs")
                 consumers.append(AsyncEventConsumer(url, token, made.subscription_id, received.put))
