@@ -14,7 +14,7 @@ from typing import Final
 from orbit.sdk.addresses import Access, CertificateAuthority
 from orbit.sdk.callbacks import check_callback
 from orbit.sdk.connection import WAIT_SECONDS_MAX, checked_capacity
-from orbit.sdk.consuming import Consumption, ErrorReport, failure_logger
+from orbit.sdk.consuming import Consumption, ErrorReport
 from orbit.sdk.values import ConsumerStats, ReceivedEvent
 from orbit.sdk.waiting import Backoff
 
@@ -50,13 +50,12 @@ class BaseConsumer(ABC):
         self._access = Access.of(base_url, token, ca, allow_http=allow_http)
         self._capacity = checked_capacity(capacity)
         self._handler = handler
-        self._log_failure = failure_logger()
-        self._on_error: ErrorReport = self._log_failure if on_error is None else on_error
         check_callback("handler", handler)
-        check_callback("on_error", self._on_error)
         self._core = Consumption(
             subscription_id, capacity=capacity, wait=wait, on_error=self._report, backoff=Backoff()
         )
+        self._on_error: ErrorReport = self._core.log_failure if on_error is None else on_error
+        check_callback("on_error", self._on_error)
         self._reports: set[object] = set()
         self._exit: BaseException | None = None
         self._has_run = False
@@ -87,7 +86,7 @@ class BaseConsumer(ABC):
         if len(self._reports) < REPORTS_MAX:
             self._call_on_error(event, error)
         else:
-            self._log_failure(event, error)
+            self._core.log_failure(event, error)
 
     @abstractmethod
     def _call_on_error(self, event: ReceivedEvent | None, error: Exception) -> None:

@@ -41,19 +41,6 @@ ErrorReport = Callable[[ReceivedEvent | None, Exception], object]
 _log: Final = logging.getLogger("orbit.sdk.consumer")
 
 
-def failure_logger() -> ErrorReport:
-    """The default `on_error` of one consumer."""
-    outages = OutageLog(_log)
-
-    def log_failure(event: ReceivedEvent | None, error: Exception) -> None:
-        if event is None:
-            outages.warning("the event connection failed: %s", error)
-        else:
-            _log.warning("the handler of %s failed: %s", repr(event), error, exc_info=error)
-
-    return log_failure
-
-
 @dataclass(slots=True)
 class _Slot:
     """One running event: the object passed to its handler, and the newest proof."""
@@ -80,7 +67,8 @@ class Consumption:
         self._subscription_id = subscription_id
         self._capacity = capacity
         self._wait = wait
-        self._on_error = failure_logger() if on_error is None else on_error
+        self._outages = OutageLog(_log)
+        self._on_error = self.log_failure if on_error is None else on_error
         self._running: dict[str, _Slot] = {}
         self._unanswered: dict[str, Proof] = {}
         self._failed: list[Proof] = []
@@ -181,6 +169,7 @@ class Consumption:
     def _confirmed(self) -> list[str]:
         """Once the subscription is confirmed, resend the ACKs that got no answer on an earlier connection."""
         self._connected_at = time.monotonic()
+        self._outages.ended("subscription %s is connected again", self._subscription_id)
         again, self._unanswered = self._unanswered, {}
         return [self._ack(proof) for proof in again.values()]
 
@@ -241,6 +230,13 @@ class Consumption:
             if not slot.is_logged and time.monotonic() - slot.started_at > LEASE_SECONDS:
                 slot.is_logged = True
                 _log.warning("the handler of %r is still running after %g s", slot.event, LEASE_SECONDS)
+
+    def log_failure(self, event: ReceivedEvent | None, error: Exception) -> None:
+        """The default `on_error`."""
+        if event is None:
+            self._outages.warning("the event connection failed: %s", error)
+        else:
+            _log.warning("the handler of %s failed: %s", repr(event), error, exc_info=error)
 
     def report(self, event: ReceivedEvent | None, error: Exception) -> None:
         """Call `on_error`, or log if there is none. Neither can stop the consumer."""

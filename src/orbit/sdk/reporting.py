@@ -127,7 +127,7 @@ class Reporter:
         item, backoff, server_errors = result.item, Backoff(most=RETRY_SECONDS_MAX), 0
         while True:
             try:
-                return await self._client.confirm(
+                receipt = await self._client.confirm(
                     result.claim,
                     outcome=item.outcome,
                     effect=item.effect or "none",
@@ -140,4 +140,7 @@ class Reporter:
                 if is_terminal(error) or server_errors > RETRIES_MAX:
                     raise
                 self._outages.warning("cannot confirm task %s, retrying: %s", result.claim.task_id, error)
+            else:
+                self._outages.ended("confirming works again")
+                return receipt
             await asyncio.sleep(backoff.after_failure())

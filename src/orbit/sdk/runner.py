@@ -264,6 +264,7 @@ class TaskRunner:
                 await self._pause(backoff.after_failure())
                 continue
             backoff.reset()
+            outages.ended("claiming works again")
             empty = 0 if claims else empty + 1
             self._tasks_left -= len(claims)
             self._unconfirmed.update(claims)

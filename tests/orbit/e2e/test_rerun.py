@@ -92,6 +92,16 @@ def test_the_command_reruns_ids_or_a_selection(cli, orbit_scene, monkeypatch):
     assert _states(scene) == ["succeeded", "queued", "queued", "queued", "failed"]
 
 
+def test_a_selection_names_the_cancelled_tasks_that_it_reruns(orbit_database, orbit_scene, capsys):
+    """Their workers never reported, so they wait in review beside the failures."""
+    (failed,), cancelled = _park(orbit_scene, 1), orbit_scene.submit()
+    orbit_scene.claim()
+    orbit_scene.run("select orbit.admin_cancel_task_v1(%s, null, 'r')", cancelled)
+    main.run(["tasks", "rerun", "--namespace=acme", "--state=needs_review", "--reason=r", "--dsn", orbit_database.dsn])
+    warned = capsys.readouterr().err
+    assert (cancelled in warned, failed in warned) == (True, False)
+
+
 async def test_the_console_explains_and_reruns(console, orbit_scene):
     """Only the ticked tasks are rerun, and one that changed after the page was loaded is reported."""
     scene = orbit_scene

@@ -47,7 +47,8 @@ async def test_work_finished_during_an_outage_is_reported_afterwards(orbit_datab
             threaded.stop(grace=0)
             await awaiting.stop(grace=0)
             await runs
-    assert caplog.text.count("the event connection failed") == 2
+    assert caplog.text.count("the event connection failed") == caplog.text.count("is connected again") == 2
+    assert caplog.text.count("claiming works again") == caplog.text.count("confirming works again") == 1
     assert caplog.text.count("cannot claim") == caplog.text.count("cannot confirm") == 1
     assert len(calls) == 2 + 3 + 3
     assert scene.rows("select state, attempt_count from orbit.tasks") == [("succeeded", 1)] * 3

@@ -11,7 +11,7 @@ from orbit.sdk import consuming, outages
 def test_a_consumer_warns_of_an_outage_once_a_minute(monkeypatch, caplog):
     """Each failure of a handler is still a warning."""
     caplog.set_level(logging.WARNING)
-    report = consuming.failure_logger()
+    report = consuming.Consumption("sub_1", capacity=1, wait=1, on_error=None, backoff=None).report
     for second in range(130):
         monkeypatch.setattr(outages, "monotonic", lambda second=second: second)
         report(None, OSError(second))

@@ -181,6 +181,10 @@ def rerun(
             )
         ):
             chosen |= {one["task_id"]: one["revision"] for one in page}
+            for task in (one["task_id"] for one in page if one["review_cause"] == "cancelled"):
+                Output(as_json=as_json).note(
+                    f"orbit: rerunning {task}, which was cancelled; cancel it again to stop it"
+                )
         return await operator.rerun_tasks(database, chosen, reason=reason)
 
     queued, refused = asyncio.run(changed(dsn, work))

@@ -17,8 +17,12 @@ declare
 begin
     v_task := orbit.task_lock(p_queue_id, p_task_id, null);
     select a.state into v_attempt_state from orbit.task_attempts as a where a.attempt_id = v_task.current_attempt_id;
-    perform orbit.task_check_state(v_task, array['queued', 'running', 'cancelled']
-        || case when v_attempt_state is distinct from 'FAILED' then array['needs_review'] end, p_expected_revision);
+    if v_task.state = 'needs_review' and v_attempt_state = 'FAILED' then
+        raise exception using errcode = 'OB012', message = format(
+            'task %s is needs_review after its attempt failed, so nothing runs; resolve or rerun it', p_task_id);
+    end if;
+    perform orbit.task_check_state(
+        v_task, array['queued', 'running', 'needs_review', 'cancelled'], p_expected_revision);
     if v_task.state = 'cancelled' or v_task.state = 'needs_review' and v_attempt_state is distinct from 'EXPIRED' then
         return orbit.task_body(v_task);
     elsif v_task.state <> 'queued' then
