@@ -42,12 +42,15 @@ from seapost.django.testing import run_until_idle
 
 class Mails(TestCase):
     def test_mails(self):
-        for one, argument, mails in [(flaky, 99, 2), (flaky, 3, 1), (refuse, "Retry", 0), (refuse, "Reject", 1)]:
+        first, last = "(will be retried)", "(last attempt)"
+        for one, argument, mails in [
+            (flaky, 99, [first, last]), (flaky, 3, [first]), (refuse, "Retry", []), (refuse, "Reject", [last]),
+        ]:
             mail.outbox.clear()
             one.enqueue(argument)
             run_until_idle()
             subjects = [one.subject for one in mail.outbox if "delivery_quarantined" not in one.subject]
-            self.assertEqual(len(subjects), mails, subjects)
+            self.assertEqual([one.partition("FAILED ")[2] for one in subjects], mails)
 """
 
 
@@ -64,4 +67,5 @@ def test_only_a_queue_without_retry_settings_gets_the_long_default(site):
 def test_the_admins_hear_of_the_first_and_last_failure_and_each_is_printed_once(site):
     """With both handlers on the root logger, where Django's records meet Seapost's."""
     site.write(SETTINGS + LOGGING, tasks=TASKS, tests=TESTS)
-    assert site.manage("test", "jobs").count("SMTPException: PRIVATE") == 20 + 3
+    output = site.manage("test", "jobs")
+    assert output.count("SMTPException: PRIVATE") == output.count("task=jobs.tasks.flaky attempt=") == 20 + 3

@@ -12,16 +12,18 @@ from typing import Final
 
 from django.utils.log import AdminEmailHandler
 
+from seapost.inbox.metadata import Received
+from seapost.model.errors import Reject, Retry
 from seapost.model.task_names import TYPE_PREFIX
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.forwarding import is_console
 
-_level: Final = ContextVar("seapost_task_failure_level", default=logging.NOTSET)
+_failure: Final = ContextVar[tuple[int, str]]("seapost_task_failure", default=(logging.NOTSET, ""))
 
 
 @contextmanager
-def logging_failure(name: str, level: int) -> Generator[None]:
-    """In the block, the errors of this logger have `level`, and are not printed."""
+def logging_failure(name: str, error: BaseException, received: Received) -> Generator[None]:
+    """In the block, this logger's errors get the level and note of the attempt, and are not printed."""
     logger: logging.Logger | None = logging.getLogger(name)
     logger.addFilter(_set_level)
     if not logger.hasHandlers():
@@ -33,15 +35,24 @@ def logging_failure(name: str, level: int) -> Generator[None]:
             elif isinstance(handler, AdminEmailHandler):
                 handler.addFilter(_is_not_seaposts)
         logger = logger.parent if logger.propagate else None
-    token = _level.set(level)
+    token = _failure.set(_level_and_note(error, received))
     try:
         yield
     finally:
-        _level.reset(token)
+        _failure.reset(token)
+
+
+def _level_and_note(error: BaseException, received: Received) -> tuple[int, str]:
+    """Django mails errors to `ADMINS`, who need to hear of the first attempt and of the last."""
+    is_last = received.is_last_attempt or isinstance(error, Reject)
+    level = logging.ERROR if is_last or received.attempt_number == 1 else logging.WARNING
+    return logging.INFO if isinstance(error, Retry) else level, " (last attempt)" if is_last else " (will be retried)"
 
 
 def _set_level(record: logging.LogRecord) -> bool:
-    if record.levelno == logging.ERROR and (level := _level.get()):
+    level, note = _failure.get()
+    if level and record.levelno == logging.ERROR:
+        record.msg = f"{record.msg}{note}"
         vars(record).update(levelno=level, levelname=logging.getLevelName(level), seapost_task_failed=True)
     return logging.getLogger(record.name).isEnabledFor(record.levelno)
 

@@ -4,7 +4,6 @@
 
 from __future__ import annotations
 
-import logging
 import os
 import socket
 from functools import partial
@@ -22,7 +21,6 @@ from seapost.django._task_results import changed, ready, store
 from seapost.inbox.failures import HandlerMissing
 from seapost.inbox.handler import raise_refusal, require_finished
 from seapost.inbox.metadata import Received
-from seapost.model.errors import Reject, Retry
 
 DECLARED: Final[dict[str, Task]] = {}
 """By path. After `later = task(function)`, the path leads to the plain function."""
@@ -72,7 +70,7 @@ def run(alias: str, queue: str, connection: Any, call: TaskCall, received: Recei
         store(task, received, returned)
     except BaseException as error:  # Django's own receiver logs the exception that is being handled
         path = f"{type(error).__module__}.{type(error).__qualname__}"
-        with logging_failure(package.name, _level_of(error, received)):
+        with logging_failure(package.name, error, received):
             finish("FAILED", errors=[package.base.TaskError(exception_class_path=path, traceback=format_exc())])
         raise
     succeed = partial(finish, "SUCCESSFUL", returned=returned)
@@ -80,11 +78,3 @@ def run(alias: str, queue: str, connection: Any, call: TaskCall, received: Recei
         succeed()
     else:
         transaction.on_commit(succeed, using=connection.alias)
-
-
-def _level_of(error: BaseException, received: Received) -> int:
-    """Django mails errors to `ADMINS`, who need to hear of the first attempt and of the last."""
-    if isinstance(error, Retry):
-        return logging.INFO
-    is_last = received.is_last_attempt or isinstance(error, Reject)
-    return logging.ERROR if is_last or received.attempt_number == 1 else logging.WARNING

@@ -6,6 +6,7 @@ lists have at hand and may show without the permission to read payloads.
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from typing import Final
 
@@ -13,6 +14,7 @@ from seapost.model.deliveries import DeliveryState
 
 TYPE_PREFIX: Final = "django.tasks."
 DESTINATION_PREFIX: Final = "tasks-"
+_KIND: Final = re.compile(rb'{"aggregate":{"id":"[^"]*","kind":"([\w.-]+)"')
 _CLASS: Final = "Exception class: "
 
 
@@ -30,6 +32,12 @@ class TaskCount:
 def task_name(event_type: str | None, key: str | None) -> str | None:
     """The name of the task, if the event is one. `key` is the aggregate kind, or kind/ID."""
     return key.partition("/")[0] if key and (event_type or "").startswith(TYPE_PREFIX) else None
+
+
+def task_fields(event_type: str, envelope: bytes, attempt: int) -> dict[str, object]:
+    """What a log record adds if its event is a task. A canonical envelope begins with its aggregate."""
+    match = event_type.startswith(TYPE_PREFIX) and _KIND.match(envelope)
+    return {"task": match[1].decode(), "attempt": attempt} if match else {}
 
 
 def with_class(trace: str | None, error: BaseException) -> str:

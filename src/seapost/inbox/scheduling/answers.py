@@ -25,7 +25,7 @@ from seapost.model.causes import NO_RESULTS, ROLLED_BACK
 from seapost.model.errors import Reject, Retry
 from seapost.model.failure import Blame, Failure, Want
 from seapost.model.outcome import RECEIPT_EXPIRED, Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
-from seapost.model.task_names import TYPE_PREFIX, with_class
+from seapost.model.task_names import TYPE_PREFIX, task_fields, with_class
 from seapost.store.inbox import KnownReceipt
 from seapost.telemetry import metrics
 from seapost.telemetry.catalog import LogEvent
@@ -137,7 +137,8 @@ class Answers:
         _log.error(LogEvent.HANDLER_ABANDONED, seconds=round(seconds, 1), **self._fields(delivery))
 
     def _fields(self, delivery: IncomingDelivery) -> dict[str, object]:
-        return {"consumer": self.inbox.name, "event_id": delivery.event_id, "event_type": delivery.event_type}
+        task = task_fields(delivery.event_type, delivery.envelope, delivery.attempt_number)
+        return {"consumer": self.inbox.name, "event_id": delivery.event_id, "event_type": delivery.event_type, **task}
 
     def refused(self, delivery: IncomingDelivery, refused: Refused) -> Outcome:
         """Log a delivery that never reached a transaction; the outcome refers to the record."""
