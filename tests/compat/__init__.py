@@ -1,6 +1,13 @@
 """Compatibility with every release: its public surface, its migrations and the data that it stored."""
 
-RELEASES = {"0.1.0": "50838a4", "0.2.0": "1169abb", "0.3.0": "ddafbeec", "0.4.0": "aab1b307", "0.5.0": "9d1c9e18"}
+RELEASES = {
+    "0.1.0": "50838a4",
+    "0.2.0": "1169abb",
+    "0.3.0": "ddafbeec",
+    "0.4.0": "aab1b307",
+    "0.5.0": "9d1c9e18",
+    "0.6.0": "b0fa2c5a",
+}
 """The commit of each release, oldest first."""
 
 

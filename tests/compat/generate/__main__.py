@@ -1,6 +1,7 @@
 """`python -m tests.compat.generate RELEASE [PART...]`: run the writers in an export of a release.
 
-Needs git, and faketime for the stored data.
+Needs git, and faketime for the stored data. `tasks_data` needs Django 6, and uses the environment of
+`make verify WHAT=newest`.
 """
 
 import os
@@ -18,6 +19,7 @@ PARTS = {
     **dict.fromkeys(["surface", "seapost_data", "orbit_data", "oceanway_data"], "0.1.0"),
     **dict.fromkeys(["streams_data", "books_data"], "0.3.0"),
     "reminders_data": "0.4.0",
+    **dict.fromkeys(["customers_data", "tasks_data"], "0.6.0"),
 }
 """Each writer, and the first release that has its features."""
 COMPAT = Path(__file__).resolve().parents[1]
@@ -58,7 +60,8 @@ def main(release="", *parts):
         for part in parts or known:
             folder = COMPAT / ("surface" if part == "surface" else "stored") / release
             folder.mkdir(exist_ok=True)
-            writer = [sys.executable, "-m", f"tests.compat.generate.{part}", folder]
+            python = COMPAT.parents[1] / "build/newest/bin/python" if part == "tasks_data" else sys.executable
+            writer = [python, "-m", f"tests.compat.generate.{part}", folder]
             subprocess.check_call(writer, cwd=export, env=env if part == "surface" else env | _backdated())
 
 

@@ -19,6 +19,8 @@ PUBLIC_MEMBER = re.compile(r"(?!model_config)[a-zA-Z]\w*|__(a?enter|a?exit|a?ite
 # The manual names these in prose and on command lines.
 DOCUMENTED_MODULES = ("seapost.model.errors", "seapost.contracts.fields")
 DOCUMENTED_NAMES = tuple(f"oceanway.operations.versions:{name}_{n}" for name in ("view", "routes") for n in (1, 2))
+NEED_A_PROJECT = tuple(f"seapost.django.{name}" for name in ("admin", "models", "tasks", "_task_"))
+"""These cannot be imported alone. The project of `tasks_data.py` guards the backend's path and options."""
 
 
 def _manual():
@@ -46,7 +48,7 @@ def _importable_modules():
     allowed = [line.split()[-1] for rule in rules if rule["id"] == "public" for line in rule.get("ignore_imports", [])]
     for pattern in [*allowed, "seapost.*"]:
         for path in Path("src").glob(pattern.replace(".", "/") + ".py"):
-            if path.stem not in {"__init__", "models", "tasks"}:  # these need a configured project, or Django 6
+            if path.stem != "__init__":
                 yield ".".join(path.with_suffix("").parts[1:])
 
 
@@ -57,6 +59,7 @@ def _public_names(*, has_internals=False):
         is_package = path.stem == "__init__"
         if "__all__" in path.read_text(encoding="utf-8") if is_package else path.parent.name in {"adapters", "testing"}:
             modules.add(".".join((path.parent if is_package else path.with_suffix("")).parts[1:]))
+    modules = {one for one in modules if not one.startswith(NEED_A_PROJECT)}
     documented = {*DOCUMENTED_MODULES, *re.findall(r"[\w.]*\w", _manual())}
     modules = {one for one in modules if has_internals or one in documented or hasattr(import_module(one), "__all__")}
     names = set(DOCUMENTED_NAMES)
