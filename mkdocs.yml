@@ -2,7 +2,6 @@ site_name: Seapost
 site_description: Transactional outbox and inbox for PostgreSQL.
 site_dir: build/site
 docs_dir: docs
-use_directory_urls: true
 
 theme:
   name: material
@@ -38,6 +37,11 @@ extra_css:
 
 plugins:
   - search
+  - offline
+
+extra:
+  polyfills:
+    - assets/iframe-worker.js
 
 markdown_extensions:
   - admonition
