@@ -119,7 +119,7 @@ def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
     assert not any("missed" in text for text in files.values())
     assert files["bench.svg"].startswith("<svg")
     assert "| Append rate, 1 per transaction | 0.86 × |" in files["README.md"]
-    assert "against Procrastinate | 12/s | 16/s | 0.75 × |" in files["README.md"]
+    assert "against Procrastinate | 0.75 × |" in files["README.md"]
     assert "| seapost | 60.0 s | 20.0 s | 3.00 × | 80, 60, 60, 40 |" in files["results.md"]
     assert re.findall("above|stale|below", files["README.md"]) == ["above", "below"]
 
