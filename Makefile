@@ -50,7 +50,7 @@ venv: $(VENV)/.dev ## Create or refresh .venv for tests, checks and docs
 demo: $(addsuffix -demo,$(or $(WHAT),seapost)) ## Deliver real data while killing processes (WHAT=orbit|oceanway, FLIGHTS=all, SEED=n, TRANSPORT=nats|stream)
 
 # The = matters: pytest takes a file that stands alone and exists for the only one to test.
-test: venv ## Try every feature once on an embedded PostgreSQL; about three minutes on two cores (WORKERS=n, PYTEST_ARGS=...)
+test: venv ## Try each feature's main path on an embedded PostgreSQL (WORKERS=n, PYTEST_ARGS=...)
 	@$(PYTEST) --suite=fast --trace-json=build/trace-fast.json $(PYTEST_ARGS)
 
 # Exit code 5 means that no test was selected.
@@ -59,11 +59,16 @@ test-changed: venv ## Run all tests of the packages and directories that differ 
 		$(PYTEST) -m 'not alone' --sample=behaviours $(PYTEST_ARGS) $$paths || (($$? == 5)); \
 		$(PYTEST) -n 0 -m alone --sample=behaviours $(PYTEST_ARGS) $$paths || (($$? == 5))
 
-test-slow: venv ## Run the variations, the long fault runs and the executed guides
+test-slow: venv ## Run the variations of each feature, and a selection of the scenarios
 	@$(PYTEST) --suite=slow --trace-json=build/trace-slow.json $(PYTEST_ARGS)
 
 test-alone: venv ## Run the tests that need real time, one after another
 	@$(PYTEST) -n 0 --suite=alone --trace-json=build/trace-alone.json $(PYTEST_ARGS)
+
+costs: venv ## Measure the tests for tests/costs.json, which decides their suites (PYTEST_ARGS=PATH)
+	@$(PYTEST) -m 'not alone' --sample=behaviours --measure --trace-json=build/costs.json \
+		$(addprefix --ignore=tests/,browser newest prometheus) $(PYTEST_ARGS)
+	@$(BIN)/python -m tests.kit.costs build/costs.json
 
 check: venv ## Lint, format, types, import layers, sizes and SQL syntax
 	@$(BIN)/ruff check .
@@ -116,9 +121,13 @@ clean: ## Remove all generated files
 
 # Set-up ---------------------------------------------------------------------------------------------
 
+NO_VENV := "This Python cannot create a virtual environment. On Debian or Ubuntu, run: sudo apt install python3.%d-venv"
+
+# A failed `venv` leaves the interpreter's link behind, which make would take for a finished environment.
 $(BIN)/python:
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "Seapost needs Python 3.11 or newer; set PYTHON=python3.x")'
-	@$(PYTHON) -m venv $(VENV)
+	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || $(PYTHON) -c 'import sys; sys.exit($(NO_VENV) % sys.version_info[1])'
+	@$(PYTHON) -m venv $(VENV) || { rm -f $@; exit 1; }
 
 # `make demo` needs only the runtime lock; the development lock holds the same pins and more.
 $(VENV)/.runtime: requirements/runtime.txt requirements/demo.txt pyproject.toml | $(BIN)/python

@@ -109,6 +109,9 @@ oceanway-demo: runtime # Meter and bill a day's runs while killing processes, th
 
 # Checks ----------------------------------------------------------------------------------------------
 
+test-scenarios: venv ##verify Run all heavy tests: fault runs, executed guides and the stored data of every release
+	@$(PYTEST) --suite=scenarios --trace-json=build/trace-scenarios.json $(PYTEST_ARGS)
+
 test-pg: venv ##verify Run the database tests on the server SEAPOST_TEST_DSN, or else on the system's PostgreSQL 15
 	@$(TEST_ENV) $(BIN)/python -m tests.kit.system_servers $(WORKERS) $(BIN)/python -m pytest -n $(WORKERS) $(PYTEST_ARGS) \
 		$(addprefix --ignore=tests/db/,$(ABOUT_NO_SERVER)) \
@@ -127,7 +130,7 @@ test-newest: $(NEWEST)/.$(notdir $(NEWEST_LOCK)) ##verify Run a selection on Pyt
 	@PYTEST_ADDOPTS=-pno:ddtrace $(TEST_ENV) $(NEWEST)/bin/python -m pytest -n $(WORKERS) -m 'not alone' --sample=behaviours \
 		$(PYTEST_ARGS) $(NEWEST_TESTS)
 
-test-install: venv $(TWINE)/.installed ##verify Build and check dist/, install the wheel, the sdist and a git URL, and run the first tutorial or `seapost demo` on each
+test-install: venv $(TWINE)/.installed ##verify Build and check dist/, install the wheel, the sdist and with FULL=1 a git URL, and run the first tutorial or `seapost demo` on each
 	@.ci/install
 
 build/axe/.installed:

@@ -34,8 +34,11 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+          fetch-depth: 0 # the part `lowest` runs if its lock differs from BASE
       - name: List the parts and the Python versions
         id: list
+        env:
+          BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
         run: |
           parts=$(.ci/run --list | grep -vxE 'trace|newest' | jq -Rnc '[inputs]')
           pythons=$(grep -oP 'Programming Language :: Python :: \K3\.\d+' pyproject.toml | jq -Rnc '[inputs]')

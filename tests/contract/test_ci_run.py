@@ -39,10 +39,24 @@ def test_the_listed_parts_together_are_the_whole_gate(run, full):
     whole, everything = run(FULL=full)
     parts = [run(part, FULL=full) for part in run("--list", FULL=full)[0].stdout.split()]
     assert {done.returncode for done in (whole, *(done for done, _ in parts))} == {0}
-    setup = {"venv", "typescript", "build/lowest/.installed"}
+    setup = {"venv", "typescript"}
     steps = sorted(call for _, calls in parts for call in calls if call not in setup)
     assert sorted([*steps, *setup]) == sorted(everything)
-    assert any(call.startswith("archive-drill") for call in everything) == bool(full)
+    targets = {call.split()[0] for call in everything}
+    repeats = {"archive-drill", "test-scenarios", "model", "test-size", "test-lowest", "test-pgbouncer", "orbit-demo"}
+    assert targets & repeats == (repeats if full else set())
+    assert ("parts left out: scenarios protocol lowest pgbouncer demos drills\n" in whole.stdout) != bool(full)
+
+
+def test_the_lowest_versions_run_when_their_lock_has_changed(run, tmp_path):
+    """The comparison is with `main`."""
+    (lock := tmp_path / "requirements/lowest.txt").parent.mkdir()
+    lock.write_text("psycopg==3.2\n")
+    for line in ("init -qb main", "add requirements", "-c user.name=a -c user.email=a@example.com commit -qm lock"):
+        subprocess.run(["git", *line.split()], cwd=tmp_path, check=True)
+    assert "lowest" not in run("--list")[0].stdout
+    lock.write_text("psycopg==3.3\n")
+    assert "lowest" in run("--list")[0].stdout
 
 
 def test_parts_run_in_the_listed_order_after_what_they_need(run):
@@ -51,7 +65,7 @@ def test_parts_run_in_the_listed_order_after_what_they_need(run):
 
 
 @pytest.mark.parametrize(
-    ("parts", "failing"), [((), "check"), ((), "model"), ((), "test"), (("demos",), "test-install")]
+    ("parts", "failing"), [((), "check"), ((), "contracts"), ((), "test"), (("demo",), "test-install")]
 )
 def test_a_failed_step_fails_the_run_but_does_not_end_it(run, parts, failing):
     """Also if it runs beside another step."""
@@ -60,7 +74,7 @@ def test_a_failed_step_fails_the_run_but_does_not_end_it(run, parts, failing):
     assert sorted(calls) == sorted(run(*parts)[1])
 
 
-@pytest.mark.parametrize("part", ["fsat", "", "fast slow", "drills"])
+@pytest.mark.parametrize("part", ["fsat", "", "fast slow", "drill"])
 def test_an_unknown_part_is_refused_before_anything_runs(run, part):
     """It would otherwise pass without a step."""
     done, calls = run("fast", part)
@@ -71,8 +85,19 @@ def test_a_missing_python_3_14_is_a_named_skip(run, tmp_path):
     """A version manager's shim may exist without that version."""
     assert run("newest")[1] == ["venv", "test-newest NEWEST_PYTHON=python3.14"]
     (tmp_path / "bin/python3.14").write_text("#!/bin/sh\nexit 127\n")
-    done, calls = run("newest")
+    (tmp_path / "bin/micromamba").unlink()
+    for name in ("bash", "cat", "dirname", "grep", "mktemp", "rm", "sed", "tee", "touch"):
+        (tmp_path / "bin" / name).symlink_to(shutil.which(name))
+    done, calls = run("newest", PATH=f"{tmp_path}/bin")
     assert (done.returncode, calls, "skipped: test-newest (Python 3.14 is not" in done.stdout) == (0, ["venv"], True)
+
+
+def test_a_python_3_14_that_micromamba_cannot_install_fails_the_run(run, tmp_path):
+    """Only that part tests Django 6."""
+    for name in ("python3.14", "micromamba"):
+        (tmp_path / "bin" / name).write_text("#!/bin/sh\nexit 1\n")
+    done, _ = run("newest")
+    assert (done.returncode, "\nfailed: python3.14" in done.stdout) == (1, True)
 
 
 def test_a_named_python_is_used(run, tmp_path):

@@ -1,9 +1,14 @@
-"""A pytest plugin that divides the tests into the suites of `make test`, `test-slow`, `test-alone` and `check`.
+"""A pytest plugin that divides the tests into suites, by their costs in `tests/costs.json`.
 
-Every test case is in exactly one suite. `tests/suites.toml` names the tests that are not in `fast`, and those with the
-mark `alone` are in that suite. Of the rest, `fast` has the tests of the `unit` directories, and elsewhere one case of
-the first test of each file and of each test that it lists. The others are in `slow`. So are Hypothesis tests, which
-draw new examples on every run.
+Every test case is in exactly one suite. `tests/suites.toml` names the exceptions to these rules:
+
+- `alone` has the tests with that mark.
+- `scenarios` has the heavy tests, and the stored data of all releases between a test's oldest and newest.
+- `fast` has the quick tests of the `unit` directories, and elsewhere one case of the first quick test of each file.
+- `slow` has the rest, and the Hypothesis tests, which draw new examples on every run.
+
+A test without a recorded cost counts as quick. `--suite=slow` also runs a fixed selection of the scenarios: those that
+`suites.toml` lists as essential, and the cheapest for each requirement that no other test proves.
 
 `--sample=behaviours` skips only cases that repeat a behaviour on an interchangeable axis: the driver or the guard
 level. Every other parameter, including a new one, counts as a distinct behaviour.
@@ -12,18 +17,20 @@ level. Every other parameter, including a new one, counts as a distinct behaviou
 import random
 import tomllib
 from collections import defaultdict
-from pathlib import Path
 
 import pytest
 
-TESTS = Path(__file__).parents[1]
-SUITE_OF = {
-    entry: suite
-    for suite, entries in tomllib.loads((TESTS / "suites.toml").read_text(encoding="utf-8")).items()
-    for entry in entries
-}
+from tests.kit.costs import TESTS, name_of, recorded
+
+LISTS = tomllib.loads((TESTS / "suites.toml").read_text(encoding="utf-8"))
+ESSENTIAL = tuple(LISTS.pop("essential", ()))
+"""The beginnings of test IDs, relative to `tests`."""
+SUITE_OF = {entry: suite for suite, entries in LISTS.items() for entry in entries}
 """Directory, file or `file::function`, relative to `tests` -> suite."""
 
+COSTS = recorded()
+QUICK_MAX = 1.0
+LIGHT_MAX = 2.0
 SEED = "fast"
 GUARD_LEVELS = ("each_guard_database", "each_scene")
 DRIVERS = ("kind", "library", "rig")
@@ -46,10 +53,10 @@ NOTES = pytest.StashKey[list]()
 
 
 def listed_suite(name):
-    """The suite of the most specific entry that contains the directory, file or function."""
+    """The suite of the most specific entry that contains the directory, file or function, if any does."""
     while name and name not in SUITE_OF:
         name = name.rpartition("::" if "::" in name else "/")[0]
-    return SUITE_OF.get(name, "fast")
+    return SUITE_OF.get(name)
 
 
 def function_of(case):
@@ -78,14 +85,19 @@ def sample(groups):
     return {random.Random(SEED + group).sample(cases, 1)[0] for group, cases in members.items()}
 
 
-def divide(cases, randomized=(), alone=()):
+def _suite_by_cost(name, costs):
+    cost = costs.get(name, 0)
+    return listed_suite(name) or ("fast" if cost <= QUICK_MAX else "slow" if cost <= LIGHT_MAX else "scenarios")
+
+
+def divide(cases, randomized=(), alone=(), costs=COSTS):
     """Map each test ID, in the order of definition, to its suite; `randomized` are the IDs of Hypothesis tests."""
     representatives = sample({case: function_of(case) for case in cases if case not in alone})
     suites, first_of_file = {}, {}
     for case in cases:
-        name = function_of(case).removeprefix("tests/")
-        suite = listed_suite(name)
-        if suite in {"fast", "slow"} and case in alone:
+        name = name_of(case)
+        suite = _suite_by_cost(name, costs)
+        if suite in {"fast", "slow", "scenarios"} and case in alone:
             suite = "alone"
         elif suite == "fast" and case in randomized:
             suite = "slow"
@@ -96,9 +108,31 @@ def divide(cases, randomized=(), alone=()):
     return suites
 
 
+def _between_releases(items):
+    """The cases for neither the oldest nor the newest release of their test. The oldest passes every migration."""
+    found = defaultdict(dict)
+    for item in items:
+        if item.nodeid.startswith("tests/compat/") and "release" in item.fixturenames:
+            found[function_of(item.nodeid)][item.nodeid] = [*map(int, item.callspec.params["release"].split("."))]
+    return {case for of in found.values() for case in of if min(of.values()) < of[case] < max(of.values())}
+
+
+def selection(suites, requirements, costs=COSTS, essential=ESSENTIAL):
+    """The scenarios that run with `slow`, given each test ID's suite and requirements."""
+    scenarios = sorted(case for case, suite in suites.items() if suite == "scenarios")
+    chosen = {case for case in scenarios if case.removeprefix("tests/").startswith(essential)}
+    running = chosen | {case for case, suite in suites.items() if suite in {"fast", "slow", "alone"}}
+    proved = set().union(*(requirements[case] for case in running))
+    while gains := {case: len(new) for case in scenarios if (new := requirements[case] - proved)}:
+        chosen.add(best := min(gains, key=lambda case: costs.get(name_of(case), LIGHT_MAX) / gains[case]))
+        proved |= requirements[best]
+    return chosen
+
+
 def pytest_addoption(parser):
     """Add the options."""
-    parser.addoption("--suite", choices=["fast", "slow", "alone", "lint"], help="run one suite, unless paths are given")
+    suites = ["fast", "slow", "alone", "scenarios", "lint"]
+    parser.addoption("--suite", choices=suites, help="run one suite, unless paths are given")
     parser.addoption("--sample", choices=list(SKIPPED), help="run one case of each behaviour, or of each test")
 
 
@@ -113,7 +147,7 @@ def pytest_ignore_collect(collection_path, config):
             return "mark.alone" not in collection_path.read_text(encoding="utf-8") or None
         name = collection_path.relative_to(TESTS).as_posix()
         suites = {listed_suite(name), *(SUITE_OF[entry] for entry in SUITE_OF if entry.startswith(f"{name}::"))}
-        if suite not in suites and not (suite == "slow" and "fast" in suites):
+        if suite not in suites and (suite == "lint" or suites <= {"lint", "separate"}):
             return True
     return None
 
@@ -124,19 +158,36 @@ def pytest_collection_modifyitems(config, items):
     choice, notes, covered = config.getoption("--sample"), [], set()
     groups = behaviours(items) if choice == "behaviours" else {item.nodeid: function_of(item.nodeid) for item in items}
     if suite := _wanted_suite(config):
-        randomized = {item.nodeid for item in items if hasattr(item.obj, "hypothesis")}
-        suites = divide(list(groups), randomized, {item.nodeid for item in items if item.get_closest_marker("alone")})
-        if suite == "fast":
-            notes.append(f"{list(suites.values()).count('slow')} more cases of these files are in `make test-slow`")
-        elif choice == "behaviours":
-            covered = {groups[case] for case, found in suites.items() if found == "fast"}
-        _keep(config, items, {case for case, found in suites.items() if found == suite})
+        fast = _keep_suite(config, items, suite, notes)
+        if suite != "fast" and choice == "behaviours":
+            covered = {groups[case] for case in fast}
     yield
     if choice:
         traced = {item.nodeid for item in items if suite and _has_own_requirement(item)}
         chosen = sample({item.nodeid: groups[item.nodeid] for item in items if groups[item.nodeid] not in covered})
         notes.append(f"--sample={choice} skipped {_keep(config, items, traced | chosen)} {SKIPPED[choice]}")
     config.stash[NOTES] = getattr(config, "workeroutput", {})["sampling"] = notes
+
+
+def _keep_suite(config, items, suite, notes):
+    """Deselect the other suites, note what is left out, and return the cases of `fast`."""
+    randomized = {item.nodeid for item in items if hasattr(item.obj, "hypothesis")}
+    alone, between = {item.nodeid for item in items if item.get_closest_marker("alone")}, _between_releases(items)
+    suites = divide([item.nodeid for item in items if item.nodeid not in between], randomized, alone)
+    cases = defaultdict(set, scenarios=set(between))
+    for case, found in suites.items():
+        cases[found].add(case)
+    if suite == "fast":
+        notes.append(f"{len(cases['slow'])} more cases are in `make test-slow`")
+    elif suite == "slow":
+        marks = {item.nodeid: {one for mark in item.iter_markers("req") for one in mark.args} for item in items}
+        cases["slow"] |= selection(suites, marks)
+        notes.append(
+            f"{len(cases['scenarios'] - cases['slow'])} of the {len(cases['scenarios'])} cases of "
+            f"`make verify WHAT=scenarios`, {len(between)} of them for the stored data of further releases"
+        )
+    _keep(config, items, cases[suite])
+    return cases["fast"]
 
 
 @pytest.hookimpl(optionalhook=True)
