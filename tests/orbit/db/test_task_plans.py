@@ -103,6 +103,8 @@ def test_hot_statements_keep_their_indexes_while_tables_grow(orbit_database: Tes
         " execute format('alter table orbit.%I set (autovacuum_enabled = off)', t); end loop; end $$"
     )
     platform = Platform(connection, found(connection, max_open_tasks=100_000))
+    # On a slow machine, the next round would otherwise claim the requeued task.
+    connection.execute("update orbit.queues set backoff_seconds = 3600, backoff_seconds_max = 3600")
     plans = Plans(connection)
     held: dict[str, Held] = {}
     for _ in range(2):  # on empty tables, then on tables that are known to be tiny
