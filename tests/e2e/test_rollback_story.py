@@ -126,7 +126,7 @@ def test_a_deployment_is_rolled_back_and_forward_under_traffic(database, tmp_pat
 
         said = shop.deploy("old", "worker")
         assert "left unchanged" in said
-        assert "kept the route of survey@1 to jobs" in said
+        assert "left survey@1 and its routes alone" in said
         assert "is of the newer release" in shop.run("old", "doctor")
         shop.replace("old", "site")
         shop.until("select count(*) from (table requested except table applied) as t where kind = 'Survey'")

@@ -72,7 +72,7 @@ COMPARISON = {
 }
 RECONCILIATION = {"reconcile_events_v1", "reconcile_state_v1"}
 RETENTION = {"consumer_horizons", "legal_holds", "retained_events", "retention_runs", "retention_settings"}
-HORIZONS = {"retention_expirable_v1", "retention_holders_v1", "retention_horizons_v1"}
+HORIZONS = {"retention_expirable_v1", "retention_holders_v1", "retention_holders_v2", "retention_horizons_v1"}
 HORIZONS |= {"retention_growth_v1", "retention_is_deleted_v1", "retention_overdue_v1"}
 
 SELECT: dict[str, set[str]] = {
@@ -142,6 +142,7 @@ EXECUTE: dict[str, set[str]] = {
         "delivery_retry_v2",
         "delivery_retry_v3",
         "delivery_set_differences_v1",
+        "delivery_set_differences_v2",
         "delivery_set_report_v1",
         "delivery_unhandled_v1",
         "projection_unrouted_v1",
@@ -177,6 +178,7 @@ EXECUTE: dict[str, set[str]] = {
         *("projection_fetched_v1", "projection_held_after_v1", "projection_newest_v1", "projection_left_over_v1"),
         "delivery_set_accept_v1",
         "delivery_set_differences_v1",
+        "delivery_set_differences_v2",
         "delivery_set_report_v1",
         "inbox_begin_v1",
         "inbox_committed_at_v1",
@@ -255,7 +257,9 @@ EXECUTE: dict[str, set[str]] = {
         "delivery_set_copy_v1",
         "delivery_set_declare_v1",
         "delivery_set_declared_v1",
+        "delivery_set_stranded_v1",
         "delivery_set_differences_v1",
+        "delivery_set_differences_v2",
         "delivery_set_register_v1",
         "destination_retry_now_v1",
         "destination_retry_now_v2",
@@ -295,9 +299,11 @@ EXECUTE: dict[str, set[str]] = {
     },
     "auditor": {
         "delivery_set_declared_v1",
+        "delivery_set_stranded_v1",
         "stream_states_v1",
         *(*PRODUCED, *COMPARISON, "completeness_envelopes_v1", "projection_unrouted_v1"),
         "delivery_set_differences_v1",
+        "delivery_set_differences_v2",
         *RECONCILIATION,
         *HORIZONS,
         "delivery_list_v1",
@@ -343,6 +349,7 @@ EXECUTE: dict[str, set[str]] = {
         "retention_consumers_v1",
         "retention_expire_history_v1",
         "retention_expire_receipts_v1",
+        "retention_announce_v2",
         "retention_owed_v1",
         *(
             f"retention_{name}_v1"

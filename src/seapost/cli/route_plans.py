@@ -85,7 +85,7 @@ def plan_document(found: RoutePlan) -> dict[str, object]:
         "eventsAdded": [list(pair) for pair in found.events_added],
         "eventsRemoved": [list(pair) for pair in found.events_removed],
         "kept": [member.to_json() for member in found.kept],
-        "inUse": [list(one) for one in found.in_use.kept],
+        "inUse": [list(one) for one in found.in_use.entries],
         "warnings": found.warnings,
         "renames": [asdict(one) for one in found.renames],
         "unchecked": [list(pair) for pair in found.unchecked],
@@ -108,7 +108,7 @@ def plan_document(found: RoutePlan) -> dict[str, object]:
 def plan_blocks(found: RoutePlan) -> list[Fields | str | Table]:
     """A plan as text."""
     if not found.changes:
-        state = "would stay active" if found.in_use.kept else "matches the declared routes"
+        state = "would stay active" if found.in_use.entries else "matches the declared routes"
         return [f"delivery set {found.active_version} {state}", *found.warnings]
     rows = [("+", *_row(member)) for member in found.added] + [("-", *_row(member)) for member in found.removed]
     version, active = found.definition.delivery_set_version, found.active_version

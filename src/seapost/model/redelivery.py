@@ -24,6 +24,8 @@ class Selection:
         since, until: the time of quarantine for `redeliver` and `retire`, otherwise the time in the event ID. `until`
             is exclusive.
         undelivered: makes `replay` skip events that the destination has acknowledged.
+        missed: makes `replay` take only events that the destination never got, also if their route has been removed.
+        move_to: makes `retire` queue the unhandled events for this destination instead. It needs `event_types`.
     """
 
     destination: str | None = None
@@ -33,6 +35,8 @@ class Selection:
     since: datetime | None = None
     until: datetime | None = None
     undelivered: bool = False
+    missed: bool = False
+    move_to: str | None = None
 
     def to_json(self) -> dict[str, object]:
         """The stored form, which is the same for equivalent selections.
@@ -52,7 +56,9 @@ class Selection:
             "reasons": _sorted("reasons", self.reasons),
             "since": _utc("since", self.since),
             "until": _utc("until", self.until),
-            "undelivered": self.undelivered or None,
+            "undelivered": self.undelivered or self.missed or None,
+            "missed": self.missed or None,
+            "moveTo": self.move_to,
         }
         return {name: value for name, value in found.items() if value is not None}
 

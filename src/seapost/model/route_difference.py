@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import Final, Literal
+from typing import ClassVar, Final, Literal
 
-DifferenceKind = Literal["unapplied", "missed", "changed", "undeclared", "unrouted", "unhandled", "leftover"]
+DifferenceKind = Literal["unapplied", "missed", "changed", "undeclared", "unrouted", "unhandled", "removed"]
 
 TYPE_ITSELF: Final = "*"
 """Stands in place of a destination where an event type is meant, and not one of its routes."""
@@ -26,9 +27,9 @@ _WORDS: Final[dict[DifferenceKind, tuple[str, str]]] = {
     "undeclared": ("The database routes {0} to {1}, but the code does not", f"{_UNLESS}, {_APPLY}"),
     "unrouted": ("A process is ready for {0} at {1}, but no route sends them there", f"Add the route and {_APPLY}"),
     "unhandled": ("The database routes {0} to {1}, but a process has no handler", f"{_UNLESS}, deploy one"),
-    "leftover": (
-        "A deployment kept {3} for running processes, and none declares it any more",
-        "To remove it, repeat the deployment's `seapost migrate --app APP`, `manage.py migrate` or `alembic upgrade`",
+    "removed": (
+        "The route of {0} to {1} was removed while a process still declared it, so {1} did not get {2} of them",
+        "If you meant that, do nothing; this note ends after a week. A replay needs the old handler",
     ),
 }
 
@@ -38,12 +39,13 @@ class RouteDifference:
     """One route in which a process's code differs from the database.
 
     Attributes:
-        kind: stable across releases. With `unapplied`, `unrouted` and `missed`, the destination lacks events.
+        kind: stable across releases. `unapplied`, `unrouted`, `missed` and `removed` mean that events are lacking.
         event_type, schema_version: empty if the whole destination is concerned.
         since: when a process first reported it, or when a `missed` route was removed.
         needs_replay: whether events can have been appended without the route.
         replay_since: when that began; None if it is unknown.
         events: how many such events are stored; None if they were not counted.
+        replay_until: for a route that is still removed, when the last process that declares it can have appended.
     """
 
     kind: DifferenceKind
@@ -54,6 +56,7 @@ class RouteDifference:
     needs_replay: bool = False
     replay_since: datetime | None = None
     events: int | None = field(default=None, compare=False)
+    replay_until: datetime | None = field(default=None, compare=False)
 
     @property
     def bare(self) -> RouteDifference:
@@ -64,20 +67,17 @@ class RouteDifference:
     def message(self) -> str:
         """What differs, in one sentence."""
         events = f"{self.event_type} events" if self.event_type else "events"
-        kept = (
-            f"the type of {events}"
-            if self.destination == TYPE_ITSELF
-            else f"the route of {events} to {self.destination}"
-        )
-        return _WORDS[self.kind][0].format(events, self.destination, self.events or "some", kept) + "."
+        return _WORDS[self.kind][0].format(events, self.destination, self.events or "some") + "."
 
     @property
     def replay(self) -> str | None:
-        """The command that sends the missed events once the route is active."""
+        """The command that sends the missed events. A route that was never active must be applied first."""
         if not self.needs_replay:
             return None
         since = f" --since {self.replay_since.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}" if self.replay_since else ""
-        selection = f"{self.destination} --undelivered --type {self.event_type}{since}"
+        until = f" --until {self.replay_until.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}" if self.replay_until else ""
+        which = "--missed" if since else "--undelivered"
+        selection = f"{self.destination} {which} --type {self.event_type}{since}{until}"
         return f"seapost destination replay {selection} --case {MISSED_CASE}"
 
     @property
@@ -110,3 +110,39 @@ class RouteDifference:
             "advice": self.advice,
             "replay": self.replay,
         }
+
+
+@dataclass(frozen=True, slots=True)
+class Stranded:
+    """The backlog of a route that has left the code, and that no process handles.
+
+    Attributes:
+        successors: the destinations that the event type has gained since.
+    """
+
+    kind: ClassVar[str] = "stranded"
+    destination: str
+    event_type: str
+    events: int
+    successors: Sequence[str]
+
+    @property
+    def message(self) -> str:
+        """What waits, in one sentence."""
+        return (
+            f"The code no longer routes {self.event_type} events to {self.destination}, and no process handles the "
+            f"{self.events} left there."
+        )
+
+    @property
+    def advice(self) -> str:
+        """What to do, with commands in backticks."""
+        retire = f"seapost destination retire {self.destination} --type {self.event_type} --case routes-stranded"
+        steps = [f"If {name} does that job now, move them: `{retire} --move-to {name}`." for name in self.successors]
+        steps = steps or [f"To finish them, run a worker that has {self.destination} and its old handler or queue."]
+        return " ".join([*steps, f"To give them up: `{retire}`."])
+
+    def to_json(self) -> dict[str, object]:
+        """The note as a JSON object."""
+        subject = {"kind": self.kind, "destination": self.destination, "eventType": self.event_type}
+        return {**subject, "events": self.events, "message": self.message, "advice": self.advice}

@@ -27,13 +27,18 @@ class DeclaredEvent:
     Attributes:
         destinations: None once the application no longer declares the event. Its schemas stay, as its events do.
         schemas: the payload schemas that were applied, the latest last.
-        kept: the destinations that were kept for other processes, and `TYPE_ITSELF` if the event was.
+        kept: the destinations of an old type, or `TYPE_ITSELF` if it has none.
     """
 
     destinations: Sequence[str] | None = None
     producer: str | None = None
     schemas: Sequence[Schema] = ()
     kept: Sequence[str] = ()
+
+    @property
+    def is_old(self) -> bool:
+        """Whether the type has left the code. Release 0.6.0 also kept routes of types that had not."""
+        return bool(self.kept) and not self.destinations
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -89,6 +94,12 @@ def withdrawn(declaration: Declaration) -> Declaration:
     return {pair: replace(event, destinations=None, kept=()) for pair, event in declaration.items()}
 
 
+def yielded(declaration: Declaration, application: Application) -> Declaration:
+    """Without the routes of the old types that `application` declares."""
+    taken = {pair: event for pair, event in declaration.items() if event.is_old and pair in application.events}
+    return declaration | withdrawn(taken)
+
+
 def revised(
     stored: Declaration, application: Application, *, accept_breaking: bool
 ) -> tuple[Declaration, list[BreakingChange]]:
@@ -140,8 +151,8 @@ def of_others(
             unowned.discard(pair)
             if name == application.name:
                 own.add(pair)
-            else:
-                others.setdefault(pair, set()).update(event.destinations, event.kept)
+            elif not (event.is_old and pair in application.events):
+                others.setdefault(pair, set()).update(event.destinations or event.kept)
     # Routes without a recorded owner were activated as one definition, so one event in common identifies them all.
     if _names(unowned) & _names(own):
         own |= unowned

@@ -6,7 +6,7 @@ like a new application or destination, so it is always reported, but refused onl
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import pairwise, product
 from typing import Final, Literal, NamedTuple
@@ -253,13 +253,11 @@ async def require_same_revisions(
 async def require_safe_backlog(
     connection: store.Connection,
     renames: Iterable[Rename],
-    *,
-    added: Sequence[DeliverySetMember],
-    removed: Sequence[DeliverySetMember],
-    active: Sequence[DeliverySetMember],
+    before: set[DeliverySetMember],
+    after: set[DeliverySetMember],
 ) -> None:
     """Refuse to strand or overtake a backlog. Call it after activation, when no append can add to the old routes."""
-    joined, left, routed = _routes(added), _routes(removed), _routes(active)
+    joined, left, routed = _routes(after - before), _routes(before - after), _routes(after)
     for rename in renames:
         is_unsafe = False
         if rename.kind == "destination" and not _lacks(joined, rename.new):

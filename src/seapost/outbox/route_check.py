@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from seapost.contracts.delivery_set import DeliverySetMember
 
 EVERY_SECONDS: Final = 20.0
-"""`delivery_set_differences_v1` forgets a report after three times this."""
+"""`delivery_set_differences_v2` forgets a report after three times this."""
 UNCONFIRMED_SECONDS: Final = 1.0
 """The interval under SERIALIZABLE, where a transaction cannot tell whether a report has committed."""
 DATABASES_MAX: Final = 10_000
@@ -119,7 +119,7 @@ def _routes() -> str:
 
 def _settle(database: Hashable, answer: str) -> None:
     lacking: list[tuple[str, str, str, bool | None]] = json.loads(answer)
-    for difference in {RouteDifference("unapplied", *row[:3], needs_replay=True) for row in lacking} - _logged:
+    for difference in {RouteDifference("unapplied", *row[:3]) for row in lacking} - _logged:
         _logged.add(difference)
         log_difference(difference)
     if False not in (committed := {row[3] for row in lacking}):

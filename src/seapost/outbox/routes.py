@@ -11,19 +11,21 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from operator import attrgetter
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from psycopg.pq import TransactionStatus
 
 from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember, derive, next_version
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
 from seapost.model.errors import ContractError
-from seapost.outbox import declarations, renames, schedules, tenant_limits, unseen
+from seapost.outbox import declarations, old_types, renames, schedules, tenant_limits, unseen
 from seapost.outbox.declarations import BreakingChange, Declaration
+from seapost.outbox.old_types import OldTypes
 from seapost.outbox.renames import Rename
-from seapost.outbox.rollback import InUse, in_use, require_no_rollback
+from seapost.outbox.rollback import require_no_rollback
 from seapost.store import delivery_set as store
 from seapost.store import destination as settings_store
+from seapost.store import route_differences
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -52,7 +54,7 @@ class RoutePlan:
         unseen: notes on routes to a version of a projection that its readers do not see, or may not.
         tenant_concurrency: the old and new value for each destination whose limit changes; 0 is no limit.
         schedules: a line for each periodic event that is added, changed or removed.
-        in_use: what `definition` keeps for running processes.
+        in_use: the `events` that the code no longer declares and their `routes`, which `definition` includes.
     """
 
     definition: DeliverySetDefinition
@@ -70,7 +72,7 @@ class RoutePlan:
     unseen: tuple[str, ...] = ()
     tenant_concurrency: Mapping[str, tuple[int, int]] = field(default_factory=dict[str, tuple[int, int]])
     schedules: tuple[str, ...] = ()
-    in_use: InUse = field(default_factory=InUse)
+    in_use: OldTypes = field(default_factory=OldTypes)
 
     @property
     def changes(self) -> bool:
@@ -126,19 +128,22 @@ async def plan(
         exclusive: remove the routes of all other applications instead of keeping them.
         readers: looks up the versions that readers see of projections in another database.
         keep_versions: where the routes name a version that readers do not see, keep that projection's active routes.
-        keep_in_use: keep the event types that running processes declare and, in a rollback, their newer routes.
+        keep_in_use: leave the event types that the code no longer declares alone, as `migrate` does.
     """
     judge = partial(unseen.judge, readers=readers, keep=keep_versions)
-    found, *_ = await _plan(
-        connection,
-        application,
-        version,
-        judge,
-        exclusive=exclusive,
-        accept=False,
-        keep=None if keep_in_use else InUse(),
-    )
-    return found
+    planned = await _plan(connection, application, version, judge, exclusive=exclusive, accept=False, keep=keep_in_use)
+    return planned.plan
+
+
+class _Planned(NamedTuple):
+    """`declared` replaces `stored`. The routes `before` and `after` omit old types, which would hide a rename."""
+
+    plan: RoutePlan
+    stored: dict[str, Declaration]
+    declared: dict[str, Declaration]
+    verdict: unseen.Verdict
+    before: set[DeliverySetMember]
+    after: set[DeliverySetMember]
 
 
 async def _plan(
@@ -149,13 +154,8 @@ async def _plan(
     *,
     exclusive: bool,
     accept: bool,
-    keep: InUse | None,
-) -> tuple[RoutePlan, dict[str, Declaration], dict[str, Declaration], unseen.Verdict]:
-    """The plan, the recorded declarations, those to record with it, and the verdict on its projection versions."""
-    if keep is None:  # what to keep follows from the exact plan
-        exact = await _plan(connection, application, version, judge, exclusive=exclusive, accept=accept, keep=InUse())
-        if not (keep := await in_use(connection, application, exact[0])).kept:
-            return exact
+    keep: bool,
+) -> _Planned:
     registered = await store.versions(connection)
     active = next((version for version in registered if version.status == "active"), None)
     usable = [version for version in registered if version.status != "retired"]
@@ -167,14 +167,16 @@ async def _plan(
     declaration, breaking = declarations.revised(own, application, accept_breaking=accept)
     alone = application.definition("1")  # checks the receipt types, which are unknown for other applications
     own_events = {event.key() for event in alone.applicable_events}
-    kept_events, kept = declarations.of_others(current, stored, application) if current and not exclusive else ((), ())
+    foreign_events, foreign = declarations.of_others(current, stored, application) if current else ((), ())
+    kept_events, kept = ((), ()) if exclusive else (foreign_events, foreign)
     replaced = [one for one in current.members if one not in kept] if current else []
     verdict = await judge(connection, alone.members, replaced)
-    members = [one for one in verdict.members if one.event_key() in own_events and one not in keep.postponed]
+    members = [one for one in verdict.members if one.event_key() in own_events]
+    left = old_types.left_alone(current, {*own_events, *foreign_events}) if current and keep else OldTypes()
 
     def define(name: str) -> DeliverySetDefinition:
-        events = [*own_events, *kept_events, *keep.events]
-        return derive(name, [*members, *kept, *keep.routes], events=events, receipts=None)
+        events = [*own_events, *kept_events, *left.events]
+        return derive(name, [*members, *kept, *left.routes], events=events, receipts=None)
 
     definition = _same_content(define, usable) if version is None else define(version)
     definition = definition or define(next_version(one.delivery_set_version for one in registered))
@@ -185,7 +187,11 @@ async def _plan(
     # An import's delivery set is retired without having been active.
     former = (one for one in registered if one.status == "retired" and one.activated_at is not None)
     retired = sorted(former, key=attrgetter("activated_at"))
-    renamed = renames.of_routes(old_members, new_members, (_read(one).members for one in retired))
+    was_old = {pair for pair, event in stored.get(application.name, {}).items() if event.is_old}
+    before = old_members.difference(one for one in old_members if one.event_key() in was_old)
+    after = new_members.difference(left.routes)
+    renamed = renames.of_routes(before, after, (_read(one).members for one in retired))
+    running = await route_differences.declared(connection) if keep and old_members - new_members else ()
     found = RoutePlan(
         definition=definition,
         active_version=active.delivery_set_version if active else None,
@@ -202,10 +208,11 @@ async def _plan(
         unchecked=tuple(sorted((own_events & old_events) - declarations.comparable(own, application))),
         renames=tuple(sorted(renamed | renames.of_application(stored, application, exclusive=exclusive))),
         unseen=tuple(verdict.notes),
-        in_use=keep,
+        in_use=replace(left, notes=old_types.notes({*left.events} - was_old, old_members, new_members, running)),
     )
-    others = {name: declarations.withdrawn(one) if exclusive else one for name, one in stored.items()}
-    return found, stored, {**others, application.name: keep.added_to(declaration)}, verdict
+    revise = declarations.withdrawn if exclusive else partial(declarations.yielded, application=application)
+    declared = {name: revise(one) for name, one in stored.items()} | {application.name: left.added_to(declaration)}
+    return _Planned(found, stored, declared, verdict, before, after)
 
 
 async def deploy(
@@ -246,30 +253,27 @@ async def deploy(
             _ = await connection.execute("set transaction isolation level read committed")
         await store.lock(connection)
         judge = partial(unseen.judge, readers=readers, keep=keep_versions)
-        keep = None if keep_in_use else InUse()
-        found, stored, declared, verdict = await _plan(
-            connection, application, version, judge, exclusive=exclusive, accept=accept_breaking, keep=keep
+        found, stored, declared, verdict, before, after = await _plan(
+            connection, application, version, judge, exclusive=exclusive, accept=accept_breaking, keep=keep_in_use
         )
         if activate:
             verdict.require_seen()
         else:
             found = replace(found, unseen=())
         if refuse_rollback:
-            await require_no_rollback(connection, application, found)
+            await require_no_rollback(connection, application, found.definition, found.removed, found.kept)
         if not accept_breaking:
             projected = _projected_kinds(found, application)
             _require_same_aggregates(found, application, projected)
             await renames.require_same_revisions(connection, stored, application, projected)
-        await register(connection, found.definition, source_release=found.in_use.source(source_release), actor=actor)
+        await register(connection, found.definition, source_release=source_release, actor=actor)
         if activate:
             for name, one in sorted(declared.items()):
                 await store.declare(connection, application=name, declaration=declarations.dumps(one), actor=actor)
             if found.changes:
                 await _activate(connection, found.definition, actor, application.fair_lanes)
             if not accept_breaking:
-                await renames.require_safe_backlog(
-                    connection, found.renames, added=found.added, removed=found.removed, active=found.definition.members
-                )
+                await renames.require_safe_backlog(connection, found.renames, before, after)
             for name, ordered in found.ordered.items():
                 _ = await settings_store.set_ordered(connection, destination=name, ordered=ordered, actor=actor)
             await schedules.apply(connection, application, exclusive=exclusive, actor=actor)

@@ -73,7 +73,7 @@ def deploy_routes(
     keep_in_use: bool = True,
     local: Container[str] = (),
 ) -> RoutePlan:
-    """Like `apply_routes`, but keeps what running processes need. `local` names the project's own inboxes."""
+    """Like `apply_routes`, but leaves old event types alone. `local` names the project's own inboxes."""
     applying = _apply(application, settings, None, readers or readers_of(settings), local, keep_in_use=keep_in_use)
     with ThreadPoolExecutor(1) as thread:
         return thread.submit(asyncio.run, applying).result()

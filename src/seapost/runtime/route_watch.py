@@ -15,7 +15,7 @@ from seapost.database.pool import AsyncPool
 from seapost.dispatcher.session import Connection, session
 from seapost.inbox.inbox import Inbox
 from seapost.model.route_difference import TYPE_ITSELF, DifferenceKind, RouteDifference
-from seapost.outbox import declarations, rollback, tenant_limits
+from seapost.outbox import declarations, old_types, tenant_limits
 from seapost.outbox.application import Application
 from seapost.outbox.route_check import EVERY_SECONDS, log_difference
 from seapost.store import delivery_set, route_differences, schedules
@@ -65,7 +65,7 @@ class _Watch:
             routes |= {(*pair, TYPE_ITSELF) for pair in events - {route[:2] for route in routes}}
             if own or routes:
                 await route_differences.report(connection, sorted(own), routes)
-            known = await rollback.differences(connection, leftovers=False)
+            known = await old_types.differences(connection)
             if self.code.destinations:
                 await self._late_schedules(connection, gauges)
         of_all = {"missed", "unapplied"} if self.code.destinations else {"missed"}  # an appender has no metrics

@@ -21,7 +21,7 @@ class Horizon(NamedTuple):
 
 
 class Holder(NamedTuple):
-    """A row of `retention_holders_v1`."""
+    """A row of `retention_holders_v2`."""
 
     consumer: str
     destination: str
@@ -46,10 +46,12 @@ def announced(outbox: Connection[Any]) -> list[Horizon]:
     return [Horizon(*row) for row in call(outbox, query)]
 
 
-def holders(outbox: Connection[Any], consumer: str, *, to: UUID, since: datetime) -> list[Holder]:
+def holders(
+    outbox: Connection[Any], consumer: str, *, to: UUID, since: datetime, is_local: bool = False
+) -> list[Holder]:
     """The events up to `to` that this outbox owes the consumer, or has delivered to it since a time."""
-    query = "select * from seapost.retention_holders_v1(%s, %s) where consumer = %s"
-    return [Holder(*row) for row in call(outbox, query, (to, since, consumer))]
+    query = "select * from seapost.retention_holders_v2(%s, %s, %s) where consumer = %s"
+    return [Holder(*row) for row in call(outbox, query, (to, since, is_local, consumer))]
 
 
 def expirable(connection: Connection[Any], consumer: str, *, expiry: datetime, before: UUID | None) -> UUID | None:
@@ -57,9 +59,10 @@ def expirable(connection: Connection[Any], consumer: str, *, expiry: datetime, b
     return call(connection, "select seapost.retention_expirable_v1(%s, %s, %s)", (consumer, expiry, before))[0][0]
 
 
-def announce(outbox: Connection[Any], consumer: str, event_id: UUID, *, is_reached: bool) -> bool:
+def announce(outbox: Connection[Any], consumer: str, event_id: UUID, *, is_reached: bool, is_local: bool) -> bool:
     """Record a consumer's horizon in an outbox; False if it has yet to move and would pass an event that is owed."""
-    return call(outbox, "select seapost.retention_announce_v1(%s, %s, %s)", (consumer, event_id, is_reached))[0][0]
+    query = "select seapost.retention_announce_v2(%s, %s, %s, %s)"
+    return call(outbox, query, (consumer, event_id, is_reached, is_local))[0][0]
 
 
 def expire_receipts(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING, Final
 
-from seapost.model.route_difference import TYPE_ITSELF, RouteDifference
+from seapost.model.route_difference import RouteDifference, Stranded
 from seapost.store.calls import call_async
 
 if TYPE_CHECKING:
@@ -55,15 +55,27 @@ async def report(
 
 
 async def declared(connection: Connection) -> set[tuple[str, str, str]]:
-    """The event type, schema version and destination that running processes declare, each also with `TYPE_ITSELF`."""
+    """The event type, schema version and destination that running processes declare."""
     rows = await call_async(connection, "select * from seapost.delivery_set_declared_v1()")
-    return {(row[0], row[1], name) for row in rows for name in (row[2], TYPE_ITSELF)}
+    return {(row[0], row[1], row[2]) for row in rows}
 
 
 async def differences(connection: Connection) -> list[RouteDifference]:
     """What all processes have reported, and the routes whose events were missed."""
-    rows = await call_async(connection, "select * from seapost.delivery_set_differences_v1()")
+    rows = await call_async(connection, "select * from seapost.delivery_set_differences_v2()")
     return [RouteDifference(*row) for row in rows]
+
+
+async def stranded(connection: Connection, destination: str, types: list[str]) -> list[Stranded]:
+    """The backlog that no process handles, except that of these event types."""
+    rows = await call_async(connection, "select * from seapost.delivery_set_stranded_v1(%s, %s)", (destination, types))
+    return [Stranded(destination, *row) for row in rows]
+
+
+async def active_routes(connection: Connection) -> set[tuple[str, str, str]]:
+    """The event type, schema version and destination of the routes that create deliveries."""
+    query = "select event_type, schema_version, destination from seapost.delivery_set_members"
+    return set(await call_async(connection, query + " where status = 'active' and mandatory"))
 
 
 async def missed(connection: Connection) -> list[RouteDifference]:

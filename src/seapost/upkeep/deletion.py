@@ -18,6 +18,8 @@ HORIZON_DAYS_MIN: Final = 30
 
 INTENDED: Final = ("legal_hold", "scheduled", "young", "recent")
 """Reasons that need no operator."""
+STALLED: Final = ("job", "reconcile", "stream", "not_deleted")
+"""Reasons for which `status` asks for attention. A backlog or a quarantine is judged at its destination."""
 
 _REASONS: Final = {
     "unfinished": "still queued",

@@ -1,7 +1,8 @@
 """Moves the horizons of one database, and finds what holds them back.
 
 A consumer refuses an event at or below its horizon. So its horizon stays below every event that an outbox has yet to
-deliver to it or delivered recently, and each outbox records a new horizon before the receipts are deleted.
+deliver to it or delivered recently, and each outbox records a new horizon before the receipts are deleted. An event in
+the consumer's own database is exempt from both, because it keeps its receipts.
 """
 
 from __future__ import annotations
@@ -40,6 +41,11 @@ def time_of(event_id: UUID) -> datetime:
     return _EPOCH + (event_id.int >> 80) * _MILLISECOND
 
 
+def _is_same(*connections: Connection[Any]) -> bool:
+    """Behind some proxies only the login or an option tells databases apart, so those count too."""
+    return len({one.info.dsn for one in connections}) == 1
+
+
 def holders_of(connection: Connection[Any], horizon: Horizon, outboxes: Sequence[Connection[Any]]) -> list[Holder]:
     """What keeps a consumer's overdue receipts from expiring, oldest first."""
     name, expiry = horizon.consumer, horizon.expiry
@@ -48,7 +54,8 @@ def holders_of(connection: Connection[Any], horizon: Horizon, outboxes: Sequence
     due = store.expirable(connection, name, expiry=expiry, before=None)
     if due is None:
         return []
-    found = {one for outbox in outboxes for one in store.holders(outbox, name, to=due, since=expiry)}
+    holders = partial(store.holders, consumer=name, to=due, since=expiry)
+    found = {one for outbox in outboxes for one in holders(outbox, is_local=_is_same(outbox, connection))}
     return sorted(found, key=lambda one: (one.event_id, one))
 
 
@@ -83,14 +90,15 @@ class Expiry:
         connection, name, expiry, days = self._connection, horizon.consumer, horizon.expiry, self._days
         if name is not None and horizon.event_id is not None:
             for outbox in outboxes:  # it may be new, restored or upgraded
-                _ = store.announce(outbox, name, horizon.event_id, is_reached=True)
+                _ = store.announce(outbox, name, horizon.event_id, is_reached=True, is_local=False)
         if name is None or expiry is None or days is None or horizon.exemption is not None:
             return 0, []
         holders = holders_of(connection, horizon, outboxes)
         target = store.expirable(connection, name, expiry=expiry, before=holders[0].event_id if holders else None)
         if target is None:
             return 0, holders
-        if not all(store.announce(outbox, name, target, is_reached=False) for outbox in outboxes):
+        announce = partial(store.announce, consumer=name, event_id=target, is_reached=False)
+        if not all(announce(outbox, is_local=_is_same(outbox, connection)) for outbox in outboxes):
             return 0, holders_of(connection, horizon, outboxes)  # a replay has started meanwhile
         before = UUID(int=target.int + 1)
         batch = partial(store.expire_receipts, connection, consumer=name, before=before, days=days, actor=self._actor)

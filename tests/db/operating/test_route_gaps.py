@@ -127,17 +127,17 @@ async def test_a_rename_that_keeps_the_consumer_misses_nothing(database):
     ids=["replaced", "ordered"],
 )
 async def test_a_printed_replay_that_may_do_harm_asks_for_a_choice(database, tmp_path, before, after, cause, case):
-    """The producer is deployed first. Either choice ends the notice."""
+    """The producer is deployed first. Either choice ends the notice, and a job that has moved leaves none."""
     apply(database, shop(*before, paid=["billing"]))
     release = shop(*after, paid=["billing"])
     append(database, 2)
     assert await shown(database) == [("unapplied", "billing", ORDERED)]
-    apply(database, release)
     line = f"{(await notice(database)).replay} --yes"
+    apply(database, release)
     refused = await run(database, tmp_path, line)
     assert refused.code != 0
     assert cause in refused.stderr
-    assert await shown(database) == MISSED
+    assert await shown(database) == ([] if "replaced" in cause else MISSED)
     choice = "--case OPS-1" if case == "own" else re.findall(r"--since \S+\s+--case routes-skip", refused.stderr)[0]
     assert (await run(database, tmp_path, f"{line} {choice}")).code == 0
     assert await shown(database) == []

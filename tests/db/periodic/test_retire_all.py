@@ -14,7 +14,10 @@ from tests.db.periodic.test_ticks import HOUR, Due, appended, inbox, shop
 from tests.db.periodic.test_turns import Hourly
 from tests.kit import commands
 from tests.kit.kernel import Kernel
+from tests.kit.redelivery import Jobs, quarantined
+from tests.kit.streams import has_step, stream
 
+__all__ = ["stream"]
 pytestmark = pytest.mark.req("RTY-06")
 
 
@@ -61,3 +64,43 @@ async def test_it_refuses_while_a_dispatcher_is_connected(database, tmp_path):
     async with Worker(inbox([]), dsn=database.dsn):
         assert "a dispatcher is connected" in (await retire_all(database, tmp_path, "--yes")).stderr
     assert Kernel(database.connect()).count("delivery_ready") == 1
+
+
+async def test_a_running_redelivery_cannot_go_on(database, lean_kernel, tmp_path):
+    """Both what it has queued and what it has yet to reach are retired."""
+
+    def interrupt(_count):
+        raise InterruptedError
+
+    quarantined(lean_kernel, 5)
+    jobs = await Jobs.open(database)
+    preview = await jobs.preview()
+    with pytest.raises(InterruptedError):
+        await jobs.start(preview, key="repair", progress=interrupt)
+    assert (await retire_all(database, tmp_path, "--yes")).code == 0
+    job = await jobs.start(preview, key="repair")
+    assert (job.state, job.processed) == ("cancelled", 2)
+    assert [lean_kernel.count(name) for name in ("delivery_queue", "outbox_quarantine")] == [0, 0]
+    assert lean_kernel.defects() == []
+
+
+async def test_copies_of_both_ends_of_a_stream_deliver_only_what_comes_after(stream, tmp_path):
+    """The producer has an unsent event, and the subscriber holds one behind a gap."""
+    producer, subscriber = await stream.producer(), await stream.subscriber()
+    stream.broker.drops = has_step(1)
+    producer.append("a", 1, 2)
+    async with producer.worker(), subscriber.worker():
+        await producer.publishes()
+        await subscriber.catches_up(stream.broker)
+    producer.append("b", 3)
+    held = "select from seapost.stream_event where envelope is not null"
+    assert len(subscriber.rows(held)) == 1
+    for one in (producer, subscriber):
+        done = await retire_all(one.database, tmp_path, "--yes")
+        assert done.code == 0, done
+    assert subscriber.rows(held) == []
+    producer.append("c", 4)
+    async with producer.worker(), subscriber.worker():
+        await producer.publishes()
+        await subscriber.catches_up(stream.broker)
+    assert subscriber.applied() == [4]

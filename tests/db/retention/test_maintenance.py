@@ -92,7 +92,7 @@ async def test_both_databases_stop_growing(database, lean_kernel, database_serve
 
 
 async def test_beyond_the_horizon_events_are_found_but_not_replayed(database, lean_kernel, tmp_path):
-    """Lookups answer as before the purge. Replay and a repeated append are refused; a quarantine keeps its receipts."""
+    """Lookups answer as before the purge. Replay and a repeated append are refused; a quarantine stays deliverable."""
     kernel, jobs, clock = lean_kernel, await Jobs.open(database), Clock(lean_kernel.connection)
     sent = old_events.envelopes(clock.now, 5)
     kernel.append(*sent)
@@ -105,7 +105,7 @@ async def test_beyond_the_horizon_events_are_found_but_not_replayed(database, le
     event, delivery = await operator.event(event_id), await operator.delivery(event_id, BILLING)
     archive_all(database, kernel, clock, tmp_path)
     report = maintain(settings=policy(database, tmp_path))["database"]
-    assert (report.problems, report.purged, report.forgotten, report.receipts_expired) == ([], 4, 4, 2)
+    assert (report.problems, report.purged, report.forgotten, report.receipts_expired) == ([], 4, 4, 4)
     found = await operator.event(event_id)
     assert (replace(found, archive=None), await operator.delivery(event_id, BILLING)) == (event, delivery)
     assert found.archive.startswith(str(tmp_path))

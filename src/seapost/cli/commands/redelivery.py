@@ -46,7 +46,7 @@ def report(output: Output, jobs: Redelivery, job: RedeliveryJob) -> ExitCode:
     destination = job.selection.get("destination")
     is_held = job.kind == "reconcile" and job.state == "finished" and asyncio.run(jobs.is_held(str(destination)))
     held = f"{destination} stays held until `seapost destination reconcile {destination}` compares all its events."
-    verb = "retired" if job.kind == "retire" else "queued"
+    verb = "moved" if "moveTo" in job.selection else "retired" if job.kind == "retire" else "queued"
     following = "resume" if job.state == "running" else "show"
     stored = job.preview | {"problems": job.preview.get("problems", {}) | (doubts := _not_stopped(jobs, job))}
     output.emit(

@@ -174,11 +174,12 @@ async def _register_at_consumer(
     if version is None:
         async with looking(settings.database) as connection:
             found = await registry.plan(connection, routed, exclusive=exclusive)
+            migrated = await registry.plan(connection, routed, exclusive=exclusive, keep_in_use=True)
             declared = await store.declarations(connection)
         # A consumer's database may have an active delivery set of its own, for the events that it produces.
         if settings.is_one_database and (found.active_version is None or (declared and routed.name not in declared)):
             return None
-        definitions = [found.definition]
+        definitions = [found.definition, migrated.definition]  # they differ if there are old types
     else:
         definitions = [routed.definition(version)]  # always registered: [database] may belong to another producer
         if (actual := await _producer_definition(settings, routed, version, exclusive=exclusive)) is None:

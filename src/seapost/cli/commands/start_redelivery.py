@@ -106,6 +106,9 @@ def replay(
     undelivered: Annotated[
         bool, typer.Option("--undelivered", help="Only events that the destination has never acknowledged.")
     ] = False,
+    missed: Annotated[
+        bool, typer.Option("--missed", help="Only events that it never got, also if their route has been removed.")
+    ] = False,
     event_ids: EventsOption = None,
     event_types: TypesOption = None,
     since: SinceOption = None,
@@ -128,6 +131,7 @@ def replay(
     selection = Selection(
         destination=destination,
         undelivered=undelivered,
+        missed=missed,
         event_ids=event_ids or None,
         event_types=event_types or None,
         since=since,
@@ -188,6 +192,10 @@ def retire(
     event_types: TypesOption = None,
     since: SinceOption = None,
     until: UntilOption = None,
+    move_to: Annotated[
+        str | None,
+        typer.Option("--move-to", metavar="D", help="Queue them for this destination instead; needs --type."),
+    ] = None,
 ) -> ExitCode:
     """Give up selected deliveries, or the whole backlog of a destination that no longer has a route.
 
@@ -201,6 +209,7 @@ def retire(
         event_types=event_types or None,
         since=since,
         until=until,
+        move_to=move_to,
     )
     request = _Request(case, key, dry_run, yes, authorization, batch_size)
     return _execute(client(dsn, config, actor), "retire", selection, request, Output(as_json=as_json))
@@ -249,6 +258,7 @@ def confirm(output: Output, effect: str = "") -> None:
 def _describe(preview: RedeliveryPreview) -> list[str | Table]:
     rows = [(*group, count) for group, count in preview.groups.items()]
     action = "retire without a further attempt" if preview.kind == "retire" else "queue"
+    action = f"move to {preview.selection.move_to}" if preview.selection.move_to else action
     archived = f", {preview.from_archives} of them from archives" if preview.from_archives else ""
     return [
         *([Table(("destination", "event type", "state", "deliveries"), rows)] if rows else []),

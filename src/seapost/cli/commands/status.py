@@ -87,6 +87,7 @@ def _document(report: Status, tasks: Sequence[Mapping[str, object]]) -> dict[str
         "streams": [one.to_json() | {"advice": one.advice or None} for one in report.streams],
         "schedules": [one.to_json() for one in report.schedules],
         "routeDifferences": [one.to_json() for one in report.route_differences],
+        "routeNotes": [one.to_json() for one in report.route_notes],
         "cancelledInLastDay": report.cancelled,
         "tasks": tasks,
         "overdue": list(report.overdue),
@@ -152,7 +153,7 @@ def _verdict(report: Status) -> str:
     others = {
         "routes": report.route_differences,
         "projections": report.projection_notices,
-        "retention": report.overdue,
+        "retention": report.is_deletion_stalled,
         "imported rows": report.set_aside,
         "data consistency": report.defects,
     }
@@ -205,7 +206,7 @@ def _blocks(report: Status, tasks: Sequence[Mapping[str, object]]) -> list[Block
     blocks += _running(report) + _held(report) + _streams(report) + _schedules(report)
     if report.cancelled:
         blocks += ["", f"events cancelled or replaced in the last 24 hours: {_count(report.cancelled)}"]
-    for difference in report.route_differences:
+    for difference in (*report.route_differences, *report.route_notes):
         blocks += ["", f"routes: {difference.message}", f"  {difference.advice}"]
     for notice in report.projection_notices:
         blocks += ["", f"projections: {notice}"]

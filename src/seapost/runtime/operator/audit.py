@@ -5,7 +5,7 @@ from __future__ import annotations
 import psycopg
 
 from seapost.database.doctor import Finding, FindingKind
-from seapost.outbox import rollback
+from seapost.outbox import old_types
 from seapost.runtime.databases import Session
 from seapost.store import status as store
 
@@ -15,7 +15,7 @@ DEFECTS_SHOWN = 100
 async def route_findings(connection: Session) -> list[Finding]:
     """Warnings, since a rollout causes them too. A damaged schema or a role that may not inspect is reported anyway."""
     try:
-        found = await rollback.differences(connection)
+        found = [one for one in await old_types.differences(connection) if one.kind != "removed"]
     except (psycopg.ProgrammingError, psycopg.errors.InvalidFunctionDefinition):
         return []
     return [

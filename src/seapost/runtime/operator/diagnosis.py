@@ -54,6 +54,7 @@ class Evidence:
     Attributes:
         failure: an unfinished delivery whose last attempt failed.
         quarantined: the newest unreviewed delivery in quarantine.
+        routed_types: the event types with an active route to it, except old ones.
         is_moving: whether acknowledgements were reported in this minute or the last.
         running: the longest-running attempts, longest first.
     """
@@ -64,7 +65,7 @@ class Evidence:
     failure: Failure | None
     quarantined: Failure | None
     snapshot_holder: str | None
-    is_routed: bool
+    routed_types: list[str]
     is_moving: bool
     has_idle_handlers: bool = False
     running: Sequence[Running] = ()
@@ -114,7 +115,7 @@ def _dispatchers(seen: Evidence) -> Diagnosis | None:
     if not states and queue.oldest_expiry_at is not None and queue.oldest_expiry_at > queue.read_at:
         text = "Deliveries are leased by a dispatcher without a heartbeat, which has died or runs an older release"
         return _diagnosis("unknown", "warning", text, seen.failure)
-    if not states and (has_work or queue.scheduled or seen.is_routed):
+    if not states and (has_work or queue.scheduled or seen.routed_types):
         text = "No dispatcher is running for this destination, or none can reach the database"
         return _diagnosis("no_dispatcher", "error" if has_work else "warning", text, seen.failure)
     causes: list[tuple[str, DiagnosisCode, str]] = [
@@ -197,8 +198,8 @@ def _progress(seen: Evidence) -> Diagnosis:
     owed = {"scheduled for later": queue.scheduled, "reviewed but still quarantined": queue.quarantined}
     if parts := [f"{count:,}{'+' * (count >= COUNT_CEILING)} {what}" for what, count in owed.items() if count]:
         return _diagnosis("waiting", "ok", f"Nothing is due now: {', '.join(parts)}")
-    if not seen.is_routed:
-        return _diagnosis("idle", "ok", "No active route uses this destination")
+    if not seen.routed_types:
+        return _diagnosis("idle", "ok", "The code no longer routes to this destination")
     for one in seen.subscriptions:
         if one.state != "ok" or one.lag or one.held or one.awaited:
             return _diagnosis("waiting", "ok", f"Nothing is due now, but the stream {one.stream} may still owe events")

@@ -1,4 +1,4 @@
-"""Reports events that outlive the retention policy, and a database that has none."""
+"""Reports a retention policy that is missing or does not run."""
 
 from __future__ import annotations
 
@@ -11,15 +11,9 @@ from seapost.database.doctor import Finding, FindingKind
 from seapost.runtime.databases import Session
 from seapost.runtime.settings import MaintenanceSettings
 from seapost.store import deletion as store
-from seapost.upkeep.deletion import describe
 
 _OLD: Final = timedelta(days=7)
 _IDLE: Final = timedelta(days=1)
-
-
-async def overdue_notices(connection: Session) -> list[str]:
-    """The events that `delete_after_days` has not deleted in time, one line for each reason."""
-    return [describe(one) for one in await store.overdue_async(connection)]
 
 
 async def growth_findings(connection: Session, given: MaintenanceSettings) -> list[Finding]:

@@ -10,17 +10,18 @@ from typing import Final
 from seapost.database.doctor.activity import SNAPSHOT_SECONDS
 from seapost.model.health import Diagnosis, Running
 from seapost.model.streams import SubscriptionStatus
-from seapost.outbox import rollback
+from seapost.outbox import old_types
 from seapost.runtime.databases import Session
 from seapost.runtime.operator.diagnosis import Evidence, diagnose
 from seapost.runtime.operator.endpoints import read_endpoints
-from seapost.runtime.operator.growth import overdue_notices
 from seapost.runtime.operator.results import Status
-from seapost.store import health, inspection, quarantine, schedules, status, streams
+from seapost.store import health, inspection, quarantine, route_differences, schedules, status, streams
+from seapost.store.deletion import overdue_async
 from seapost.store.delivery_list import task_of
 from seapost.store.destination import blocked_keys
 from seapost.store.status import DestinationRecord
 from seapost.telemetry.error_details import class_and_place
+from seapost.upkeep import deletion
 
 DEFECTS_MAX: Final = 100
 BLOCKED_KEYS_MAX: Final = 20
@@ -34,7 +35,15 @@ async def read_status(connection: Session, destinations: Sequence[str], *, audit
     queues = await status.destinations(connection, destinations)
     subscriptions = await streams.subscriptions(connection)
     evidence = await read_evidence(connection, queues, subscriptions)
-    differences = await rollback.differences(connection)
+    differences = await old_types.differences(connection)
+    differences = [one for one in differences if not destinations or one.destination in destinations]
+    stranded = [
+        one
+        for name, seen in evidence.items()
+        if not seen.workers or seen.failure or seen.queue.quarantined
+        for one in await route_differences.stranded(connection, name, seen.routed_types)
+    ]
+    overdue = await overdue_async(connection)
     info = connection.info
     return Status(
         database=f"{info.dbname} at {info.host or 'a local socket'}:{info.port}",
@@ -50,10 +59,12 @@ async def read_status(connection: Session, destinations: Sequence[str], *, audit
         running={name: await _with_tasks(connection, one.long_running) for name, one in evidence.items()},
         streams=subscriptions,
         failing_endpoints={name: one.endpoints.failing for name, one in evidence.items() if one.endpoints},
-        overdue=await overdue_notices(connection),
+        overdue=[deletion.describe(one) for one in overdue],
+        is_deletion_stalled=any(one.reason in deletion.STALLED for one in overdue),
         cancelled=await inspection.cancelled(connection),
         schedules=await schedules.statuses(connection),
-        route_differences=[one for one in differences if not destinations or one.destination in destinations],
+        route_differences=[one for one in differences if one.kind != "removed"],
+        route_notes=[*stranded, *(one for one in differences if one.kind == "removed")],
     )
 
 
@@ -68,8 +79,8 @@ async def read_evidence(
     if not queues:
         return {}
     now = queues[0].read_at.astimezone(UTC)
-    routed = await health.routed(connection)
-    recent = await health.periods(connection, list(routed), since=now - _RECENT, step=_RECENT)
+    routes = await route_differences.active_routes(connection) - await old_types.stored_routes(connection)
+    recent = await health.periods(connection, [one.destination for one in queues], since=now - _RECENT, step=_RECENT)
     moving = {period.destination for period in recent if period.acknowledged}
     holder = await health.old_snapshot(connection, before=now - timedelta(seconds=SNAPSHOT_SECONDS))
     workers = await health.workers(connection, [queue.destination for queue in queues])
@@ -88,7 +99,7 @@ async def read_evidence(
             failure=failure,
             quarantined=await _unreviewed(connection, name) if queue.quarantined_unacknowledged else None,
             snapshot_holder=holder,
-            is_routed=routed[name],
+            routed_types=[kind for kind, _, destination in routes if destination == name],
             is_moving=name in moving,
             has_idle_handlers=bool(queue.leased) and await health.has_idle_handlers(connection, name),
             running=await health.running(connection, name) if queue.leased else (),

@@ -24,7 +24,7 @@ from seapost.model.inspection import (
     RouteRecord,
     RouteVersion,
 )
-from seapost.model.route_difference import RouteDifference
+from seapost.model.route_difference import RouteDifference, Stranded
 from seapost.model.schedules import ScheduleStatus
 from seapost.model.streams import SubscriptionStatus
 from seapost.store.destination import BlockedKey
@@ -76,8 +76,10 @@ class Status:
         workers, diagnoses: by destination, its live dispatchers and why it is or is not moving.
         streams: the `state`, `lag`, `missing_events` and `advice` of each stream that this database subscribes to.
         route_differences: where running code differs from the active routes; each has a `message` and `advice`.
+        route_notes: the events that a removed route has missed or left behind, likewise. They may be intended.
         projection_notices: why the readers of a projection may see no new events, each with its remedy.
         overdue: the events that `delete_after_days` has not deleted in time, one line for each reason.
+        is_deletion_stalled: whether one of those reasons needs an operator, and is no backlog or quarantine.
         schedules: the `next_at`, `last_at`, `is_late` and `advice` of each periodic event.
         failing_endpoints: by destination, the looked-up endpoints that deliveries wait for, each with its `endpoint`,
             `deliveries`, `since` and last error. The ID is empty if the lookup has not named one.
@@ -104,6 +106,8 @@ class Status:
     cancelled: int = 0
     running: Mapping[str, Sequence[Running]] = field(default_factory=dict[str, Sequence[Running]])
     failing_endpoints: Mapping[str, Sequence[WaitingGroup]] = field(default_factory=dict[str, Sequence[WaitingGroup]])
+    route_notes: Sequence[RouteDifference | Stranded] = ()
+    is_deletion_stalled: bool = False
 
 
 @dataclass(frozen=True, slots=True)

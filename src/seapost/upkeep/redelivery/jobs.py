@@ -185,9 +185,10 @@ async def _start(
 ) -> RedeliveryJob:
     if not connection.autocommit or connection.info.transaction_status != TransactionStatus.IDLE:
         raise InvalidArgument("A job commits each batch: use a connection in autocommit mode, outside a transaction.")
+    only = None if "moveTo" in scope.selection else scope.selection.get("destination")
     async with connection.transaction():
         authorization = authorization or await store.authorize_redelivery(
-            connection, operator=actor, case=case, actor=actor, destination=scope.selection.get("destination")
+            connection, operator=actor, case=case, actor=actor, destination=only
         )
         await store.start(
             connection, scope, key=key, preview=preview, case=case, authorization=authorization, actor=actor

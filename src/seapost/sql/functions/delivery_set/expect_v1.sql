@@ -5,7 +5,7 @@
 -- never applied here and may be at the other end of a stream. It runs in the application's transaction, so it only
 -- inserts, under a key of its own. Under SERIALIZABLE it does not look for other reports and answers null, because
 -- reading what other appends write would make their commits fail. Under READ COMMITTED it also records the
--- routes as declared, unless another process just has, and deletes such records that have expired.
+-- routes as declared, unless another process just has, and deletes their records that have expired.
 -- Locks: none that another transaction waits for.
 -- Errors: none.
 create or replace function seapost.delivery_set_expect_v1(p_routes text)
@@ -26,6 +26,8 @@ as $$
         delete from seapost.route_difference as d where exists (table active) and d.ctid = any (array(
             select o.ctid from seapost.route_difference as o
             where o.kind = 'declared' and o.reporter <> 0 and o.seen_at < seapost.clock_now() - interval '1 minute'
+              and (o.destination, o.event_type, o.schema_version) in (  -- other routes' records date a removal
+                  select a.destination, a.event_type, a.schema_version from active as a)
             for update of o skip locked))
     )
     insert into seapost.route_difference (kind, destination, event_type, schema_version, reporter, definition_id,

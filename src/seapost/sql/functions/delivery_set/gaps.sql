@@ -1,8 +1,8 @@
 -- Purpose: returns the periods in which an active or reported route was absent while its event type could be appended.
 -- A period after a removal starts exactly there. One before the route's first activation counts only if a process
 -- reported it, and its `started_at` is null: any process may have run the code earlier. A period that no process
--- reported is returned for a week. One that ends in a rename is left out, as is one that may end in a rename if no
--- producer ran the new route early. `ended_at` is null while the route is absent.
+-- reported is returned for a week. One is left out if the job was with another destination: it ends in a replacement,
+-- or began with one and lasts. `ended_at` is null while the route is absent.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.delivery_set_gaps()
@@ -27,6 +27,11 @@ as $$
         select d.* from seapost.route_difference as d where d.kind in ('unapplied', 'unrouted')
     ), wanted as (
         select d.destination, d.event_type, d.schema_version from report as d where d.event_type <> ''
+        union
+        select d.destination, d.event_type, d.schema_version from seapost.route_difference as d
+        where d.kind = 'declared' and (d.destination, d.event_type, d.schema_version) not in (
+            select r.destination, r.event_type, r.schema_version
+            from route as r join activation as a on a.definition_id = r.definition_id and a.status = 'active')
         union
         select r.destination, r.event_type, r.schema_version
         from route as r join activation as a on a.definition_id = r.definition_id and a.status = 'active'
@@ -55,7 +60,7 @@ as $$
     select g.destination, g.event_type, g.schema_version, g.started_at, a.replaced_at, d.reported_at, g.definition_ids
     from gap as g join activation as a on a.number = g.last_number
     cross join lateral (
-        select min(d.first_seen_at) as reported_at, bool_or(d.kind = 'unapplied') as is_declared from report as d
+        select min(d.first_seen_at) as reported_at from report as d
         where d.destination = g.destination and case
             when d.event_type = '' then not exists (  -- about the destination's first routes
                 select from route as r join activation as o on o.definition_id = r.definition_id
@@ -75,7 +80,8 @@ as $$
            or g.started_at is not null and coalesce(a.replaced_at > seapost.clock_now() - interval '7 days', true))
       and not exists (
         select from seapost.replaced_routes as r
-        where (r.definition_id, r.destination, r.event_type, r.schema_version)
-                = (a.next_id, g.destination, g.event_type, g.schema_version)
-          and (r.is_same_consumer or d.is_declared is not true))
+        where (r.event_type, r.schema_version) = (g.event_type, g.schema_version)
+          and ((r.definition_id, r.destination) = (a.next_id, g.destination)
+               or a.next_id is null and r.definition_id = any (g.definition_ids)
+                  and r.former_destination = g.destination))
 $$;

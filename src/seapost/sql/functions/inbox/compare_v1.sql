@@ -1,6 +1,6 @@
 -- Purpose: compares acknowledged events with a consumer's receipts. Returns those whose receipt is `missing`, or is for
 -- other bytes (`conflict`). A retired projection version needs no events, so nothing is missing from it. At or below
--- the consumer's horizon, an absent receipt is `expired`.
+-- the consumer's horizon, an absent receipt is `expired`, unless the event is stored here.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.inbox_compare_v1(
@@ -23,7 +23,7 @@ begin
     return query
     select g.event_id, case when i.event_digest is not null then 'conflict'
         when g.event_id <= (select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer)
-            then 'expired' else 'missing' end
+            and not seapost.retention_keeps_receipts(g.event_id) then 'expired' else 'missing' end
     from unnest(p_event_ids, p_event_digests) as g (event_id, event_digest)
     left join lateral (
         select i.event_digest from seapost.inbox_receipt as i

@@ -1,7 +1,7 @@
 -- Purpose: locks events for the consumer's transaction and returns the original receipts of duplicates, like
 -- inbox_receive_v1. Events absent from the result are new: apply them and call inbox_record_v1 in the same transaction
 -- (DLV-14, DLV-20). An event without a receipt at or below the consumer's horizon is a 'conflict' with an empty digest
--- (RET-10).
+-- unless it is stored here (RET-10).
 -- Locks: an advisory lock per consumer and event, in key order, to the end of the transaction. A concurrent duplicate
 -- waits for the commit and then sees the receipt, because a separate statement reads it.
 -- Errors: SP013 invalid argument.
@@ -31,7 +31,8 @@ begin
         from seapost.inbox_receipts as i
         where i.consumer = p_consumer and i.event_id = g.event_id limit 1) as i on true
     where i.event_id is not null or g.event_id <= (
-        select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer);
+        select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer)
+        and not seapost.retention_keeps_receipts(g.event_id);
     if found then
         perform seapost.durability_barrier();
     end if;

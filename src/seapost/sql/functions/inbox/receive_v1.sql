@@ -1,7 +1,7 @@
 -- Purpose: writes a receipt for each new event in the consumer's transaction, and returns the original receipts of
 -- duplicates. Events absent from the result are new and must be applied in the same transaction. 'conflict' means that
 -- the event ID is stored with different content; nothing is written for it (DLV-14, DLV-20). An event without a receipt
--- at or below the consumer's horizon is a 'conflict' with an empty digest (RET-10).
+-- at or below the consumer's horizon is a 'conflict' with an empty digest, unless it is stored here (RET-10).
 -- Locks: the inserted receipts, in event order; a concurrent duplicate waits for the commit.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.inbox_receive_v1(
@@ -30,8 +30,8 @@ begin
             as g (event_id, event_digest, receipt_ref, receipt_candidate)
         cross join seapost.inbox_compact(p_consumer, g.event_id, g.event_digest, g.receipt_ref, g.receipt_candidate)
             as c
-        where (g.event_id <= (select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer))
-              is not true
+        where ((g.event_id <= (select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer))
+               is not true or seapost.retention_keeps_receipts(g.event_id))
           and not exists (  -- in the horizon's snapshot: ON CONFLICT would miss a receipt that has just expired
               select from seapost.inbox_receipt as k where k.consumer = p_consumer and k.event_id = g.event_id offset 0)
         order by g.event_id

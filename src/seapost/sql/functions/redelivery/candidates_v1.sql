@@ -6,7 +6,8 @@
 -- its former names. A reconciliation compares them, and a replay reports them as renamed, because it could never be
 -- acknowledged. A replay or redelivery that the consumer's horizon would refuse is expired (RET-10). A
 -- replay or redelivery to a projection goes to the version that the active routes name. No job selects an event whose
--- state is cancelled.
+-- state is cancelled. With `missed`, a replay also uses a removed route, and takes only events that were never sent to
+-- the destination and are not superseded there.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.redelivery_candidates_v1(
@@ -39,6 +40,11 @@ declare
         where p_kind in ('replay', 'reconcile') and r.destination = v_destination);
     v_former_names constant text[] := array(
         select distinct m.destination from seapost.delivery_set_member as m where m.member_id = any (v_former));
+    v_missed constant boolean := p_selection @> '{"missed": true}';
+    v_superseded constant uuid[] := array(
+        select seapost.delivery_set_superseded(v_destination, min(t.at), max(t.at), null)
+        from unnest(p_event_ids) as u (id), seapost.retention_moment(u.id) as t (at)
+        where v_missed having count(*) > 0);
     v_ids uuid[];
     v_destinations text[];
 begin
@@ -70,7 +76,8 @@ begin
         order by archive_id nulls first limit 1) as e
     left join lateral (  -- the active route, or else the last one that the destination had for this event type
         select m.member_id, m.definition_id from seapost.delivery_set_member as m
-        where (p_kind = 'replay' and m.definition_id = v_active or p_kind = 'reconcile' and s.member_id is null)
+        where (p_kind = 'replay' and (m.definition_id = v_active or v_missed)
+               or p_kind = 'reconcile' and s.member_id is null)
           and m.event_type = e.event_type and m.schema_version = e.schema_version and m.destination = s.destination
           and m.mandatory
         order by m.definition_id = v_active desc, m.member_id desc limit 1) as m on true
@@ -88,6 +95,7 @@ begin
                     when f.state is not null then f.state
                     when s.settled_at > p_as_of and p_kind <> 'retire' then 'queued'
                     when s.state is not null then s.state
+                    when s.event_id in (select unnest(v_superseded)) then 'superseded'
                     when e.archive_id is null then 'unrouted' else 'archived' end as state) as t
     left join lateral (
         select n.member_id from seapost.delivery_set_member as o
@@ -100,7 +108,7 @@ begin
         select case when p_kind = 'replay' and not s.is_owed then m.member_id
                     else coalesce(successor.member_id, s.member_id, m.member_id) end as member_id,
             case p_kind
-                when 'replay' then t.state in ('unrouted', 'archived', 'retired')
+                when 'replay' then t.state in ('unrouted', 'archived') or t.state = 'retired' and not v_missed
                     or t.state = 'acknowledged' and not p_selection @> '{"undelivered": true}'
                 when 'reconcile' then t.state in ('acknowledged', 'archived')
                 else true end as is_wanted) as w

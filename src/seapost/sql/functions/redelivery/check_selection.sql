@@ -13,8 +13,9 @@ declare
         '{"destination": "string", "eventIds": "array", "eventTypes": "array", "since": "string", "until": "string"}';
     v_allowed constant jsonb := case p_kind
         when 'redeliver' then v_common || '{"reasons": "array"}'
-        when 'replay' then v_common || '{"undelivered": "boolean"}'
-        when 'reconcile' then v_common when 'retire' then v_common || '{"reasons": "array"}' end;
+        when 'replay' then v_common || '{"undelivered": "boolean", "missed": "boolean"}'
+        when 'reconcile' then v_common
+        when 'retire' then v_common || '{"reasons": "array", "moveTo": "string"}' end;
     v_is_routed boolean;  -- null: in no delivery set
     v_problem text;
 begin
@@ -37,6 +38,11 @@ begin
         when v_destination is null and p_kind <> 'redeliver' then p_kind || ' needs a destination'
         when v_destination is not null and v_is_routed is null
             then format('no delivery set routes to destination %s', v_destination)
+        when p_selection ? 'moveTo' and not coalesce(p_selection -> 'eventTypes' <@ (
+            select jsonb_agg(m.event_type) from seapost.delivery_set_members as m
+            where m.status = 'active' and m.mandatory
+              and m.destination = nullif(p_selection ->> 'moveTo', v_destination)), false)
+            then 'move-to needs event types, and must name another destination with an active route for each'
         when (p_selection ->> 'since')::timestamptz >= (p_selection ->> 'until')::timestamptz
             then 'since must be before until' end;
     if v_problem is not null then
@@ -46,7 +52,7 @@ begin
             message = format(
                 'the active delivery set still routes to %s; remove its routes first, or select deliveries',
                 v_destination);
-    elsif p_kind in ('replay', 'reconcile') and not v_is_routed then
+    elsif p_kind in ('replay', 'reconcile') and not v_is_routed and not p_selection @> '{"missed": true}' then
         raise exception using errcode = 'SP071',
             message = format('the active delivery set does not route to %s; apply its routes first', v_destination);
     end if;

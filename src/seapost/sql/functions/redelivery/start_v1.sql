@@ -24,7 +24,7 @@ begin
             message = 'p_preview must be an object of at most 1 MiB, and p_as_of not in the future';
     end if;
     perform seapost.redelivery_check_authorization(p_authorization_id, p_operator, p_case_id,
-        p_selection ->> 'destination');
+        case when not p_selection ? 'moveTo' then p_selection ->> 'destination' end);
     if not exists (select from seapost.redelivery_job as j where j.idempotency_key = p_key) then
         perform seapost.redelivery_check_selection(p_kind, p_selection);
     end if;
