@@ -100,6 +100,7 @@ EXECUTE: dict[str, set[str]] = {
         *("schedule_tick_v1", "schedule_tick_v2"),
         "canonical_json_v1",
         "delivery_set_expect_v1",
+        "delivery_set_expect_v2",
         "outbox_ingest_v1",
         "outbox_ingest_v2",
         "stream_subscribe_v1",

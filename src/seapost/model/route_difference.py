@@ -19,7 +19,7 @@ SKIP_CASE: Final = "routes-skip"
 
 _APPLY: Final = "run `seapost migrate --app APP` with the latest code (in Django, `manage.py migrate`)"
 _APPLY_OR_SWITCH: Final = f"{_APPLY}, or `seapost projection cutover` for a projection's new version"
-_UNLESS: Final = "Unless a rollout is in progress"
+_UNLESS: Final = "Unless a rollout is in progress or ended in the last minute"
 _WORDS: Final[dict[DifferenceKind, tuple[str, str]]] = {
     "unapplied": ("The code routes {0} to {1}, but the database does not, so {1} misses them", f"{_UNLESS}, {_APPLY}"),
     "missed": ("The database did not route {0} to {1} for a time, so {1} has missed {2}", ""),
@@ -29,7 +29,7 @@ _WORDS: Final[dict[DifferenceKind, tuple[str, str]]] = {
     "unhandled": ("The database routes {0} to {1}, but a process has no handler", f"{_UNLESS}, deploy one"),
     "removed": (
         "The route of {0} to {1} was removed while a process still declared it, so {1} did not get {2} of them",
-        "If you meant that, do nothing; this note ends after a week. A replay needs the old handler",
+        "This note ends after a week. If those events still need that job, keep its handler running",
     ),
 }
 

@@ -178,9 +178,9 @@ def _is_same_inbox(one: _Route, other: _Route) -> bool:
 def _replacement(before: _Route, after: _Route) -> Rename:
     old, new = before.destination, after.destination
     advice = (
-        f"the backlog and settings of {old} do not move, so new events could overtake it. If this is a rename, apply "
-        f"with --register-only, run `seapost destination pause {new}`, apply, and resume {new} when {old} has no "
-        f"unfinished deliveries"
+        f"the backlog and settings of {old} do not move. If no worker finishes that backlog, `seapost status` prints "
+        f"the command that moves it. Only if new events must not overtake it, apply with --register-only, run `seapost "
+        f"destination pause {new}`, apply, and resume {new} when {old} has no unfinished deliveries"
     )
     return Rename("destination", old, new, advice + _history_advice(before, after))
 

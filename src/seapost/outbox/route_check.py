@@ -2,6 +2,7 @@
 
 A process that only appends has no connection of its own, and may be the only one that runs new code. The report commits
 with the event that missed its destination, so the comparison is repeated until some transaction has committed one.
+It is also repeated after the removal of a route, to tell the new code's events from those that miss the route.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, LiteralString, TypeAlias
 
 from seapost.model.route_difference import RouteDifference
 from seapost.store.calls import call, call_async
-from seapost.store.route_differences import CAN_EXPECT, EXPECT
+from seapost.store.route_differences import EXPECT, EXPECT_VERSION
 
 if TYPE_CHECKING:
     import psycopg
@@ -53,14 +54,16 @@ def is_due(database: Hashable) -> bool:
 
 def compare(database: Hashable, value_of: Callable[[LiteralString, tuple[str, ...]], Any]) -> None:
     """Compare, with a function that returns a query's only value. A schema that is not yet migrated is left alone."""
-    _settle(database, value_of(EXPECT, (_routes(),)) if value_of(CAN_EXPECT, ()) else "[]")
+    version = value_of(EXPECT_VERSION, ())
+    _settle(database, value_of(EXPECT[version], (_routes(),)) if version else "[]")
 
 
 async def compare_async(
     database: Hashable, value_of: Callable[[LiteralString, tuple[str, ...]], Awaitable[Any]]
 ) -> None:
     """The same as `compare`, on an async connection."""
-    _settle(database, await value_of(EXPECT, (_routes(),)) if await value_of(CAN_EXPECT, ()) else "[]")
+    version = await value_of(EXPECT_VERSION, ())
+    _settle(database, await value_of(EXPECT[version], (_routes(),)) if version else "[]")
 
 
 def compare_if_due(connection: psycopg.Connection[Any]) -> None:
@@ -119,7 +122,7 @@ def _routes() -> str:
 
 def _settle(database: Hashable, answer: str) -> None:
     lacking: list[tuple[str, str, str, bool | None]] = json.loads(answer)
-    for difference in {RouteDifference("unapplied", *row[:3]) for row in lacking} - _logged:
+    for difference in {RouteDifference("unapplied", *row[:3]) for row in lacking if row[0]} - _logged:
         _logged.add(difference)
         log_difference(difference)
     if False not in (committed := {row[3] for row in lacking}):

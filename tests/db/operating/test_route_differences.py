@@ -211,7 +211,7 @@ def test_an_append_works_before_the_schema_can_take_its_report(database):
     runtime.apply_routes(shop("stock"), database.dsn)
     shop("stock", "billing")
     with database.connect() as connection:
-        connection.execute("drop function seapost.delivery_set_expect_v1")
+        connection.execute("drop function seapost.delivery_set_expect_v1, seapost.delivery_set_expect_v2")
         seapost.append(connection, Ordered(do="apply"))
         assert connection.execute("select count(*) from seapost.outbox_events").fetchone() == (1,)
         connection.rollback()

@@ -10,9 +10,10 @@ from seapost import runtime
 from seapost.console import Access, create_console
 from seapost.errors import InvalidArgument, NotAuthorized
 from seapost.runtime.deploy import apply_after_migration
+from seapost.runtime.route_watch import Code
 from seapost.testing import run_until_idle_async
-from tests.db.operating.test_route_differences import ORDERED, PAID, inbox, shop
-from tests.db.operating.test_route_gaps import NEW, OLD, append, apply, run
+from tests.db.operating.test_route_differences import ORDERED, PAID, compare, inbox, shop
+from tests.db.operating.test_route_gaps import NEW, OLD, append, apply, notice, run
 from tests.db.retention.test_maintenance import receive
 from tests.kit import old_events
 from tests.kit.clock import Clock
@@ -109,3 +110,25 @@ async def test_a_move_needs_a_route_and_an_authorization_for_both_destinations(d
     with pytest.raises(NotAuthorized, match="only for destination"):
         await jobs.start(preview, authorization=narrow, actor="ada", case="C")
     assert kernel.rows("select destination from seapost.delivery_queue") == [("stock",)]
+
+
+async def test_the_new_codes_events_are_not_missed_unless_the_route_returns(database, tmp_path):
+    """Both sites append in turn, the new one also in savepoints. A worker's report deletes no mark."""
+    apply(database, shop("stock", "billing"))
+    append(database, 1)
+    apply(database, OLD)
+    for _ in range(2):
+        shop("stock", "billing")
+        append(database, 1)
+        shop("stock")
+        append(database, 1)
+        with database.connect() as connection, connection.transaction():
+            for _ in range(2):
+                with connection.transaction():
+                    seapost.append(connection, Ordered(do="apply"))
+    await compare(database, Code((), [OLD], ["stock"]))
+    [note] = [one for one in await notes(database) if one.kind == "removed"]
+    assert note.events == 2
+    assert "2 deliveries queued" in (await run(database, tmp_path, f"{note.replay} --yes")).stdout
+    apply(database, NEW)
+    assert (await notice(database)).events == 6

@@ -31,10 +31,10 @@ begin
         select o.ctid from seapost.route_difference as o
         where o.seen_at < v_now - interval '7 days' and (o.kind not in ('unapplied', 'unrouted') or o.destination
             not in (select m.destination from seapost.delivery_set_differences_v1() as m where m.kind = 'missed'))
-           or o.reporter <> 0 and o.ctid in (
+           or o.reporter > 0 and o.ctid in (
             select a.ctid from (
                 select a.ctid, lag(true) over w and lead(true) over w as is_between
-                from seapost.route_difference as a where a.reporter <> 0
+                from seapost.route_difference as a where a.reporter > 0
                 window w as (partition by a.kind, a.destination, a.event_type, a.schema_version, a.definition_id
                              order by a.seen_at)) as a
             where a.is_between)
