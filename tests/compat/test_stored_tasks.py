@@ -20,15 +20,14 @@ def test_stored_tasks_run_under_the_released_options(release):
     """Arguments are exact, the schedule ticks, and the atomic queue rolls a failure back on both attempts."""
     with restored("tasks", release) as site:
         site.env["DJANGO_SETTINGS_MODULE"] = "settings"
-        with unchanged(site, ["outbox"], ("seapost.outbox_events", "seapost.outbox_deliveries")):
+        with unchanged(site, ["postgres"], ("seapost.outbox_events", "seapost.outbox_deliveries")):
             site.run("python -m django migrate")
             site.run("seapost migrate --post")
-            site.run("seapost migrate --post --consumer")
 
         with Running("-m", "django", "seapost_worker", folder=site.folder, env=site.env, program=Path(sys.executable)):
             finished = {"acknowledged": 3, "quarantined": 1, "pending": 1}
-            eventually(lambda: site.deliveries("outbox") == finished, what="the tasks", deadline_seconds=60)
+            eventually(lambda: site.deliveries("postgres") == finished, what="the tasks", deadline_seconds=60)
 
-        notes = sorted(text for (text,) in site.rows("outbox", "select text from notes"))
+        notes = sorted(text for (text,) in site.rows("postgres", "select text from notes"))
         assert notes == ["'atomic'", "'tick'", "{'z': 1.0, 'a': [9223372036854775808, 'Zoë']}"]
-        assert site.rows("outbox", QUARANTINED) == [(2,)]
+        assert site.rows("postgres", QUARANTINED) == [(2,)]

@@ -10,7 +10,7 @@ from tests.compat.installation import empty
 SETTINGS = """
 SECRET_KEY = "opens nothing"
 INSTALLED_APPS = ["seapost.django", "jobs"]
-DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "outbox", "USER": "postgres"}}
+DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": "postgres"}}
 TASKS = {
     "default": {
         "BACKEND": "seapost.django.tasks.SeapostBackend",
@@ -55,13 +55,12 @@ note.using(run_after=datetime.now(UTC) + timedelta(days=9 * 365)).enqueue("defer
 
 def write(site):
     """No worker has run."""
-    site.run("seapost init")
+    (site.folder / "seapost.toml").write_text('[database]\ndsn = "user=postgres"\n', encoding="utf-8")
     (site.folder / "jobs").mkdir()
     for name, text in {"settings": SETTINGS, "jobs/__init__": "", "jobs/tasks": TASKS, "enqueue": ENQUEUE}.items():
         (site.folder / f"{name}.py").write_text(text, encoding="utf-8")
-    with psycopg.connect(site.dsn("outbox")) as connection:
+    with psycopg.connect(site.dsn("postgres")) as connection:
         connection.execute("create table notes (text text)")
-        connection.execute("grant insert on notes to seapost_consumer")
     for line in ("python -m django migrate", "python enqueue.py"):
         site.run(line, DJANGO_SETTINGS_MODULE="settings")
 
