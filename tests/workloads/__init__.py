@@ -1,0 +1,1 @@
+"""The table of workloads: real workers on sleeping jobs, against an ideal queue."""

@@ -1,0 +1,74 @@
+"""The application of a row. It uses only what 0.5.0 has, and its jobs write a journal of their calls."""
+
+import asyncio
+import os
+import time
+import types
+
+import seapost
+from tests.workloads.rows import CEILING
+
+FAILURE_SECONDS = 0.05
+
+
+class Service:
+    """What the events of one type call. Its limits apply in each process."""
+
+    def __init__(self, work, jobs, journal) -> None:
+        self._work, self._jobs, self._journal = work, jobs, journal
+        self._turns, self._calls = asyncio.Semaphore(work.queues_above or CEILING), 0
+
+    def _note(self, what, events) -> None:
+        os.write(self._journal, f"{time.time()} {what} {' '.join(str(one.number) for one in events)}\n".encode())
+
+    async def call(self, events, attempt=1):
+        """Sleep or fail, as the first event's job says."""
+        work, job = self._work, self._jobs[events[0].number]
+        self._note("start", events)
+        is_down = work.outage[0] <= time.time() - events[0].zero_ms / 1_000 < work.outage[1]
+        if is_down or attempt <= job.failures or self._calls == work.refuses_above:
+            await asyncio.sleep(FAILURE_SECONDS)
+            self._note("fail", events)
+            raise ConnectionError
+        self._calls += 1
+        async with self._turns:
+            await asyncio.sleep(job.seconds)
+        self._calls -= 1
+        self._note("end", events)
+
+
+def _register(inbox, kind, work, service) -> None:
+    async def effect(event, received):
+        await service.call([event], received.attempt_number)
+
+    async def handler(_transaction, event, received):
+        await service.call([event], received.attempt_number)
+
+    async def batch(_transaction, events):
+        await service.call(events)
+
+    async def write(_transaction, _event, _prepared):
+        pass
+
+    prepared = {"prepare": effect, "prepare_concurrency": work.concurrency}
+    decorator, options, function = {
+        "effect": (inbox.effect, {"concurrency": work.concurrency}, effect),
+        "prepare": (inbox.consumer, prepared, write),
+        "handler": (inbox.consumer, {}, handler),
+        "batch": (inbox.batch, {"size_max": work.batch_size}, batch),
+        "prepared batch": (inbox.batch, {"size_max": work.batch_size, **prepared}, write),
+    }[work.kind]
+    decorator(kind, **options)(function)
+
+
+def build(row, jobs, journal):
+    """The application, its inbox, and the event class of each work."""
+    application, inbox, kinds = seapost.Application("shop"), seapost.Inbox("jobs"), []
+    fields = {"__annotations__": {"number": int, "zero_ms": int}, "__module__": __name__}
+    for number, work in enumerate(row.works):
+        name = f"work{number}"
+        kind = types.new_class(name, (seapost.Event,), {"type": f"{name}@1"}, lambda body: body.update(fields))
+        application.route(kind, "jobs")
+        _register(inbox, kind, work, Service(work, jobs, journal))
+        kinds.append(kind)
+    return application, inbox, kinds
