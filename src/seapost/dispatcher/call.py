@@ -48,7 +48,7 @@ class Call:
 
     Args:
         store: stores outcomes while the call runs, and raises nothing. Without it, the call asks for no reports.
-        on_report: gets the events that a report shows as started, and whether any still waits.
+        on_report: gets the events that a report shows as started, and those that have no outcome of their own.
         is_repeat: the previous call has answered that the functions of these claims still run.
 
     Attributes:
@@ -62,7 +62,7 @@ class Call:
         link: Link,
         batch: Batch,
         store: Callable[[Outcomes], Awaitable[None]] | None = None,
-        on_report: Callable[[Sequence[UUID], bool], None] = lambda _started, _is_waiting: None,
+        on_report: Callable[[Sequence[UUID], Sequence[UUID]], None] = lambda _started, _unanswered: None,
         *,
         is_repeat: bool = False,
     ) -> None:
@@ -74,7 +74,6 @@ class Call:
         self._known: dict[UUID, Outcome] = {}  # what applies if nothing more is sent
         self._round: Sequence[Claim] = ()
         self._round_answers: dict[UUID, Outcome] = {}
-        self._started: set[UUID] = set()
         self._ready: Outcomes = []
         self._is_slow = self._is_over = False
 
@@ -218,18 +217,18 @@ class Call:
         """
         if self._is_over or self._store is None:
             return
-        self._is_slow, is_waiting, settled = True, False, self.batch.settled
+        self._is_slow, unanswered, settled = True, list[UUID](), self.batch.settled
         self._finished({event_id: typed(answer) for event_id, answer in progress.finished.items()})
-        self._started.update(progress.started)
         for claim in self.batch.held():
             outcome = self._known.get(event_id := claim.fence.event_id)
             if outcome is None or _is_general(outcome):
-                is_waiting |= claim.run is None and event_id not in self._started
+                if claim.run is None:
+                    unanswered.append(event_id)
             elif want_of(outcome) is not Want.TIME:
                 settled.add(event_id)
                 self._ready.append((claim, outcome))
         self.batch.changed.set()
-        self._on_report(progress.started, is_waiting)
+        self._on_report(progress.started, unanswered)
 
     def _read(self, task: asyncio.Task[None], claims: list[Claim]) -> list[Outcome]:
         """The outcomes of the claims that were to be sent. If the call returned none, all share one log record."""

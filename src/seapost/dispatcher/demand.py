@@ -1,7 +1,8 @@
 """Limits the deliveries that a dispatcher holds to those that run, and those that start within about a second. Pure.
 
 Each route member, and so each event type, has a window. It grows by the events of a claim that all start in time, and
-shrinks when they start late or come back untried. Beyond it, one event at a time tests for a free place.
+shrinks when they start late or come back untried. Beyond it, one event at a time tests for a free place. Where the
+consumer's limit is known, it bounds the window from both sides.
 """
 
 from __future__ import annotations
@@ -18,8 +19,11 @@ from seapost.model.causes import failure_of, is_given_back
 from seapost.model.delivery import Claim, Quota
 from seapost.model.failure import Blame, Contact
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
+from seapost.transport.occupancy import Occupancies, Occupancy
 
 WINDOW_FIRST: Final = 8
+GROWTH_MAX: Final = 2
+KNOWN_GROWTH_MAX: Final = 8
 WAIT_SECONDS: Final = 1.0
 TIMEOUT_SHARE: Final = 0.75  # replaces that wait for a consumer that shows only when its calls end
 REPORTS_APART_SECONDS: Final = 0.025  # a proxy that buffers passes on all reports at once
@@ -31,14 +35,27 @@ IDLE_SECONDS: Final = 60.0
 class _Window:
     size: int
     step: int  # the events that its consumer starts together
+    occupancy: Callable[[], Occupancy] | None
     held: int = 0
     waiting: int = 0
+    passed: int = 0  # the events of the last claim, if all of them ended in good time
+    is_full: bool = False  # as the claiming loop last saw it
     used_at: float = 0.0
     refused_at: float = -math.inf
 
     def free(self, now: float) -> int:
-        may_probe = self.waiting < self.step and now >= self.refused_at + (PROBE_SECONDS if self.held else WAIT_SECONDS)
-        return max(self.size - self.held, self.step * may_probe)
+        is_paused = now < self.refused_at + (PROBE_SECONDS if self.held else WAIT_SECONDS)
+        free = max(self.size - self.held, self.step * (self.waiting < self.step and not is_paused))
+        if self.occupancy is None:
+            return free
+        occupancy = self.occupancy()
+        return max(min(free, self._startable(occupancy)), 0 if is_paused else occupancy.places - self.held)
+
+    def _startable(self, occupancy: Occupancy) -> int:
+        """The vacant places, and those that come free within the wait. Duplicates pass without taking one."""
+        places = max(1, occupancy.places)
+        ending = 0 if occupancy.seconds is None else int(places * WAIT_SECONDS / max(occupancy.seconds, 1e-6))
+        return max(0, max(places + ending, GROWTH_MAX * self.passed) - min(self.held, occupancy.running + self.waiting))
 
 
 @dataclass(slots=True)
@@ -51,40 +68,78 @@ class _Share:
     number: int = 0
     place: int = 0
     unserved: int = 0
+    was_refused: bool = False
     reported_at: float = math.inf
+
+    def move(self, started: set[int], ended: set[int]) -> bool:
+        """Count these events. Returns whether the last one has just stopped waiting."""
+        started = self.waiting & started
+        self.waiting -= started
+        self.running |= started
+        self.window.waiting -= len(started)
+        self.window.held -= len(self.running & ended)
+        self.running -= ended
+        return bool(started) and not self.waiting
+
+    def keep_running(self) -> None:
+        """Events have come back untried, so the consumer has no more places than it uses."""
+        self.window.size = self.window.held - self.window.waiting
+
+    def grow(self, speed: float) -> None:
+        """All have started, `speed` times as soon as they had to. A known limit makes larger steps safe."""
+        window, factor = self.window, KNOWN_GROWTH_MAX if self.window.occupancy else GROWTH_MAX
+        proven = int(min(speed, factor) * self.place)
+        window.size = max(window.size, min(window.size + (factor - 1) * self.number, proven))
+
+    def shrink(self, speed: float, batch_size: int) -> None:
+        """Keep what would have started in time. One late call takes neither the running places nor all others."""
+        window = self.window
+        in_time = min(window.size, int(min(speed, 1) * (self.place - self.unserved)))
+        running, quarter = window.held - window.waiting, min(window.size, batch_size) // 4
+        window.size = max(in_time, running, quarter)
 
 
 class Demand:
-    """The windows of one destination. `on_free` is called when a full one has a place again."""
+    """The windows of one destination, and which of its events have started.
+
+    Args:
+        on_free: called when a full window has a place again.
+    """
 
     def __init__(
         self,
         settings: DestinationSettings,
         batch_sizes: Mapping[str, int],
+        occupancies: Occupancies,
         clock: Callable[[], float],
         on_free: Callable[[], None],
         *,
         reports: bool,
     ) -> None:
-        self._batch_sizes, self._clock, self._on_free = batch_sizes, clock, on_free
-        self._first = max([WINDOW_FIRST, *batch_sizes.values()]) if reports else settings.lanes * settings.batch_size
+        self._batch_sizes, self._occupancies, self._clock, self._on_free = batch_sizes, occupancies, clock, on_free
+        self._first = WINDOW_FIRST if reports else settings.lanes * settings.batch_size
+        self._least = min([*batch_sizes.values(), *(one().places for one in occupancies.values())], default=self._first)
         self._batch_size, self._wait_seconds = settings.batch_size, TIMEOUT_SHARE * settings.timeout_seconds
         self._windows: dict[int, _Window] = {}
         self._shares: dict[Batch, dict[int, _Share]] = {}
 
     def quota(self) -> Quota:
-        """What the next claim may take. A window that has been idle starts afresh."""
+        """What the next claim may take. A type that is new or has been idle gets what every type can start."""
         now = self._clock()
         self._windows = {key: one for key, one in self._windows.items() if one.held or now < one.used_at + IDLE_SECONDS}
-        return Quota({key: one.free(now) for key, one in self._windows.items()}, self._first)
+        free = {key: one.free(now) for key, one in self._windows.items()}
+        for key, window in self._windows.items():
+            window.is_full = not free[key]
+        return Quota(free, min(self._least, self._first) if free else self._least)  # each claim locks so many rows
 
     def claimed(self, batch: Batch) -> None:
         """Count a new batch as waiting."""
         shares = self._shares[batch] = {}
         for claim in batch.claims:
-            if (key := claim.member.member_id) not in shares:
-                fresh = _Window(self._first, self._batch_sizes.get(claim.member.event_type, 1))
-                shares[key] = _Share(self._windows.setdefault(key, fresh))
+            if (key := (member := claim.member).member_id) not in shares:
+                step = self._batch_sizes.get(member.event_type, 1)
+                occupancy = self._occupancies.get((member.event_type, member.schema_version))
+                shares[key] = _Share(self._windows.setdefault(key, _Window(max(self._first, step), step, occupancy)))
             shares[key].waiting.add(claim.fence.event_id.int)
         for share in shares.values():
             share.number = len(share.waiting)
@@ -96,50 +151,58 @@ class Demand:
         shares = self._shares.get(batch, {}).values()
         return self._wait_seconds == WAIT_SECONDS and not all(one.window.free(self._clock()) for one in shares)
 
+    def have_started(self, batch: Batch, event_ids: Sequence[UUID]) -> bool:
+        """Whether none of these events waits for a place."""
+        numbers = {one.int for one in event_ids}
+        return all(share.waiting.isdisjoint(numbers) for share in self._shares.get(batch, {}).values())
+
     def reported(self, batch: Batch, started: Sequence[UUID]) -> None:
         """Take a progress report."""
         for share in self._shares.get(batch, {}).values():
-            if self._clock() - share.reported_at > REPORTS_APART_SECONDS:
+            if share.window.occupancy or self._clock() - share.reported_at > REPORTS_APART_SECONDS:
                 self._wait_seconds = WAIT_SECONDS
             share.reported_at = self._clock()
-            self._move(batch, share, {one.int for one in started}, set())
+        self._move(batch, {one.int for one in started}, set())
 
     def ended(self, batch: Batch, outcomes: Sequence[tuple[Claim, Outcome]]) -> None:
         """Take outcomes. The failure of suspects may be their own, so it shrinks nothing."""
         shares = self._shares.get(batch, {})
+        if self._clock() - batch.sent_at > WAIT_SECONDS and not all(is_given_back(one) for _, one in outcomes):
+            self._end_pauses()
         for claim, outcome in outcomes:
             if isinstance(outcome, Retryable) and (share := shares.get(claim.member.member_id)):
                 if is_given_back(outcome) and not outcome.per_endpoint:
-                    share.window.refused_at = self._clock()
+                    share.window.refused_at, share.was_refused = self._clock(), True
                 share.unserved += is_given_back(outcome) or (_lacked_time(outcome) and not batch.suspects)
         ended = {claim.fence.event_id.int for claim, _ in outcomes}
-        for share in shares.values():
-            self._move(batch, share, ended, ended)
+        self._move(batch, ended, ended)
 
     def forget(self, batch: Batch) -> None:
         """Stop counting a batch, including the deliveries whose leases were lost."""
-        for share in self._shares.pop(batch, {}).values():
-            if rest := share.waiting | share.running:
-                self._move(batch, share, rest, rest)
+        if rest := {key for share in self._shares.get(batch, {}).values() for key in share.waiting | share.running}:
+            self._move(batch, rest, rest)
+        self._shares.pop(batch, None)
 
-    def _move(self, batch: Batch, share: _Share, started: set[int], ended: set[int]) -> None:
-        window, now = share.window, self._clock()
-        was_free, started = window.free(now), share.waiting & started
-        share.waiting -= started
-        share.running |= started
-        window.waiting, window.used_at = window.waiting - len(started), now
-        window.held -= len(share.running & ended)
-        share.running -= ended
-        if started and not share.waiting:
-            speed = self._wait_seconds / max(now - batch.sent_at, 0.001)
-            if speed >= 1 and not share.unserved:
-                window.size = max(window.size, min(window.size + share.number, int(min(speed, 2) * share.place)))
-            elif window.refused_at >= batch.sent_at:
-                window.size = window.held - window.waiting
+    def _end_pauses(self) -> None:
+        """A slow event has ended, and any type may be able to use its place."""
+        for window in self._windows.values():
+            window.refused_at = -math.inf
+
+    def _move(self, batch: Batch, started: set[int], ended: set[int]) -> None:
+        now = self._clock()
+        speed = self._wait_seconds / max(now - batch.sent_at, 0.001)
+        for share in self._shares.get(batch, {}).values():
+            share.window.used_at = now
+            if not share.move(started, ended):
+                continue
+            share.window.passed = 0 if share.running or share.unserved or speed < GROWTH_MAX else share.number
+            if share.was_refused:
+                share.keep_running()
+            elif speed >= 1 and not share.unserved:
+                share.grow(speed)
             elif not batch.suspects:
-                fitting = min(window.size, int(min(speed, 1) * (share.place - share.unserved)))
-                window.size = max(fitting, window.held - window.waiting, min(window.size, self._batch_size) // 4)
-        if window.free(now) and not was_free:
+                share.shrink(speed, self._batch_size)
+        if any(window.is_full and window.free(now) for window in self._windows.values()):
             self._on_free()
 
 

@@ -24,6 +24,7 @@ from seapost.model.outcome import OUTCOMES, Acknowledged, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.deadline import NOT_SENT
+from seapost.transport.occupancy import Occupancies
 from seapost.transport.progress import OnProgress
 from seapost.transport.protocol import Transport
 
@@ -45,6 +46,7 @@ class Link:
     Attributes:
         keeps_order: whether the transport may get this claim together with others of its key.
         batch_sizes: for each event type that its consumer starts in batches, their size.
+        occupancies: of the other event types, if its consumer is in this process.
         calls: the tasks that use the transport, including those that ignore their cancellation.
     """
 
@@ -65,6 +67,7 @@ class Link:
         self.reports = "on_progress" in (getattr(transport.deliver, "__kwdefaults__", None) or ())
         self.keeps_order: Callable[[Claim], bool] = getattr(transport, "keeps_order", None) or (lambda _: False)
         self.batch_sizes: Mapping[str, int] = getattr(transport, "batch_sizes", {})
+        self.occupancies: Occupancies = getattr(transport, "occupancies", {})
         self.check.lookup = destination.lookup
 
     async def send(self, claims: Sequence[Claim], seconds: float, on_progress: OnProgress | None) -> Sequence[Outcome]:

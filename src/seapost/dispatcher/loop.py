@@ -79,7 +79,9 @@ class DestinationLoop:
         )
         self.link, self.slots = Link(context, destination), Slots(context, settings)
         self._claimer = Claimer(context, settings)
-        self._demand = Demand(settings, self.link.batch_sizes, context.clock, self.nudge, reports=self.link.reports)
+        self._demand = Demand(
+            settings, self.link.batch_sizes, self.link.occupancies, context.clock, self.nudge, reports=self.link.reports
+        )
         rate = settings.rate_per_second
         self._bucket = None if rate is None else TokenBucket(rate_per_second=rate, clock=context.clock)
         self._heartbeat = LoopHeartbeat(f"{settings.name}/claim", context.clock)
@@ -196,9 +198,9 @@ class DestinationLoop:
         context, is_repeat = self._context, False
         store = partial(self._settle, batch, slot)
 
-        def on_report(started: Sequence[UUID], is_waiting: bool) -> None:  # noqa: FBT001
+        def on_report(started: Sequence[UUID], unanswered: Sequence[UUID]) -> None:
             self._demand.reported(batch, started)
-            if not is_waiting:
+            if self._demand.have_started(batch, unanswered):
                 self.slots.offer(slot, batch)
 
         while True:
@@ -209,7 +211,7 @@ class DestinationLoop:
             running = [pair for pair in outcomes if want_of(pair[1]) is Want.TIME]
             if not running or batch.cancelled:
                 return outcomes
-            on_report([claim.fence.event_id for claim, _ in running], is_waiting=False)
+            on_report([claim.fence.event_id for claim, _ in running], ())
             ended = [pair for pair in outcomes if want_of(pair[1]) is not Want.TIME]
             batch.settled.update(claim.fence.event_id for claim, _ in ended)
             await store(ended)

@@ -20,6 +20,7 @@ from seapost.inbox.directory import UNREGISTERED, MemberDirectory
 from seapost.inbox.drivers import Transactions
 from seapost.inbox.effects import Effects
 from seapost.inbox.examine import Accepted, Examiner
+from seapost.inbox.handler import Handler
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.offers import Offers, is_genuine
 from seapost.inbox.ownership import Ownership
@@ -34,6 +35,7 @@ from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.deadline import BUSY, IS_STOPPING, UNFINISHED
+from seapost.transport.occupancy import Occupancy
 from seapost.transport.progress import reporting
 from seapost.transport.protocol import DEFINITION_REQUESTED, DeliveryRequest
 
@@ -120,6 +122,11 @@ class Receiving:
     def is_busy(self) -> bool:
         """Whether a handler or its commit is still running."""
         return self._scheduler.is_busy or self._effects.is_busy
+
+    def occupancy(self, handler: Handler) -> Occupancy:
+        """Of the first function that the handler's events run."""
+        queue = self._effects.queues.get(handler.event)
+        return queue.occupancy() if queue else self._scheduler.occupancy(handler)
 
     async def aclose(self) -> None:
         """Give running functions a moment to finish, then abandon them, roll back and stop the threads."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from functools import partial
 from time import monotonic
 from typing import TYPE_CHECKING
 
@@ -17,6 +18,7 @@ from seapost.inbox.directory import MemberDirectory
 from seapost.inbox.read import NOT_FOUND, ReceiptReadRequest, ReceiptReadResult, read_receipt
 from seapost.model.delivery_set import Member
 from seapost.model.errors import InvalidSetting
+from seapost.transport.inprocess import InProcessTransport
 
 if TYPE_CHECKING:
     from seapost.inbox.receive import Receiving
@@ -37,9 +39,15 @@ class Versions:
         self._places = {one.inbox.projection: place for place, one in enumerate(receivings)}
         self._directory = MemberDirectory(receivings[0].pool)
 
-    def batch_sizes(self) -> dict[str, int]:
-        """The most events that each batch handler takes at once, by event type."""
-        return {key[0]: one.batch_max for key, one in self._receivings[0].inbox.handlers.items() if one.batch_max}
+    def transport(self) -> InProcessTransport:
+        """For a dispatcher in this process, which it tells the limits of the functions."""
+        transport, first = InProcessTransport(self.receive, keeps_order=self.keeps_order), self._receivings[0]
+        for key, handler in first.inbox.handlers.items():
+            if handler.batch_max and not handler.prepare:
+                transport.batch_sizes[key[0]] = handler.batch_max
+            elif len(self._receivings) == 1:
+                transport.occupancies[key] = partial(first.occupancy, handler)
+        return transport
 
     async def ready(self) -> None:
         """Raise unless every inbox is ready."""

@@ -45,7 +45,6 @@ from seapost.telemetry.logging import get_logger
 from seapost.telemetry.relay import RELAY
 from seapost.transport.address import AddressPolicy
 from seapost.transport.http import HttpTransport
-from seapost.transport.inprocess import InProcessTransport
 from seapost.transport.lookup import local_lookup
 from seapost.transport.protocol import Transport
 from seapost.transport.token import TokenSigner
@@ -219,9 +218,7 @@ async def opened_destinations(
         destinations: list[Destination] = []
         for name, entry in entries.items():
             if name in local:
-                transport = InProcessTransport(local[name].receive, keeps_order=local[name].keeps_order)
-                transport.batch_sizes = local[name].batch_sizes()
-                destination = Destination(entry.worker, transport, lookup)
+                destination = Destination(entry.worker, local[name].transport(), lookup)
             elif name in looked_up:
                 tls = _ssl_context(name, entry.address.ca_file)
                 destination = Destination(

@@ -13,6 +13,7 @@ from seapost.model.outcome import OUTCOMES, ErrorCode, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport.deadline import NOT_SENT, Deadline
+from seapost.transport.occupancy import Occupancies
 from seapost.transport.progress import OnProgress
 from seapost.transport.protocol import DeliveryRequest, Receiver, pack
 
@@ -32,6 +33,7 @@ class InProcessTransport:
         self._receiver = receiver
         self.keeps_order = keeps_order
         self.batch_sizes: dict[str, int] = {}  # of the receiver's batch handlers, by event type
+        self.occupancies: Occupancies = {}
 
     async def deliver(
         self, claims: Sequence[Claim], *, timeout_seconds: float, on_progress: OnProgress | None = None

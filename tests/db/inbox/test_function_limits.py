@@ -23,10 +23,10 @@ pytestmark = pytest.mark.req("DLV-24")
 def warned():
     """A function that returns the function and limit in each record of one log event."""
     logging.configure("info", stream := io.StringIO())
-    yield lambda name: [
+    yield lambda name, reason="": [
         (one["function"].rpartition(".")[2], one["limit"])
         for one in map(json.loads, stream.getvalue().splitlines())
-        if one["event"] == name
+        if one["event"] == name and reason in one["reason"]
     ]
     logging.configure()
 
@@ -55,7 +55,7 @@ async def test_calls_that_hang_keep_their_places_and_are_named_once(database, wa
         assert len(started) == 8
         released.set()
         await call
-    assert warned("inbox.function_at_limit") == [("export", 8)]
+    assert warned("inbox.function_at_limit") == warned("inbox.function_at_limit", "they hang") == [("export", 8)]
 
 
 @pytest.mark.parametrize(("concurrency", "limit"), [(None, 1), (4, 4)])

@@ -108,7 +108,7 @@ async def test_a_mail_passes_the_backlog_of_a_full_function(database, tmp_path, 
 @pytest.mark.parametrize("options", [{"fair_lanes": 256}, {"tenant_concurrency": 100}], ids=str)
 async def test_a_tenant_whose_job_found_no_place_keeps_its_turn(database, tmp_path, options):
     """Each start is followed by one claim in vain, which would otherwise always be the same tenant's."""
-    async with jobs(database, tmp_path, **options) as seen:
+    async with jobs(database, tmp_path, "http", **options) as seen:
         for number, tenant in enumerate(["acme", "zenith"]):
             seen.append([Export(number=number)] * 20, tenant)
         await seen.start_worker()

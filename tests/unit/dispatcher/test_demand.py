@@ -12,6 +12,7 @@ from seapost.model.causes import typed
 from seapost.model.delivery import Fence
 from seapost.model.outcome import Acknowledged, ErrorCode, Retryable
 from seapost.transport.deadline import BUSY
+from seapost.transport.occupancy import Occupancy
 from tests.kit import contracts
 from tests.kit.monotonic import ManualClock
 
@@ -26,11 +27,13 @@ SILENT = Retryable(ErrorCode.TIMEOUT, answered=False)
 class Backlog:
     """An endless backlog of one type, at the shipped settings."""
 
-    def __init__(self, batch_size=None, *, reports=True):
+    def __init__(self, batch_size=None, *, reports=True, occupancy=None):
         self.clock, self.woken = ManualClock(), []
         sizes = {CLAIM.member.event_type: batch_size} if batch_size else {}
+        self.occupancy, key = occupancy, (CLAIM.member.event_type, CLAIM.member.schema_version)
+        known = {key: lambda: self.occupancy} if occupancy else {}
         settings = DestinationSettings(name="billing")
-        self.demand = Demand(settings, sizes, self.clock, lambda: self.woken.append(1), reports=reports)
+        self.demand = Demand(settings, sizes, known, self.clock, lambda: self.woken.append(1), reports=reports)
 
     @property
     def free(self):
@@ -152,3 +155,81 @@ def test_lost_leases_free_their_places():
     backlog = Backlog()
     backlog.demand.forget(backlog.claim())
     assert backlog.free >= 8
+
+
+@pytest.mark.parametrize("places", [1, 200])
+def test_a_known_limit_is_claimed_at_once_and_never_probed(places):
+    """So a busy worker leaves a new job to an idle one."""
+    backlog = Backlog(occupancy=Occupancy(places, 0, None))
+    batch = backlog.claim()
+    assert len(batch.claims) == places
+    backlog.occupancy = Occupancy(places, places, None)
+    backlog.start(batch, batch.claims, 0.2)
+    backlog.clock.advance(30)
+    assert backlog.free == 0
+
+
+def test_a_limit_that_has_grown_is_used_at_once():
+    """Even if the window has shrunk before."""
+    backlog = Backlog(occupancy=Occupancy(8, 0, 60))
+    batch = backlog.claim()
+    backlog.start(batch, batch.claims[:4], 0.2)
+    backlog.end(batch, batch.claims[4:], BUSY, 1.5)
+    assert backlog.free == 0
+    backlog.occupancy = Occupancy(16, 3, 60)
+    backlog.end(batch, batch.claims[:1], DONE, 1)
+    assert backlog.free == 13
+
+
+def test_a_known_function_gets_a_second_of_work_in_advance():
+    """Its places would otherwise be idle during each claim."""
+    backlog = Backlog(occupancy=Occupancy(4, 0, 0.5))
+    batch = backlog.claim()
+    backlog.occupancy = Occupancy(4, 4, 0.5)
+    backlog.start(batch, batch.claims, 0.2)
+    assert backlog.free == 8
+
+
+@pytest.mark.parametrize(("seconds", "expected"), [(0.001, [16, 120, 500]), (60, [16, 32, 64]), (None, [16, 32, 64])])
+def test_quick_answers_widen_a_known_window(seconds, expected):
+    """Also those of a slow function, which is not called for an event that has a receipt."""
+    backlog = Backlog(occupancy=Occupancy(16, 0, seconds))
+    for size in expected:
+        batch = backlog.claim()
+        assert len(batch.claims) == size
+        backlog.end(batch, batch.claims, DONE, 0.05)
+
+
+def test_the_end_of_another_type_s_slow_event_ends_a_pause():
+    """The two may share connections."""
+    backlog = Backlog()
+    report = Batch([replace(CLAIM, member=replace(CLAIM.member, member_id=99))], backlog.clock(), 60, 20)
+    backlog.demand.claimed(report)
+    batch = backlog.claim()
+    backlog.start(batch, batch.claims[:1], 0.2)
+    backlog.end(batch, batch.claims[1:], BUSY, 1.5)
+    assert backlog.free == 0
+    backlog.end(report, report.claims, DONE, 1)
+    assert (backlog.free, backlog.woken) == (1, [1])
+
+
+def test_a_late_start_keeps_the_places_that_are_in_use():
+    """All eight are replaced when they end."""
+    backlog = Backlog()
+    batch = backlog.claim()
+    backlog.start(batch, batch.claims[:7], 0.2)
+    backlog.start(batch, batch.claims[7:], 1.2)
+    backlog.end(batch, batch.claims, DONE, 20)
+    assert backlog.free == 8
+
+
+def test_a_refusal_leaves_a_large_window_only_its_running_events():
+    """A type that was quick has become slow."""
+    backlog = Backlog()
+    for _ in range(4):
+        batch = backlog.claim()
+        backlog.end(batch, batch.claims, DONE, 0.05)
+    batch = backlog.claim()
+    backlog.start(batch, batch.claims[:2], 0.2)
+    backlog.end(batch, batch.claims[2:], BUSY, 1.5)
+    assert backlog.free == 0

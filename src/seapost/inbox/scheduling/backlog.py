@@ -110,6 +110,11 @@ class Pending:
         """Whether it has its outcome."""
         return self.state is State.ANSWERED
 
+    @property
+    def turn(self) -> Hashable:
+        """What it is passed over with: its partition, or else its handler's pace."""
+        return self.pace if self.partition is None else self.partition
+
     def join(self) -> None:
         """An earlier delivery of the event is unfinished in this process."""
         self.state, self.started_at = State.JOINED, monotonic()
@@ -153,7 +158,7 @@ class Pending:
 
 
 class Backlog:
-    """A queue for each call; events whose partition is busy are passed over.
+    """A queue for each call; events whose partition is busy, or without one their handler, are passed over.
 
     Calls take turns, so that a small one, such as a retry, does not wait for the large ones before it. Calls with
     partitions are served in arrival order instead, which keeps the revisions of an aggregate in order.
@@ -198,7 +203,7 @@ class Backlog:
 
     def first(self, busy: set[Hashable]) -> Pending | None:
         """The event whose turn it is."""
-        return next((event for queue in self._queues.values() for event in queue if event.partition not in busy), None)
+        return next((event for queue in self._queues.values() for event in queue if event.turn not in busy), None)
 
     def take(self, call: Call, busy: set[Hashable]) -> list[Pending]:
         """The events of the call's next transaction."""
@@ -209,7 +214,7 @@ class Backlog:
             self._queues[call] = self._queues.pop(call)
         while events:
             event = events[0]
-            if busy and event.partition in busy:
+            if busy and event.turn in busy:
                 skipped.append(events.popleft())
                 continue
             if event.pace is not pace:

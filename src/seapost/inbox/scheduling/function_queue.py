@@ -10,22 +10,30 @@ from typing import Final
 
 from seapost.inbox.handler import EffectLimits, Handler
 from seapost.inbox.scheduling.backlog import Pending
-from seapost.inbox.scheduling.ramp import Ramp
+from seapost.inbox.scheduling.ramp import Obstacle, Ramp
 from seapost.inbox.scheduling.starvation import Starvation, Usage
 from seapost.inbox.scheduling.workers import Ended
 from seapost.model.errors import Reject
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
+from seapost.transport.occupancy import Occupancy
 
 SAMPLE_SECONDS: Final = 1.0
 FULL_SAMPLES: Final = 60
 WARN_AGAIN_SECONDS: Final = 3_600.0
 
-_ADVICE: Final = {
-    LogEvent.LOOP_STARVED: "The function computes or blocks so much that the worker cannot do its other work. Unless "
-    "`{}` is set, fewer calls run at once, down to one. Block only in a plain `def`, and compute in a subprocess.",
-    LogEvent.FUNCTION_AT_LIMIT: "The function has been at its limit for a minute, so its other events wait. Add "
-    "workers, or set a higher `{}`.",
+_STARVED: Final = (
+    "The function computes or blocks so much that the worker cannot do its other work. Unless `{}` is set, fewer "
+    "calls run at once, down to one. Block only in a plain `def`, and compute in a subprocess."
+)
+_AT_LIMIT: Final = "The function has been at its limit for a minute, so its other events wait."
+_FIXED: Final = "`{}` fixes the limit. Raise it, or add workers."
+_OBSTACLES: Final = {
+    Obstacle.FEW_RESULTS: "The limit doubles once as many calls have succeeded. Unless they hang, set a higher `{}`.",
+    Obstacle.FAILURES: "Failed calls hold the limit down. Fix their cause, or set `{}` to what the service allows.",
+    Obstacle.SLOWDOWN: "Calls took longer when more ran at once. If the service can take more, set `{}`.",
+    Obstacle.STARVATION: "Its calls compute or block so much that more would starve the worker. Add workers.",
+    Obstacle.CEILING: "The default limit grows no further. Add workers, or set a higher `{}`.",
 }
 
 
@@ -51,7 +59,8 @@ class FunctionQueue:
         self.running: dict[Ended, Run] = {}
         self.sampling: asyncio.TimerHandle | None = None
         self._consumer = consumer
-        self._quiet_until = dict.fromkeys(_ADVICE, 0.0)
+        self._seconds: float | None = None  # moving average of a call
+        self._quiet_until = dict[LogEvent, float]()
 
     @property
     def limit(self) -> int:
@@ -63,33 +72,41 @@ class FunctionQueue:
         """Whether the function is at its limit."""
         return len(self.running) >= self.limit
 
+    def occupancy(self) -> Occupancy:
+        """What the function can run now."""
+        self.ramp.expire(len(self.running) + 1, monotonic())
+        return Occupancy(self.limit, len(self.running), self._seconds)
+
     def sample(self, score: int = 0) -> None:
         """Warn after a minute at the limit. A place that is free only until the next claim does not end that time."""
         self.sampling, score = None, score + (1 if self.is_full else -2)
         if score > FULL_SAMPLES:
-            self._warn(LogEvent.FUNCTION_AT_LIMIT)
+            cause = _OBSTACLES[self.ramp.obstacle] if self.limits.ramps else _FIXED
+            self._warn(LogEvent.FUNCTION_AT_LIMIT, f"{_AT_LIMIT} {cause}")
         elif score > 0:
             self.sampling = asyncio.get_running_loop().call_later(SAMPLE_SECONDS, self.sample, score)
 
     def measure(self, run: Run, error: BaseException | None, now: float) -> None:
         """Let a call that has ended adjust the limit. A rejection says nothing about the service's capacity."""
         calls, seconds = max(run.calls, len(self.running) + 1), now - run.event.started_at
+        self._seconds = seconds if self._seconds is None else self._seconds + (seconds - self._seconds) / 8
+        is_retry = run.event.item.delivery.attempt_number > 1
         is_throttled = self.limits.ramps and self.ramp.limit == 1
         if run.usage and self.starvation.observe(run.usage, calls, now, is_throttled=is_throttled):
             self.ramp.starved(run.round)
-            self._warn(LogEvent.LOOP_STARVED)
+            self._warn(LogEvent.LOOP_STARVED, _STARVED)
         elif error is None:
-            self.ramp.succeeded(run.round, seconds, run.calls, now)
+            self.ramp.succeeded(run.round, seconds, run.calls, now, is_retry=is_retry)
         elif not isinstance(error, Reject):
-            self.ramp.failed(run.round)
+            self.ramp.failed(run.round, is_retry=is_retry)
 
-    def _warn(self, what: LogEvent) -> None:
-        if monotonic() >= self._quiet_until[what]:
+    def _warn(self, what: LogEvent, advice: str) -> None:
+        if monotonic() >= self._quiet_until.get(what, 0.0):
             self._quiet_until[what] = monotonic() + WARN_AGAIN_SECONDS
             function = (self.handler.prepare or self.handler).function
             function = getattr(function, "func", function)  # of a `partial`
             name = f"{function.__module__}.{getattr(function, '__qualname__', type(function).__name__)}"
-            reason = _ADVICE[what].format("prepare_concurrency" if self.handler.prepare else "concurrency")
+            reason = advice.format("prepare_concurrency" if self.handler.prepare else "concurrency")
             get_logger("seapost.inbox").warning(
                 what, consumer=self._consumer, function=name, limit=self.limit, reason=reason
             )

@@ -54,7 +54,7 @@ class Pace:
         self.budget_seconds = self._budget_seconds_min = budget_seconds
         self._events_max = self._events = events_max
         self.reason: str | None = None
-        self._unshared_events = 0
+        self._unshared_events, self._is_measured = 0, False
         self._serial_until = -math.inf
 
     @property
@@ -82,13 +82,13 @@ class Pace:
         """A transaction spent `seconds` in `calls` calls of the handler."""
         mean, weight = seconds / calls, calls / (calls + 3)
         self.seconds = mean if self.seconds is None else self.seconds + weight * (mean - self.seconds)
-        self._unshared_events = max(0, self._unshared_events - calls)
+        self._unshared_events, self._is_measured = max(0, self._unshared_events - calls), True
         if was_serial and min(mean, self.seconds) > SERIAL_CALL_SECONDS_MAX:
             self.stop_sharing(LOCK_CONFLICTS, UNSHARED_EVENTS_AFTER_ROLLBACK)
 
     def still_running(self, seconds: float) -> None:
         """A call has run for so long. If it is the first and is slow, other events need not wait for its end."""
-        if self.seconds is None and seconds >= SLOW_SECONDS:
+        if not self._is_measured and seconds >= max(SLOW_SECONDS, self.seconds or 0.0):
             self.seconds = seconds
 
     def committed(self, overhead_seconds: float) -> None:

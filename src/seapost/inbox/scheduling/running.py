@@ -49,6 +49,11 @@ class Running:
         return self.events[0].call
 
     @property
+    def pace(self) -> Pace:
+        """Of its first event's handler."""
+        return self.events[0].pace
+
+    @property
     def current(self) -> Pending | None:
         """The event that the present step belongs to, if it is a single event's."""
         if len(self.events) == 1:

@@ -34,16 +34,19 @@ from seapost.inbox.scheduling.idleness import Idleness
 from seapost.inbox.scheduling.pacing import (
     DECIDING_TRANSACTION_SECONDS,
     EVENTS_MAX,
+    SLOW_SECONDS,
     TRANSACTION_SECONDS,
     BatchPace,
     Pace,
 )
+from seapost.inbox.scheduling.precedence import NEXT_CLAIM_SECONDS, NEXT_PROBE_SECONDS, Precedence
 from seapost.inbox.scheduling.running import Running
 from seapost.inbox.scheduling.workers import Ended, Workers, error_of
 from seapost.inbox.transaction import HandlerTransaction, Open
 from seapost.model.causes import NO_RESULTS
 from seapost.model.errors import SeapostError
 from seapost.model.outcome import Outcome
+from seapost.transport.occupancy import Occupancy
 
 WATCH_SECONDS: Final = 0.05
 REDUCED_SECONDS: Final = 5.0
@@ -64,7 +67,7 @@ class Scheduler:
         self._probe: Ended | None = None
         self._answers = Answers(inbox)
         self._paces = {handler.event: _new_pace(inbox, handler) for handler in inbox.handlers.values()}
-        self._backlog = Backlog()
+        self._backlog, self._precedence = Backlog(), Precedence(self._paces.values())
         self._idleness = Idleness(inbox)
         self._running: list[Running] = []
         self._aborting: set[asyncio.Task[None]] = set()
@@ -92,6 +95,12 @@ class Scheduler:
         transactions = [running.transaction for running in self._running]
         is_full = len(transactions) >= self._limit or any(one.is_waiting for one in transactions)
         return is_full and any(one.position is not None for one in transactions)
+
+    def occupancy(self, handler: Handler) -> Occupancy:
+        """A handler's places are the connections that no other handler holds."""
+        pace = self._paces[handler.event]
+        own = sum(one.pace is pace for one in self._running)
+        return Occupancy(self._limit - len(self._running) + own, own, pace.seconds)
 
     def running(self, call: Call) -> dict[UUID, float]:
         """When the present step of its transaction began, for each event of the call that has a connection."""
@@ -138,11 +147,13 @@ class Scheduler:
     def add(self, events: Sequence[Pending]) -> None:
         """Run the handlers of these events of one call."""
         self._backlog.add(events[0].call, events)
+        self._precedence.expect({event.pace for event in events}, monotonic() + NEXT_PROBE_SECONDS)
         self._pump()
 
     def prepared(self, event: Pending) -> None:
         """Queue an event whose `prepare` has returned. Those that return together can share a transaction."""
         self._backlog.add(event.call, [event])
+        self._precedence.expect([event.pace], monotonic() + NEXT_PROBE_SECONDS)
         asyncio.get_running_loop().call_soon(self._pump)
 
     def withdraw(self, call: Call, outcome: Outcome) -> None:
@@ -163,7 +174,8 @@ class Scheduler:
 
     def give_back(self, call: Call) -> None:
         """Release the events of a call that wait because handlers hold every connection."""
-        if self.is_saturated:
+        if self.is_saturated or self._yielding():
+            self._precedence.expect({one.pace for one in self._backlog.of(call)}, monotonic() + NEXT_PROBE_SECONDS)
             for event in self._backlog.of(call):
                 event.give_back()
             self._backlog.prune(call)
@@ -191,12 +203,13 @@ class Scheduler:
     def _pump(self) -> None:
         """Start transactions while there are events, and more concurrency would help."""
         while self._backlog and len(self._running) < self._limit and not self._is_closed:
-            busy = self._busy_partitions()
+            busy = self._busy_partitions() | self._yielding()
             first = self._backlog.first(busy)
             if first is None:
                 break
             recent = monotonic() - 3 * first.pace.budget_seconds
-            if sum(running.started_at > recent for running in self._running) >= first.pace.width:
+            rivals = (one for one in self._running if one.pace is first.pace or (one.pace.seconds or 0) < SLOW_SECONDS)
+            if sum(running.started_at > recent for running in rivals) >= first.pace.width:
                 break
             events = self._backlog.take(first.call, busy)
             if first.call.is_closed:
@@ -225,6 +238,10 @@ class Scheduler:
         transaction.is_marked_idle = bool(items) and self._idleness.exhausts_pool
         return transaction, self._workers.start(partial(transaction.run, self._opens[is_async]), is_async=is_async)
 
+    def _yielding(self) -> set[Pace]:
+        is_last = 0 < len(self._running) == self._limit - 1
+        return self._precedence.yielding((one.pace for one in self._running), monotonic()) if is_last else set()
+
     def _busy_partitions(self) -> set[Hashable]:
         now, is_deciding = monotonic(), isinstance(self._inbox, DecidingInbox)
         holders = (one for one in self._running if (not one.is_overdue(now) if is_deciding else one.call.runs))
@@ -234,6 +251,7 @@ class Scheduler:
         if running.transaction.is_aborted:
             return
         self._running.remove(running)
+        self._precedence.expect({event.pace for event in running.events}, monotonic() + NEXT_CLAIM_SECONDS)
         error = error_of(ended)
         try:
             if error is None or not is_lock_conflict(error):  # that wait says nothing about the handler's speed

@@ -1,0 +1,18 @@
+"""What a consumer in the dispatcher's own process knows about the limit of a function."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+
+class Occupancy(NamedTuple):
+    """It may run `places` calls now, and runs `running`. A call takes about `seconds`, if that is known."""
+
+    places: int
+    running: int
+    seconds: float | None
+
+
+Occupancies = dict[tuple[str, str], Callable[[], Occupancy]]
+"""By event type and version."""
