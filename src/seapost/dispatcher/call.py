@@ -24,10 +24,11 @@ from seapost.dispatcher.context import Context
 from seapost.dispatcher.link import InvalidAnswers, Link
 from seapost.dispatcher.runs import want_of
 from seapost.dispatcher.supplies import SUPPLIES
-from seapost.model.causes import NO_RESULTS, SENT, STALLED, failure_of, is_given_back, is_skipped, typed
+from seapost.model.answer import Answer, TypedRetry
+from seapost.model.causes import NO_RESULTS, SENT, STALLED, is_given_back, is_skipped, typed
 from seapost.model.delivery import Claim
 from seapost.model.failure import Blame, Failure, Want
-from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
+from seapost.model.outcome import ErrorCode, NonRetryable, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport.causes import is_exhaustion
@@ -40,7 +41,7 @@ TIME_LEFT_MIN: Final = 0.25
 
 _LOG: Final = get_logger("seapost.dispatcher")
 
-Outcomes = list[tuple[Claim, Outcome]]
+Outcomes = list[tuple[Claim, Answer]]
 
 
 class Call:
@@ -71,9 +72,9 @@ class Call:
         self.claims, self.started_at, self.seconds = batch.held(), context.clock(), 0.0
         self.outcomes: Outcomes = []
         self.answers: Outcomes = []
-        self._known: dict[UUID, Outcome] = {}  # what applies if nothing more is sent
+        self._known: dict[UUID, Answer] = {}  # what applies if nothing more is sent
         self._round: Sequence[Claim] = ()
-        self._round_answers: dict[UUID, Outcome] = {}
+        self._round_answers: dict[UUID, Answer] = {}
         self._ready: Outcomes = []
         self._is_slow = self._is_over = False
 
@@ -189,7 +190,7 @@ class Call:
         answers = await self._link.send(claims, seconds, self._report if self._store else None)
         self._finished({claim.fence.event_id: answer for claim, answer in zip(claims, answers, strict=True)})
 
-    def _finished(self, answers: Mapping[UUID, Outcome]) -> None:
+    def _finished(self, answers: Mapping[UUID, Answer]) -> None:
         """Take answers to the present round, from a report or from its end."""
         self._round_answers.update(answers)
         observer = self._link.on_outcome
@@ -197,14 +198,14 @@ class Call:
             event_id = claim.fence.event_id
             if observer is not None and event_id not in self._known and _was_tried(outcome):
                 try:
-                    observer(claim, outcome)
+                    observer(claim, outcome.plain() if isinstance(outcome, Retryable) else outcome)
                 except Exception as error:  # noqa: BLE001 - an observer changes no outcome
                     _LOG.error(LogEvent.CALLBACK_FAILED, destination=claim.destination, exc_info=error)
             self._known[event_id] = self._adjusted(outcome) if isinstance(outcome, Retryable) else outcome
 
-    def _adjusted(self, retry: Retryable) -> Retryable:
+    def _adjusted(self, retry: TypedRetry) -> TypedRetry:
         """A request uses no attempt. If a repeat does not learn how the function has ended, it may have succeeded."""
-        failure = failure_of(retry)
+        failure = retry.failure
         if self.is_repeat and failure.blame is not Blame.EVENT:
             retry = replace(retry, failure=replace(failure, may_have_applied=True))
         return replace(retry, counted=False) if failure.wants in SUPPLIES else retry
@@ -230,7 +231,7 @@ class Call:
         self.batch.changed.set()
         self._on_report(progress.started, unanswered)
 
-    def _read(self, task: asyncio.Task[None], claims: list[Claim]) -> list[Outcome]:
+    def _read(self, task: asyncio.Task[None], claims: list[Claim]) -> list[Answer]:
         """The outcomes of the claims that were to be sent. If the call returned none, all share one log record."""
         error = None if not task.done() or task.cancelled() else task.exception()
         if task.done() and not task.cancelled() and error is None:
@@ -256,9 +257,9 @@ class Call:
         return [typed(retry)] * len(claims)
 
 
-def _was_tried(outcome: Outcome) -> bool:
+def _was_tried(outcome: Answer) -> bool:
     return want_of(outcome) not in {Want.TURN, Want.TIME} and not is_given_back(outcome)
 
 
-def _is_general(outcome: Outcome) -> bool:
-    return isinstance(outcome, Retryable) and failure_of(outcome).is_general
+def _is_general(outcome: Answer) -> bool:
+    return isinstance(outcome, Retryable) and outcome.failure.is_general

@@ -17,10 +17,11 @@ from seapost.dispatcher.context import Context
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.liveness import LoopStatus
 from seapost.dispatcher.receipt_check import ReceiptCheck
-from seapost.model.causes import failure_of, typed
+from seapost.model.answer import Answer
+from seapost.model.causes import typed
 from seapost.model.delivery import Claim
 from seapost.model.failure import Blame
-from seapost.model.outcome import OUTCOMES, Acknowledged, Outcome, Retryable
+from seapost.model.outcome import OUTCOMES, Acknowledged, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.deadline import NOT_SENT
@@ -70,7 +71,7 @@ class Link:
         self.occupancies: Occupancies = getattr(transport, "occupancies", {})
         self.check.lookup = destination.lookup
 
-    async def send(self, claims: Sequence[Claim], seconds: float, on_progress: OnProgress | None) -> Sequence[Outcome]:
+    async def send(self, claims: Sequence[Claim], seconds: float, on_progress: OnProgress | None) -> Sequence[Answer]:
         """One outcome for each claim. An ordered consumer that may have lost receipts gets nothing."""
         if self.check.must_precede_request():
             deadline = self._context.clock() + seconds
@@ -89,10 +90,10 @@ class Link:
             self.check.record(is_acknowledged=is_acknowledged)
         return list(map(typed, answers))
 
-    def observe(self, answers: Sequence[Outcome], seconds: float) -> None:
+    def observe(self, answers: Sequence[Answer], seconds: float) -> None:
         """Judge a call that has just ended. Of calls that overlap, one counts: a pause makes all of them late."""
         now = self._context.clock()
-        blames = {failure_of(one).blame for one in answers if isinstance(one, Retryable) and one != NOT_SENT}
+        blames = {one.failure.blame for one in answers if isinstance(one, Retryable) and one != NOT_SENT}
         if not (blames and blames <= _SILENT and all(isinstance(one, Retryable) for one in answers)):
             self._silent_since, self._stalled_calls = math.inf, 0
         elif now - seconds >= self._judged_at:

@@ -15,7 +15,8 @@ from typing import Final
 
 from seapost.contracts.receipt_registry import WEBHOOK_RECEIPT
 from seapost.dispatcher.settings import YEARS_SECONDS_MAX, DestinationSettings
-from seapost.model.causes import CONSUMER_CODES, NO_HANDLER, NO_RESULTS, RELEASE_CODES, failure_of
+from seapost.model.answer import Answer
+from seapost.model.causes import CONSUMER_CODES, NO_HANDLER, NO_RESULTS, RELEASE_CODES, failure_of, typed
 from seapost.model.delivery import Claim
 from seapost.model.failure import INVALID_ANSWER, Blame, Contact, Failure, Want
 from seapost.model.outcome import (
@@ -24,7 +25,6 @@ from seapost.model.outcome import (
     UNCOUNTED_CODES,
     ErrorCode,
     NonRetryable,
-    Outcome,
     Retryable,
 )
 
@@ -33,17 +33,21 @@ WISH_JITTER: Final = 0.1
 OWN_JITTER_SECONDS_MAX: Final = 60.0
 PAUSE_SECONDS_MAX: Final = 300.0  # an application that asks for a longer delay postpones its event
 
-RELEASED: Final = Retryable(ErrorCode.WORKER_STOPPED, failure=Failure(Blame.NONE))
+RELEASED: Final = typed(Retryable(ErrorCode.WORKER_STOPPED, failure=Failure(Blame.NONE)))
 """The outcome of a delivery that the dispatcher releases before its call. It counts no failure."""
 
-ABANDONED: Final = Retryable(ErrorCode.WORKER_STOPPED, NO_RESULTS, failure=Failure(Blame.NONE, may_have_applied=True))
+ABANDONED: Final = typed(
+    Retryable(ErrorCode.WORKER_STOPPED, NO_RESULTS, failure=Failure(Blame.NONE, may_have_applied=True))
+)
 """Like `RELEASED`, for a delivery whose call was cancelled, and may still take effect."""
 
-SKIPPED: Final = Retryable(ErrorCode.DEFERRED, "earlier_event", failure=Failure(Blame.NONE, wants=Want.TURN))
+SKIPPED: Final = typed(Retryable(ErrorCode.DEFERRED, "earlier_event", failure=Failure(Blame.NONE, wants=Want.TURN)))
 """The outcome of a delivery that its run did not reach."""
 
-AWAITING_HANDLER: Final = Retryable(
-    ErrorCode.DEPENDENCY_UNAVAILABLE, NO_HANDLER, counted=False, failure=Failure(Blame.EVENT, wants=Want.HANDLER)
+AWAITING_HANDLER: Final = typed(
+    Retryable(
+        ErrorCode.DEPENDENCY_UNAVAILABLE, NO_HANDLER, counted=False, failure=Failure(Blame.EVENT, wants=Want.HANDLER)
+    )
 )
 """Replaces the answer of a process without the event's handler, until `rollout_seconds` have passed (SET-39)."""
 
@@ -76,12 +80,12 @@ def exhausted(settings: DestinationSettings, claim: Claim) -> bool:
     return settings.max_attempts is not None and claim.failure_count >= settings.max_attempts
 
 
-def is_consumer_failure(outcome: Outcome) -> bool:
+def is_consumer_failure(outcome: Answer) -> bool:
     """Whether the consumer or the network failed, not the event. A call with only such outcomes has failed (F29).
 
     A handler's own retry concerns its event alone, so many of them are not an outage.
     """
-    if not isinstance(outcome, Retryable) or not (failure := failure_of(outcome)).is_general:
+    if not isinstance(outcome, Retryable) or not (failure := outcome.failure).is_general:
         return False
     return outcome.code in CONSUMER_CODES or failure.contact is not Contact.BOTH
 
@@ -159,7 +163,7 @@ def delay_seconds(
     return max(delay, settings.backoff_min_seconds)
 
 
-def hold_seconds(settings: DestinationSettings, outcomes: Iterable[Outcome], rng: random.Random) -> float:
+def hold_seconds(settings: DestinationSettings, outcomes: Iterable[Answer], rng: random.Random) -> float:
     """How long the endpoint asked for a pause. A handler's requested delay concerns its event only (F26)."""
     wishes = [
         one.retry_after_seconds or 0.0 for one in outcomes if isinstance(one, Retryable) and one.holds_destination

@@ -11,16 +11,15 @@ from typing import Final
 
 from seapost.contracts.envelope import read_envelope
 from seapost.dispatcher.context import Context
-from seapost.model.causes import failure_of
+from seapost.model.answer import TypedRetry
 from seapost.model.delivery import Claim, UnroutedRevision
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.failure import Want
-from seapost.model.outcome import Retryable
 from seapost.store import delivery_set, projections
 from seapost.store.projections import AggregateKey, Gap
 from seapost.transport.protocol import DEFINITIONS_MAX, REVISIONS_MAX
 
-Requests = Sequence[tuple[Claim, Retryable]]
+Requests = Sequence[tuple[Claim, TypedRetry]]
 
 
 async def _definitions(context: Context, requests: Requests) -> list[Claim]:
@@ -36,7 +35,7 @@ async def _revisions(context: Context, requests: Requests) -> list[Claim]:
     asking: list[tuple[Claim, ProjectionTarget, AggregateKey]] = []
     wanted: dict[ProjectionTarget, dict[AggregateKey, Gap]] = {}
     for claim, retry in requests:
-        if (target := claim.member.projection) is not None and (expected := failure_of(retry).revision):
+        if (target := claim.member.projection) is not None and (expected := retry.failure.revision):
             envelope = read_envelope(claim.envelope)
             key = AggregateKey(envelope.producer, envelope.aggregate.kind, envelope.aggregate.id)
             gaps, seen = wanted.setdefault(target, {}), envelope.aggregate.revision

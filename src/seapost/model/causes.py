@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
-from typing import Final
+from typing import Final, overload
 
+from seapost.model.answer import Answer, TypedRetry, values_of
 from seapost.model.failure import Blame, Contact, Failure, Want
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
 
@@ -64,6 +65,8 @@ _BLAMED: Final = (
 )
 RELEASE_CODES: Final = frozenset({ErrorCode.DEFERRED, ErrorCode.WORKER_STOPPED})
 CONSUMER_CODES: Final = frozenset({ErrorCode.CAPACITY_PROTECTED, ErrorCode.ACK_INVALID, ErrorCode.DEFERRED})
+
+WAITING_ADVICE: Final = "The last attempt did not start: its worker had no free place, or was stopping."
 
 _UNTRIED: Final = Failure(Blame.NONE)
 _TIMED_OUT: Final = "handler-HandlerTimedOut"
@@ -157,12 +160,16 @@ def failure_of(outcome: Retryable | NonRetryable) -> Failure:
     return Failure(_blame(outcome, reference), is_unknown or re.search(IN_DOUBT, f"{code} {reference}") is not None)
 
 
-def typed(answer: Outcome) -> Outcome:
+@overload
+def typed(answer: Retryable) -> TypedRetry: ...
+@overload
+def typed(answer: Outcome) -> Answer: ...
+def typed(answer: Outcome) -> Answer:
     """A transport's answer with its whole meaning in `failure`, which is all that the dispatcher decides by."""
     if not isinstance(answer, Retryable):
         return answer
     contact = Contact(Contact.REACHED.value * answer.reached | Contact.ANSWERED.value * answer.answered)
-    return replace(answer, failure=replace(failure_of(answer), contact=contact))
+    return TypedRetry(**values_of(answer, failure=replace(failure_of(answer), contact=contact)))
 
 
 def _blame(outcome: Retryable, reference: str) -> Blame:
@@ -191,6 +198,11 @@ def is_skipped(outcome: Outcome) -> bool:
 def is_given_back(outcome: Outcome) -> bool:
     """Whether the consumer had no place for the event, and did not try it."""
     return isinstance(outcome, Retryable) and outcome.code is ErrorCode.DEFERRED and outcome.failure == _UNTRIED
+
+
+def is_untried(code: str | None, failure: Failure | None) -> bool:
+    """Whether a stored attempt is what `delivery_release_kind` calls untried."""
+    return code in RELEASE_CODES and failure == _UNTRIED
 
 
 def has_failed(code: str, reference: str | None, failure: Failure | None) -> bool:

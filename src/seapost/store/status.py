@@ -6,11 +6,13 @@ lists use keyset pagination, and the views cap their counts.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 from uuid import UUID
 
+from seapost.model.causes import is_untried
+from seapost.model.failure import Failure
 from seapost.store.calls import records_async
 
 if TYPE_CHECKING:
@@ -96,6 +98,7 @@ class AttemptRecord:
 
     Attributes:
         error_message, error_traceback: set only if messages were requested. Archives keep neither.
+        failure: the text of its `Failure`, if the database has one.
     """
 
     attempt_id: int
@@ -108,6 +111,12 @@ class AttemptRecord:
     sanitized_error_ref: str | None
     error_message: str | None = None
     error_traceback: str | None = None
+    failure: str | None = field(default=None, compare=False)
+
+    @property
+    def is_untried(self) -> bool:
+        """Whether the delivery only waited, and was released before its function had started."""
+        return is_untried(self.normalized_error_code, Failure.parse(self.failure))
 
 
 @dataclass(frozen=True, slots=True)
@@ -267,10 +276,11 @@ async def attempts(
             connection,
             AttemptRecord,
             "select s.attempt_id, s.attempt_number, s.lease_owner, s.started_at, f.finished_at, f.outcome,"
-            " f.normalized_error_code, f.sanitized_error_ref, e.error_message, e.error_traceback"
+            " f.normalized_error_code, f.sanitized_error_ref, e.error_message, e.error_traceback, m.failure"
             " from seapost.outbox_delivery_attempt_starts as s"
             " left join seapost.outbox_delivery_attempt_finishes as f"
             " on f.event_id = s.event_id and f.attempt_id = s.attempt_id"
+            " left join seapost.marked_attempts as m on m.event_id = s.event_id and m.attempt_id = s.attempt_id"
             " left join seapost.outbox_delivery_errors as e"
             " on %s and e.event_id = s.event_id and e.attempt_id = s.attempt_id"
             " where s.event_id = %s and s.destination = %s order by s.attempt_number desc limit %s",

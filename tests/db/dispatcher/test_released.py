@@ -9,7 +9,8 @@ from seapost.dispatcher import policy
 from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.settle import Settler
-from seapost.transport.deadline import NOT_SENT
+from seapost.transport.deadline import BUSY, NOT_SENT
+from tests.kit import commands
 from tests.kit.dispatching import QUICK, open_context
 
 RETRYING = (
@@ -37,3 +38,18 @@ async def test_only_a_delivery_that_may_have_run_goes_behind_the_backlog(databas
         again = (await Claimer(context, QUICK).run_once(2)).claims[place]
     assert (again.fence.event_id, again.attempt_number) == (claim.fence.event_id, number)
     assert retrying == [(claim.fence.event_id,)] * (number - 1)
+
+
+@pytest.mark.req("DLV-21")
+@pytest.mark.parametrize(("outcome", "word"), [(BUSY, "waiting"), (REPEAT_NOT_SENT, "retryable")])
+async def test_delivery_show_calls_only_an_untried_attempt_waiting(database, lean_kernel, tmp_path, outcome, word):
+    """Both have the code `deferred`."""
+    lean_kernel.append_new()
+    async with open_context(database) as context:
+        batch = await Claimer(context, QUICK).run_once(1)
+        (claim,) = batch.claims
+        await Settler(context, QUICK, LoopHeartbeat("test", context.clock)).run_once(batch, [(claim, outcome)])
+    arguments = "delivery", "show", str(claim.fence.event_id), QUICK.name, "--dsn", database.dsn
+    words = set(commands.seapost(*arguments, folder=tmp_path).stdout.split())
+    assert words & {"waiting", "retryable"} == {word}
+    assert ("broker" in words) == (word == "retryable")

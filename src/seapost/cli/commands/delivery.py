@@ -11,7 +11,7 @@ from typing import Annotated, Final
 import typer
 from pydantic.alias_generators import to_camel
 
-from seapost.model.causes import advice_for, cause_of
+from seapost.model.causes import WAITING_ADVICE, advice_for, cause_of
 from seapost.model.deliveries import ALL_STATES, STATES, DeliveryFilter, DeliveryGroup, DeliverySummary, MessageGroup
 from seapost.model.task_names import task_name
 from seapost.runtime.cli.exit_codes import ExitCode
@@ -116,7 +116,7 @@ def _group_tables(groups: list[DeliveryGroup]) -> list[Table | str]:
 
 
 def _document(record: DeliveryGroup | MessageGroup | DeliverySummary | AttemptRecord) -> dict[str, object]:
-    return {to_camel(name): value for name, value in dataclasses.asdict(record).items()}
+    return {to_camel(name): value for name, value in dataclasses.asdict(record).items() if name != "failure"}
 
 
 @app.command()
@@ -138,9 +138,11 @@ def show(
     steps: list[str] = []
     if delivery.last_error_code and delivery.status in {"pending", "leased", "quarantined", "retired"}:
         cause = cause_of(delivery.last_error_code, delivery.last_error_ref)
-        fields |= {"cause": cause, "advice": advice_for(delivery.last_error_code, cause)}
+        is_waiting = next((one.is_untried for one in reversed(tries) if one.normalized_error_code), False)
+        advice = WAITING_ADVICE if is_waiting else advice_for(delivery.last_error_code, cause)
+        fields |= {"cause": cause, "advice": advice}
         steps = ["", f"payload: seapost event show {event_id} --payload"]
-        if delivery.status in _RETRIES:
+        if delivery.status in _RETRIES and not (is_waiting and delivery.status == "pending"):
             steps.append(f"retry:   seapost {_RETRIES[delivery.status].format(destination)} --event {event_id}")
     Output(as_json=as_json).emit(
         {
@@ -157,8 +159,8 @@ def show(
                     one.attempt_number,
                     one.started_at,
                     one.finished_at,
-                    one.outcome or "running or lost",
-                    cause_of(one.normalized_error_code, one.sanitized_error_ref),
+                    "waiting" if one.is_untried else one.outcome or "running or lost",
+                    None if one.is_untried else cause_of(one.normalized_error_code, one.sanitized_error_ref),
                     one.sanitized_error_ref,
                     one.lease_owner,
                 )

@@ -122,7 +122,7 @@ begin
         cross join lateral (
             select f.error_code, f.error_ref, f.outcome from seapost.delivery_attempt_finish as f
             where f.event_id = d.event_id and f.attempt_id = s.attempt_id
-              and (f.error_code in ('deferred', 'worker_stopped') and f.failure = 'none') is not true  -- it was tried
+              and seapost.delivery_release_kind(f.error_code, f.error_ref, f.failure) is distinct from 'untried'
             limit 1) as f
         limit 1) as f on f.outcome in (2, 4) or d.state = 'retired'
     cross join lateral (

@@ -53,7 +53,7 @@ begin
     held as materialized (
         select g.*, l.created_at, l.member_id, l.attempt_count, l.failure_count, l.lost_count, l.company,
             l.event_digest, l.lane, l.endpoint as known, l.due_at, l.tenant,
-            g.code in ('deferred', 'worker_stopped') and g.failure = 'none' and g.delay = interval '0' as is_untried
+            seapost.delivery_release_kind(g.code, g.ref, g.failure) = 'untried' and g.delay = interval '0' as is_untried
         from given as g
         cross join lateral (
             select l.created_at, l.member_id, l.attempt_count, l.failure_count, l.lost_count, l.company,

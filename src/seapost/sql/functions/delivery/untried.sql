@@ -14,6 +14,5 @@ begin
         select count(*) from seapost.delivery_attempt_start as s
         join seapost.delivery_attempt_finish as f on f.event_id = p_event_id and f.attempt_id = s.attempt_id
         where s.event_id = p_event_id and s.destination = p_destination
-          and f.error_code in ('deferred', 'worker_stopped')
-          and coalesce(f.failure in ('none', 'none turn'), f.error_ref = 'earlier_event'));
+          and seapost.delivery_release_kind(f.error_code, f.error_ref, f.failure) in ('untried', 'skipped'));
 end $$;

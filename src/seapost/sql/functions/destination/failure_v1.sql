@@ -50,8 +50,6 @@ as $$
             where f.event_id = c.event_id and f.attempt_id = s.attempt_id limit 1) as f
         order by s.attempt_number desc limit 1) as f
     where f.outcome in (2, 4)
-      and (f.error_code not in ('deferred', 'worker_stopped') or f.error_ref is not null and coalesce(
-           f.failure not like 'none%' and f.failure <> 'consumer may_have_applied',  -- or it outlived its call
-           f.error_ref not in ('earlier_event', 'no_results', 'not_started')))
+      and coalesce(seapost.delivery_release_kind(f.error_code, f.error_ref, f.failure), 'failed') = 'failed'
     order by f.error_code = 'revision_gap', f.finished_at desc limit 1  -- a gap often follows from another failure
 $$;

@@ -22,7 +22,7 @@ as $$
         select f.outcome = 4 from seapost.delivery_attempt_start as s
         join seapost.delivery_attempt_finish as f on f.event_id = c.event_id and f.attempt_id = s.attempt_id
         where s.event_id = c.event_id and s.destination = p_destination
-          and (f.error_code in ('deferred', 'worker_stopped')) is not true
+          and seapost.delivery_release_kind(f.error_code, f.error_ref, f.failure) is null
         order by s.attempt_id desc limit 1)
     order by c.lost_count desc, c.event_id limit 1
 $$;
