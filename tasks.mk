@@ -149,8 +149,8 @@ test-providers: $(PROVIDERS)/.installed ##verify Bill what the providers' real S
 test-gateway: $(GATEWAY)/.installed ##verify Pay by webhook and bill 1,000 calls through the real LiteLLM proxy while killing processes (SEED=n)
 	@PYTHONDONTWRITEBYTECODE= $(GATEWAY)/bin/python -m tests.gateway --seed $(SEED)
 
-slow-work: venv ##verify Run two three-minute jobs and 1,000 mails to a slow relay at the shipped settings; 4 min
-	@SEAPOST_FULL_SIZE=1 $(TEST_ENV) $(BIN)/python -m pytest -n 0 tests/e2e/test_slow_work.py
+workloads: venv ##verify Run workers on a table of sleeping jobs, against an ideal queue; 8 min (ROWS="limit handlers", AGAINST=checkout, SEED=n)
+	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.workloads $(ROWS) --seed $(SEED) $(addprefix --against ,$(AGAINST))
 
 memory: venv ##verify Check that a worker's memory, threads and descriptors stay flat; about an hour (EVENTS=200000, SEED=n)
 	@EVENTS=$(if $(filter file,$(origin EVENTS)),200000,$(EVENTS)) $(if $(filter file,$(origin SEED)),,SEAPOST_SEED=$(SEED)) \

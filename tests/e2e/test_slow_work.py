@@ -1,6 +1,5 @@
-"""Slow work at the shipped settings, on two processes. `make verify WHAT=slow-work` runs it at full size."""
+"""Slow work at the shipped settings, on two processes."""
 
-import os
 import socketserver
 import threading
 import time
@@ -14,7 +13,7 @@ from tests.kit.eventually import eventually
 
 pytestmark = pytest.mark.req("DLV-23", "DLV-24")
 
-JOB_SECONDS, MAILS = (180, 1_000) if os.environ.get("SEAPOST_FULL_SIZE") else (33, 300)
+JOB_SECONDS, MAILS = 33, 300
 MODULE = """
 import socket, time
 from seapost import Application, Event, Inbox

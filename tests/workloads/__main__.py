@@ -1,6 +1,6 @@
 """`make verify WHAT=workloads`: prints the table. Journals and logs stay in build/workloads.
 
-It fails if this checkout leaves a job unfinished or finishes one twice. Times depend on the machine, and never decide.
+It fails if this checkout leaves a job unfinished or repeats a call that has not failed. Times never decide.
 """
 
 import argparse

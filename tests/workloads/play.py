@@ -64,15 +64,15 @@ def _read(path):
     return sorted((float(at), what, [int(one) for one in numbers]) for at, what, *numbers in lines)
 
 
-def _ends(journal):
-    return Counter(number for _, what, numbers in journal if what == "end" for number in numbers)
+def _count(journal, kind):
+    return Counter(number for _, what, numbers in journal if what == kind for number in numbers)
 
 
 def figures(row, jobs, sent, journal, now):
     """What a journal of (time, what, job numbers) shows. `sent` has the time at which each job was committed."""
     quick = {number for number, job in enumerate(jobs) if row.works[job.work].is_quick}
     started = {number: at for at, _, numbers in reversed(journal) for number in numbers}
-    slow, ends = [(at, what) for at, what, numbers in journal if numbers[0] not in quick], _ends(journal)
+    slow, ends = [(at, what) for at, what, numbers in journal if numbers[0] not in quick], _count(journal, "end")
     left = {number for number, job in enumerate(jobs) if job.can_finish} - ends.keys()
     return {
         "seconds": (now if left - quick else max(at for at, what in slow if what == "end")) - sent[0] + jobs[0].at,
@@ -80,7 +80,7 @@ def figures(row, jobs, sent, journal, now):
         "wait": max((started.get(number, now) - sent[number] for number in quick), default=None),
         "peak": max(accumulate(1 if what == "start" else -1 for _, what in slow), default=0),
         "failed": sum(what == "fail" for _, what in slow),
-        "repeated": ends.total() - len(ends),
+        "repeated": sum(calls - 1 for calls in (_count(journal, "start") - _count(journal, "fail")).values()),
     }
 
 
@@ -99,7 +99,8 @@ def play(row, seed, dsn, folder):
                 seapost.append_many(connection, events)
             sent += [time.time()] * len(events)
             zero = sent[0] - jobs[0].at
-        while len(_ends(_read(path))) < sum(job.can_finish for job in jobs) and time.time() < zero + SECONDS_MAX:
+        deadline = zero + row.ideal_seconds(seed) + SECONDS_MAX
+        while len(_count(_read(path), "end")) < sum(job.can_finish for job in jobs) and time.time() < deadline:
             time.sleep(1)
         return figures(row, jobs, sent, _read(path), time.time()) | {
             "untried": connection.execute(UNTRIED).fetchone()[0]

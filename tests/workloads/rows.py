@@ -123,6 +123,9 @@ def quick(kind, per_second=2):
 
 REPORTS = Work("handler", 24, log_normal(5, 0.2))
 ROWS = {
+    "long-jobs-3-workers": Row(
+        Work("effect", 1, constant(180)), Work("handler", 1, constant(180)), quick("handler"), workers=3
+    ),
     "default-constant": Row(Work("effect", 600, constant(2))),
     "default-log-normal": Row(Work("effect", 500, log_normal(2)), quick("effect")),
     "default-bimodal": Row(Work("prepare", 400, bimodal(1, 6))),
