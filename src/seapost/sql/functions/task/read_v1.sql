@@ -31,6 +31,7 @@ begin
         from seapost.delivery_attempt_start as s
         left join seapost.delivery_attempt_finish as f on f.event_id = p_event_id and f.attempt_id = s.attempt_id
         where s.event_id = p_event_id and s.destination = d.destination
-          and (f.error_code in ('deferred', 'worker_stopped') and f.failure in ('none', 'none turn')) is not true) as a
+          and (seapost.delivery_release_kind(f.error_code, f.error_ref, f.failure) in ('untried', 'skipped'))
+              is not true) as a
     where e.event_id = p_event_id and e.event_type like 'django.tasks.%' and d.destination like 'tasks-%';
 end $$;
