@@ -26,6 +26,7 @@ WINDOW_FIRST: Final = 8
 GROWTH_MAX: Final = 2
 KNOWN_GROWTH_MAX: Final = 8
 WAIT_SECONDS: Final = 1.0
+LONG_SECONDS: Final = 1.5  # an event that waits for a longer call is often given back
 TIMEOUT_SHARE: Final = 0.75  # replaces that wait for a consumer that shows only when its calls end
 REPORTS_APART_SECONDS: Final = 0.025  # a proxy that buffers passes on all reports at once
 PROBE_SECONDS: Final = 10.0
@@ -54,8 +55,8 @@ class _Window:
 
     def _startable(self, occupancy: Occupancy) -> int:
         """The vacant places, and those that come free within the wait. Duplicates pass without taking one."""
-        places = max(1, occupancy.places)
-        ending = 0 if occupancy.seconds is None else int(places * WAIT_SECONDS / max(occupancy.seconds, 1e-6))
+        places, seconds = max(1, occupancy.places), occupancy.seconds
+        ending = 0 if seconds is None or seconds > LONG_SECONDS else int(places * WAIT_SECONDS / max(seconds, 1e-6))
         return max(0, max(places + ending, GROWTH_MAX * self.passed) - min(self.held, occupancy.running + self.waiting))
 
 

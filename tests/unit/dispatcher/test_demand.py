@@ -181,13 +181,14 @@ def test_a_limit_that_has_grown_is_used_at_once():
     assert backlog.free == 13
 
 
-def test_a_known_function_gets_a_second_of_work_in_advance():
-    """Its places would otherwise be idle during each claim."""
-    backlog = Backlog(occupancy=Occupancy(4, 0, 0.5))
+@pytest.mark.parametrize(("seconds", "expected"), [(0.5, 8), (2, 0)])
+def test_only_short_calls_get_a_second_of_work_in_advance(seconds, expected):
+    """Their places would otherwise be idle during each claim."""
+    backlog = Backlog(occupancy=Occupancy(4, 0, seconds))
     batch = backlog.claim()
-    backlog.occupancy = Occupancy(4, 4, 0.5)
+    backlog.occupancy = Occupancy(4, 4, seconds)
     backlog.start(batch, batch.claims, 0.2)
-    assert backlog.free == 8
+    assert backlog.free == expected
 
 
 @pytest.mark.parametrize(("seconds", "expected"), [(0.001, [16, 120, 500]), (60, [16, 32, 64]), (None, [16, 32, 64])])
