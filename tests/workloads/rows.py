@@ -139,7 +139,7 @@ ROWS = {
     "limit-200": Row(Work("effect", 600, constant(4), concurrency=200)),
     "limit-16-log-normal": Row(Work("effect", 250, log_normal(1), concurrency=16), quick("handler")),
     "limit-4-bimodal": Row(Work("prepare", 90, bimodal(0.1, 4, 0.2), concurrency=4)),
-    "limit-8-hanging": Row(Work("effect", 120, hanging(1, 0.03), concurrency=8)),
+    "limit-16-hanging": Row(Work("effect", 250, hanging(1, 0.015), concurrency=16)),
     "limit-2-3-workers": Row(Work("effect", 42, constant(3), concurrency=2), workers=3),
     "limit-1-steady-3-workers": Row(Work("effect", 20, log_normal(2), concurrency=1, per_second=0.8), workers=3),
     "limit-4-distant": Row(Work("effect", 600, constant(0.1), concurrency=4), latency=0.02),
