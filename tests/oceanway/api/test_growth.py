@@ -12,6 +12,8 @@ from tests.oceanway.kit.retention import KEEP_DAYS, growth_of, simulated
 
 USAGE = {"input_tokens": 1000}
 QUARTER = 90
+SAME_TIME = """-- Totals are by day, and near the end of a month by quarter hour, so the clock could add a row.
+update api.call as c set occurred_at = (select min(occurred_at) from api.call where window_id = c.window_id)"""
 OLDER = """
 update api.spending_window set posted_at = posted_at - %(age)s, opened_at = opened_at - %(age)s;
 update api.record set occurred_at = occurred_at - %(age)s;
@@ -32,6 +34,7 @@ def test_growth_does_not_depend_on_the_number_of_calls(api, client, tmp_path):
         for quarter, count in enumerate(calls):
             for number in range(count):
                 client.close_run(client.admit("acme", "mini", reserve="0.01", run_id=f"{quarter}-{number}").id, USAGE)
+            api.sql(SAME_TIME)
             api.settle()
             site.advance(QUARTER)
             for statement in OLDER.split(";"):
