@@ -24,4 +24,7 @@ async def every_provider(check, client):
         if kind.fate in BROKEN:
             wanted[:1] = [(0, "no_count")]
         check.expect(kind, sorted((run.total, (run.error or "").partition(":")[0]) for run in own), sorted(wanted))
+        if kind[1:3] == ("gpt", "recanted"):
+            _, preview = await check.command("review", own[0].id, "--bill", "--dry-run")
+            check.expect("the kept count", preview.split()[2:3], [f"{oracle.cost(served[0]).normalize():f}"])
     say(f"checked {len(check.made) - start} whole and broken streams of {len(MODELS)} deployments")

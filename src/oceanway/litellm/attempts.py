@@ -66,9 +66,9 @@ class Attempt:
     _candidates: dict[object, bool] = field(default_factory=dict[object, bool])  # whether each has finished
 
     @property
-    def is_broken(self) -> bool:
-        """Whether its stream broke, whatever LiteLLM's chunks say."""
-        return self.has_failed or not all(self._candidates.values())
+    def is_cut_short(self) -> bool:
+        """Whether Gemini has left a candidate unfinished."""
+        return not all(self._candidates.values())
 
     def finish(self) -> None:
         """Report the call, once."""
@@ -156,7 +156,7 @@ class Attempt:
         counted = json.dumps(usage)
         tools = {unit: n for unit, n in self.deployment.own_tools.items() if not re.search(rf'"{unit}": \d', counted)}
         self.call.usage = usage | tools
-        if self.is_broken:
+        if self.has_failed:
             self.call.review = "the stream failed, but has the provider's final count"
         model = member(whole, "model")
         if isinstance(model, str) and self.deployment.is_other(model):

@@ -133,7 +133,8 @@ def read_stream(attempt: Attempt) -> None:
     stream = attempt.streams[0]
     counted = [chunk for chunk in stream.chunks if getattr(chunk, "usage", None)]
     attempt.call.response_id = stream.response_id
-    if attempt.is_broken or not counted or not (stream.received_finish_reason or stream.intermittent_finish_reason):
+    has_ended = stream.received_finish_reason or (stream.intermittent_finish_reason and not attempt.has_failed)
+    if attempt.is_cut_short or not counted or not has_ended:
         attempt.break_off("the stream ended without the provider's final count", [one.usage for one in counted[-1:]])
         return
     usage = ChunkProcessor(counted).calculate_usage(counted, stream.model, "", count_prompt_tokens=lambda: 0)

@@ -74,7 +74,7 @@ def test_gemini_must_finish_each_candidate(attempt, candidates, is_broken):
     """A blocked prompt has none. LiteLLM can continue an answer that has reached its limit."""
     for one in candidates:
         attempt.see_gemini_event({"candidates": [one]})
-    assert attempt.is_broken is is_broken
+    assert attempt.is_cut_short is is_broken
 
 
 @pytest.mark.req("REF-59")
