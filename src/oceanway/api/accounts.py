@@ -100,7 +100,7 @@ def list_cash(session: Session, period: str, after: str) -> CashPage:
 
 
 def _entry(session: Session, row: Row) -> Row:
-    # The references that api.account_take_back, api.payment_post and api.payment_follow write.
+    # The references that api.account_take_back, api.payment_post and api.payment_post_credit write.
     if found := re.fullmatch(r"\|((?:chargeback|refund)(?:_reversed)?|discount)\|(.+)", row["reference"] or ""):
         row["reason"], row["reference"] = found.groups()
     return session.shown(row, *(name for name in ("reference", "origin") if row[name]))

@@ -113,3 +113,22 @@ def test_a_month_of_any_time_zone_keeps_its_refund(client, tenant, take, pi):
     take(refunded(pi, 1000, at=midnight - 1))
     client.close_period("2025-01", time_zone="Asia/Tokyo")
     assert months(client) == ([50, 0, 0], [10, 5, 0])
+
+
+def test_a_discount_is_taken_back_in_the_month_of_its_refund(client, tenant, take):
+    """100 with a coupon for 20. A quarter is refunded in January and a tenth in February, in any order of events."""
+    for order in permutations(range(3)):
+        pi = client.create_account(new_id()).id
+        paid = checkout(pi, pi, tenant=tenant, **priced(10_000, 2000))
+        events = paid, refunded(pi, 2000, at=JAN), refunded(pi, 2800, at=FEB)
+        take(*(events[place] for place in order))
+        balances = [client.statement(pi, period=f"2025-0{month}").closing_balance for month in (1, 2)]
+        assert (*balances, client.account(pi).balance) == (75, 65, 65), order
+
+
+def test_a_close_warns_of_unbooked_payments(tenant, take, pi, oceanway):
+    """Their cash is on no statement yet."""
+    assert "unbooked" not in oceanway("period", "close", "2024-12")[2]
+    take(checkout(pi, "acne", 5000, tenant=tenant))
+    code, _, errors = oceanway("period", "close", "2025-01")
+    assert (code, "unbooked payments: 1" in errors) == (0, True)

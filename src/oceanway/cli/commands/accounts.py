@@ -178,6 +178,8 @@ def close(
     output, closed = Output(as_json=as_json), _send(lambda client: client.close_period(period, time_zone=time_zone))
     try:
         calls = _send(lambda client: review.in_review(client, closed.start, closed.end))
+        if count := len(_send(lambda client: client.unbooked_payments())):
+            output.note(f"Warning: unbooked payments: {count}. Any that you book go to an open month.")
     except ApiError as error:  # a key can close a month without the scope `read`
         calls = None
         output.note(f"Warning: the month is closed, but its calls in review cannot be listed: {error}")

@@ -42,10 +42,8 @@ begin
     select least(v_taken.credit - v_posted.credit, c.unspent) into v_credit from api.credit as c
     where c.credit_ref = p_payment.top_up || ':discount' and c.ends_at = 'infinity' and v_taken.credit is not null
       and p_payment.credit > 0;
+    perform api.payment_post_credit(p_payment, v_paid, v_credit, v_posted.entries) where v_credit is not null;
     if v_credit <> 0 then
-        perform billing.account_post(format('|discount|%s|%s', p_payment.top_up, v_posted.entries + 1),
-            p_payment.account, case when v_credit > 0 then 'expiry' else 'credit' end, -v_credit,
-            p_payment.top_up || ':discount', null, null);
         update api.credit as c set amount = c.amount - v_credit, unspent = c.unspent - v_credit
         where c.credit_ref = p_payment.top_up || ':discount';
         perform api.credit_apply(p_payment.account);
