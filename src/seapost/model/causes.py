@@ -66,8 +66,6 @@ _BLAMED: Final = (
 RELEASE_CODES: Final = frozenset({ErrorCode.DEFERRED, ErrorCode.WORKER_STOPPED})
 CONSUMER_CODES: Final = frozenset({ErrorCode.CAPACITY_PROTECTED, ErrorCode.ACK_INVALID, ErrorCode.DEFERRED})
 
-WAITING_ADVICE: Final = "The last attempt did not start: its worker had no free place, or was stopping."
-
 _UNTRIED: Final = Failure(Blame.NONE)
 _TIMED_OUT: Final = "handler-HandlerTimedOut"
 _CODES: Final = {

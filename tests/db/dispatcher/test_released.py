@@ -52,4 +52,5 @@ async def test_delivery_show_calls_only_an_untried_attempt_waiting(database, lea
     arguments = "delivery", "show", str(claim.fence.event_id), QUICK.name, "--dsn", database.dsn
     words = set(commands.seapost(*arguments, folder=tmp_path).stdout.split())
     assert words & {"waiting", "retryable"} == {word}
+    assert ("`consumer.pool_size`" in words) == (word == "waiting")
     assert ("broker" in words) == (word == "retryable")

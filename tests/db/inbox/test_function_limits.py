@@ -121,3 +121,18 @@ async def test_events_that_find_no_place_are_given_back(database, is_effect):
         released.set()
         assert sorted(codes(*await call)) == ["applied"] * 4 + ["deferred"] * 2
     assert len(started) == 4
+
+
+@pytest.mark.parametrize(("fails", "expected"), [(lambda n: n % 4, [("mail", 8)]), (lambda n: n < 60, [])])
+async def test_a_service_that_refuses_most_of_eight_calls_gets_advice(database, warned, fails, expected):
+    """An outage gets none, because no `concurrency` would help."""
+    inbox, numbers = Inbox(NAME), iter(range(100))
+
+    @inbox.effect(Ordered)
+    async def mail(_event):
+        if fails(next(numbers)):
+            raise ConnectionRefusedError
+
+    async with consumer(database, inbox=inbox) as running:
+        await running.receiving.receive(request_of([claim() for _ in range(100)]))
+    assert warned("inbox.function_at_limit", "set `concurrency` to each worker's share") == expected

@@ -11,7 +11,7 @@ from typing import Annotated, Final
 import typer
 from pydantic.alias_generators import to_camel
 
-from seapost.model.causes import WAITING_ADVICE, advice_for, cause_of
+from seapost.model.causes import advice_for, cause_of
 from seapost.model.deliveries import ALL_STATES, STATES, DeliveryFilter, DeliveryGroup, DeliverySummary, MessageGroup
 from seapost.model.task_names import task_name
 from seapost.runtime.cli.exit_codes import ExitCode
@@ -24,6 +24,10 @@ from seapost.store.status import AttemptRecord
 
 app = typer.Typer(help="List deliveries, and inspect their attempts.", no_args_is_help=True)
 
+_WAITING = (
+    "Once it is due and its key is free, it waits for a worker with a free place. `concurrency` limits an effect's "
+    "places, and `consumer.pool_size` a handler's. `seapost status` shows the workers and what they run."
+)
 _RETRIES: Final = {
     "pending": "destination retry-now {}",
     "quarantined": "quarantine redeliver --case REASON --destination {}",
@@ -136,13 +140,16 @@ def show(
     delivery, tries = found.delivery, found.attempts
     fields = dataclasses.asdict(delivery)
     steps: list[str] = []
+    is_untried = next((one.is_untried for one in reversed(tries) if one.normalized_error_code), False)
+    is_waiting = delivery.status == "pending" and (is_untried or not tries)
     if delivery.last_error_code and delivery.status in {"pending", "leased", "quarantined", "retired"}:
         cause = cause_of(delivery.last_error_code, delivery.last_error_ref)
-        is_waiting = next((one.is_untried for one in reversed(tries) if one.normalized_error_code), False)
-        advice = WAITING_ADVICE if is_waiting else advice_for(delivery.last_error_code, cause)
+        advice = advice_for(delivery.last_error_code, cause)
+        if is_untried:
+            advice = "An attempt was released before it started. That is no failure."
         fields |= {"cause": cause, "advice": advice}
         steps = ["", f"payload: seapost event show {event_id} --payload"]
-        if delivery.status in _RETRIES and not (is_waiting and delivery.status == "pending"):
+        if delivery.status in _RETRIES and not is_waiting:
             steps.append(f"retry:   seapost {_RETRIES[delivery.status].format(destination)} --event {event_id}")
     Output(as_json=as_json).emit(
         {
@@ -168,6 +175,7 @@ def show(
             ],
         ),
         *_explanations(tries),
+        *(["", _WAITING] if is_waiting else []),
         *steps,
     )
     return ExitCode.DONE

@@ -27,7 +27,11 @@ _STARVED: Final = (
     "calls run at once, down to one. Block only in a plain `def`, and compute in a subprocess."
 )
 _AT_LIMIT: Final = "The function has been at its limit for a minute, so its other events wait."
-_FIXED: Final = "`{}` fixes the limit. Raise it, or add workers."
+_FIXED: Final = "`{}` fixes the limit. If it is the service's own, this is expected. Else raise it, or add workers."
+_REFUSED: Final = (
+    "Most calls fail while others succeed, so the limit does not grow. If the service takes fewer calls "
+    "at once, set `{}` to each worker's share of them."
+)
 _OBSTACLES: Final = {
     Obstacle.FEW_RESULTS: "The limit doubles once as many calls have succeeded. Unless they hang, set a higher `{}`.",
     Obstacle.FAILURES: "Failed calls hold the limit down. Fix their cause, or set `{}` to what the service allows.",
@@ -97,6 +101,8 @@ class FunctionQueue:
             self._warn(LogEvent.LOOP_STARVED, _STARVED)
         elif error is None:
             self.ramp.succeeded(run.round, seconds, run.calls, now, is_retry=is_retry)
+            if self.limits.ramps and self.ramp.failing_rounds > 1:  # an outage spoils only one
+                self._warn(LogEvent.FUNCTION_AT_LIMIT, _REFUSED)
         elif not isinstance(error, Reject):
             self.ramp.failed(run.round, is_retry=is_retry)
 

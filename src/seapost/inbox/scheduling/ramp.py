@@ -55,6 +55,7 @@ class Ramp:
     def __init__(self, ceiling: int) -> None:
         self.limit, self._ceiling, self.obstacle = START, ceiling, Obstacle.FEW_RESULTS
         self._round, self._too_many, self._usual_failures = _Round(), 0, 0.0
+        self.failing_rounds = 0  # in a row, which reached the limit and had more failures than successes
         self._best_seconds = math.inf
         self._needed_at = self._new_event_passed_in = -math.inf
 
@@ -112,6 +113,7 @@ class Ramp:
         self._best_seconds = max(QUICK_SECONDS, min(self._best_seconds, most))
         slowdown = min(least, self._quicker_calls_seconds()) / self._best_seconds
         self._learn_failures()
+        self.failing_rounds = self.failing_rounds + 1 if self._most_failed() and self._round.peak >= self.limit else 0
         if self._most_failed():
             self._next_round(self.limit)
         elif self._is_slower(slowdown) or self._has_queued():
