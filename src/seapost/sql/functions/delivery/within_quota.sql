@@ -12,6 +12,11 @@ set enable_seqscan = off
 set plan_cache_mode = force_generic_plan
 as $$
 begin
+    if not exists (  -- the usual case needs no sort
+        select from seapost.delivery_ready as r where r.ctid = any (p_row_ids) group by r.member_id
+        having count(*) > coalesce(p_numbers[array_position(p_members, r.member_id)], p_others)) then
+        return p_row_ids;
+    end if;
     return array(
         select s.row_id
         from (select u.row_id, u.ordinal, r.member_id,

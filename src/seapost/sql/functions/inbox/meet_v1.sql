@@ -31,7 +31,7 @@ begin
         from seapost.inbox_receipts as i
         where i.consumer = p_consumer and i.event_id = g.event_id limit 1) as i on true
     where i.event_id is not null or g.event_id <= (
-        select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer)
+        select h.event_id from seapost.inbox_horizon as h where h.consumer = p_consumer) is true  -- null would go on
         and not seapost.retention_keeps_receipts(g.event_id);
     if found then
         perform seapost.durability_barrier();
