@@ -146,6 +146,8 @@ PROCRASTINATE: Final = Entrant(
     package="procrastinate",
     drain_jobs_min=200,
 )
+TASKS_DB: Final = Entrant(name="django-tasks-db", kind=Kind.PYTHON, target="", package="django_tasks_db", workloads=())
+"""Runs only a handler workload."""
 RIVALS: Final = (
     PGQUEUER,
     FASTSTREAM,

@@ -11,6 +11,7 @@ from benchmarks.results import Results
 ROWS: Final = (
     ("Drain rate, handler inserts a row", "insert", "insert"),
     ("Drain rate, handler waits 200 ms in its transaction", "effect-200ms", "wait-200ms"),
+    ("Drain rate of Django's tasks, against django-tasks-db", "django-task", "django-task"),
     ("Append rate, 1 per transaction", APPEND_ONE, SEAPOST.name),
     ("Latency from append to handler, p50 (lower is better)", LATENCY, SEAPOST.name),
 )

@@ -8,7 +8,7 @@ from typing import Final
 
 from benchmarks import burst
 from benchmarks.counters import COUNTERS
-from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, DRAIN_TWO, LATENCY, PGQUEUER, PROCRASTINATE
+from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, DRAIN_TWO, LATENCY, PGQUEUER, PROCRASTINATE, TASKS_DB
 from benchmarks.formatting import UNCONVERGED, paired, quantity, rough, table
 from benchmarks.handlers.measure import REUSED
 from benchmarks.handlers.workloads import COMPARED, LONE, MEMORY, PROCRASTINATE_CONCURRENCY, STORAGE
@@ -42,7 +42,9 @@ HANDLERS: Final = (
     "PgQueuer commits each row. Seapost shares a commit among up to 256 events, except in `commit-each` and "
     "`django`. The latter runs `manage.py seapost_worker` beside Procrastinate's Django integration, at a concurrency "
     f"of {PROCRASTINATE_CONCURRENCY}. `no-op` differs from the empty drain above: here the worker is a process of "
-    "its own that keeps running, and there it is embedded and starts for each turn."
+    "its own that keeps running, and there it is embedded and starts for each turn. `django-task` runs in an "
+    "ordinary queue, beside django-tasks-db. Each has one worker at its defaults and persistent connections: Seapost's "
+    "runs four tasks at a time, and the other one."
 )
 BURST: Final = (
     "One transaction appends a burst of jobs that each take a second. Every worker runs four jobs at a time. Each time "
@@ -57,7 +59,7 @@ ORBIT: Final = (
     "PostgreSQL directly. The rate of deliveries on one subscription is under "
     "[old snapshots](#large-tables-and-old-snapshots)."
 )
-RIVAL_NAMES: Final = {PGQUEUER.name: "PgQueuer", PROCRASTINATE.name: "Procrastinate"}
+RIVAL_NAMES: Final = {PGQUEUER.name: "PgQueuer", PROCRASTINATE.name: "Procrastinate", TASKS_DB.name: TASKS_DB.name}
 HEADS: Final = ("ratio", "halves", "rounds", "server CPU", "client CPU")
 
 

@@ -26,6 +26,7 @@ from benchmarks.systems.seapost import LEFT
 SEAPOST: Final = entrants.SEAPOST.name
 PGQUEUER: Final = entrants.PGQUEUER.name
 PROCRASTINATE: Final = entrants.PROCRASTINATE.name
+TASKS_DB: Final = entrants.TASKS_DB.name
 REST_SECONDS: Final = 0.03
 DRAIN_SECONDS_MAX: Final = 40.0
 WARM_UP_SHARE: Final = 0.1
@@ -35,16 +36,19 @@ ANALYZE: Final[dict[str, LiteralString]] = {
     SEAPOST: "analyze seapost.delivery_ready",
     PGQUEUER: "analyze pgqueuer",
     PROCRASTINATE: "analyze procrastinate_jobs",
+    TASKS_DB: "analyze django_tasks_database_dbtaskresult",
 }
 QUEUED: Final = {
     SEAPOST: LEFT,
     PGQUEUER: "select count(*) from pgqueuer",
     PROCRASTINATE: "select count(*) from procrastinate_jobs where status in ('todo', 'doing')",
+    TASKS_DB: "select count(*) from django_tasks_database_dbtaskresult where status in ('READY', 'RUNNING')",
 }
 SUCCEEDED: Final = {
     SEAPOST: "select count(*) from seapost.delivery_acknowledgement",
     PGQUEUER: "select count(*) from pgqueuer_log where status = 'successful'",
     PROCRASTINATE: "select count(*) from procrastinate_jobs where status = 'succeeded'",
+    TASKS_DB: "select count(*) from django_tasks_database_dbtaskresult where status = 'SUCCESSFUL'",
 }
 WRITTEN: Final = "select count(*) from effect"
 LOST_UPDATES: Final = "select (select count(*) from effect) - sum(total) from counter"
@@ -65,14 +69,16 @@ def compare(settings: Settings, dsn: str, workloads: Sequence[Workload], say: Sa
     for baseline in dict.fromkeys(one.baseline for one in workloads):
         say(baseline)
         turns = {one.name: _turns(settings, dsn, one, SEAPOST) for one in workloads if one.baseline == baseline}
-        rival = PROCRASTINATE if WORKLOADS[baseline].is_django else PGQUEUER
+        rival = (
+            TASKS_DB if WORKLOADS[baseline].is_task else PROCRASTINATE if WORKLOADS[baseline].is_django else PGQUEUER
+        )
         turns[rival] = _turns(settings, dsn, WORKLOADS[baseline], rival)
         found[baseline] = alternate(Rounds(rival), turns, budgets, say)
     return found
 
 
 def _turns(settings: Settings, dsn: str, workload: Workload, system: str) -> Turns:
-    if reason := next((one.missing() for one in entrants.RIVALS if one.name == system), None):
+    if reason := next((one.missing() for one in (*entrants.RIVALS, entrants.TASKS_DB) if one.name == system), None):
         raise NotRun(reason)
     if workload.transport == "NATS" and (reason := missing_broker()):
         raise NotRun(reason)
@@ -126,6 +132,7 @@ class Drainer:
             SEAPOST: (workers.start_seapost, workers.append_seapost),
             PGQUEUER: (workers.start_pgqueuer, workers.append_pgqueuer),
             PROCRASTINATE: (workers.start_procrastinate, workers.append_procrastinate),
+            TASKS_DB: (workers.start_tasks_db, workers.append_tasks_db),
         }[system]
         self.process_id = start()
         self._meter = meters.CpuMeter(dsn, workers.process_ids)

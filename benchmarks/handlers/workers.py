@@ -21,6 +21,7 @@ from benchmarks.entrants import RIVAL_PYTHON, ROOT, SEAPOST
 from benchmarks.events import Measured, install
 from benchmarks.handlers.workloads import ENTRYPOINT, INSTALLED, PROCRASTINATE_CONCURRENCY, Progress, Workload
 from benchmarks.hosting import LOG_BYTES_MAX, SystemFailed
+from seapost.django._task_events import call_of
 from seapost.harness.nats_cluster import NatsCluster, find_nats_server
 from seapost.harness.scratch import free_port
 from seapost.outbox.append import EVENTS_PER_CALL_MAX
@@ -39,6 +40,14 @@ ENQUEUE: Final = """
 DEFER: Final = """
     insert into procrastinate_jobs (queue_name, task_name, args)
     select 'default', %s, jsonb_build_object('number', n, 'filler', %s::text)
+    from generate_series(%s::int, %s::int - 1) as n"""
+TASK: Final = "benchmarks.handlers.django_app.queued:write"
+ENQUEUE_TASKS: Final = """
+    insert into django_tasks_database_dbtaskresult (id, status, enqueued_at, task_path, args_kwargs, priority,
+        worker_ids, queue_name, backend_name, run_after, exception_class_path, traceback)
+    select gen_random_uuid(), 'READY', clock_timestamp(), replace(%s, ':', '.'),
+        jsonb_build_object('args', jsonb_build_array(n, %s::text), 'kwargs', '{}'::jsonb), 0,
+        '[]', 'default', 'default', '9999-01-01Z', '', ''
     from generate_series(%s::int, %s::int - 1) as n"""
 
 
@@ -76,6 +85,9 @@ class Workers:
 
     def start_seapost(self, *, broker_nodes: int = 1) -> int:
         """Migrate and start the dispatcher; returns its process id."""
+        if self._workload.is_task:
+            self._environment["BENCH_TASKS_BACKEND"] = "seapost.django.tasks.SeapostBackend"
+            return self._migrate_and_start(sys.executable, "seapost.django", "seapost_worker")
         install(self._dsn)
         if self._workload.is_django:
             self._environment["BENCH_DJANGO_APP"] = "seapost.django"
@@ -96,12 +108,21 @@ class Workers:
 
     def start_procrastinate(self) -> int:
         """Run Django's migrations and start the worker; returns its process id."""
-        self._environment["BENCH_DJANGO_APP"] = "procrastinate.contrib.django"
-        manage = (RIVAL_PYTHON, "-m", "django")
+        command = ("procrastinate", "worker", f"--concurrency={PROCRASTINATE_CONCURRENCY}")
+        return self._migrate_and_start(RIVAL_PYTHON, "procrastinate.contrib.django", *command)
+
+    def start_tasks_db(self) -> int:
+        """The same for django-tasks-db."""
+        self._environment["BENCH_TASKS_BACKEND"] = "django_tasks_db.DatabaseBackend"
+        return self._migrate_and_start(RIVAL_PYTHON, "django_tasks_db", "db_worker", "--verbosity=0")
+
+    def _migrate_and_start(self, python: str | Path, app: str, *command: str) -> int:
+        self._environment["BENCH_DJANGO_APP"] = app
+        manage = (python, "-m", "django")
         _ = self.start(*manage, "migrate")
         if self._processes.pop().wait(START_SECONDS_MAX):
             raise self.failure("could not migrate")
-        return self.start(*manage, "procrastinate", "worker", f"--concurrency={PROCRASTINATE_CONCURRENCY}")
+        return self.start(*manage, *command)
 
     def append_seapost(self, connection: meters.Connection, numbers: range) -> None:
         """Append these events in one transaction."""
@@ -110,7 +131,9 @@ class Workers:
         with connection.transaction():
             for first in range(0, len(numbers), batch):
                 events = [
-                    seapost.prepare(Measured(number=number, filler=filler), key=f"bench-{number}", revision=1)
+                    call_of("default", TASK, [number, filler], {})
+                    if self._workload.is_task
+                    else seapost.prepare(Measured(number=number, filler=filler), key=f"bench-{number}", revision=1)
                     for number in numbers[first : first + batch]
                 ]
                 _ = seapost.append_many(connection, events)
@@ -122,6 +145,10 @@ class Workers:
     def append_procrastinate(self, connection: meters.Connection, numbers: range) -> None:
         """The same for Procrastinate."""
         _ = connection.execute(DEFER, (ENTRYPOINT, "x" * self._workload.filler_bytes, numbers.start, numbers.stop))
+
+    def append_tasks_db(self, connection: meters.Connection, numbers: range) -> None:
+        """The same for django-tasks-db."""
+        _ = connection.execute(ENQUEUE_TASKS, (TASK, "x" * self._workload.filler_bytes, numbers.start, numbers.stop))
 
     @property
     def process_ids(self) -> list[int]:

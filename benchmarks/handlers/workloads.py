@@ -47,6 +47,7 @@ class Workload:
         is_separate: the consumer has a database of its own, on the same server.
         is_lone: each event is appended after the one before has come to rest, and the figure is its CPU time.
         is_django: a Django model writes the row, and the other system is Procrastinate.
+        is_task: with `is_django`, the handler is a `@task`, and the other system is django-tasks-db.
         baseline: the workload whose PgQueuer measurement applies, because PgQueuer would do the same in both.
         has_goal: it gets the longer budget.
         seconds_max: a lower cap than that of its budget.
@@ -66,6 +67,7 @@ class Workload:
     is_separate: bool = False
     is_lone: bool = False
     is_django: bool = False
+    is_task: bool = False
     transport: Literal["in process", "HTTP", "NATS"] = "in process"
     baseline: str = ""
     has_goal: bool = False
@@ -94,6 +96,7 @@ COMPARED: Final = (
         _INSERT, name="batch", description="inserts a batch with COPY", events=12_000, is_batch=True, has_goal=True
     ),
     DJANGO,
+    replace(DJANGO, name="django-task", description="the same, as a `@task`", is_task=True, baseline="django-task"),
     Workload(
         "hot-counters", f"inserts, and updates one of {COUNTERS} counters", 3_000, INCREMENT, baseline="hot-counters"
     ),

@@ -11,7 +11,9 @@ from benchmarks.handlers.workloads import SCHEMA, WORKLOADS
 from benchmarks.hosting import SystemFailed
 
 
-@pytest.mark.parametrize(("name", "events"), [("failing-5%", 40), ("memory-http", 2), ("django", 20)])
+@pytest.mark.parametrize(
+    ("name", "events"), [("failing-5%", 40), ("memory-http", 2), ("django", 20), ("django-task", 20)]
+)
 def test_one_worker_drains_backlog_after_backlog(empty_database, name, events):
     """Each turn verifies its rows, and events whose handler raises are not left for the next."""
     with ExitStack() as stack:

@@ -14,3 +14,6 @@ DATABASES = {
     }
 }
 INSTALLED_APPS = [os.environ["BENCH_DJANGO_APP"], "benchmarks.handlers.django_app"]
+if _backend := os.environ.get("BENCH_TASKS_BACKEND"):
+    TASKS = {"default": {"BACKEND": _backend}}
+    SEAPOST = {"MODULES": ()}  # without the inbox of the `django` workload
