@@ -137,7 +137,7 @@ build/axe/.installed:
 	@npm install --silent --no-save --no-audit --no-fund --ignore-scripts --prefix build/axe axe-core@4.14.1
 	@touch $@
 
-test-browser: venv build/axe/.installed ##verify Test the console in Chromium (Debian: apt-get install chromium)
+test-browser: docs build/axe/.installed ##verify Test the console and the manual in Chromium (Debian: apt-get install chromium)
 	@$(TEST_ENV) $(BIN)/python -m pytest $(PYTEST_ARGS) tests/browser
 
 test-monitoring: venv ##verify Test the alert rules and the dashboard (Debian: apt-get install prometheus)

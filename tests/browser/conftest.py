@@ -27,7 +27,7 @@ async def page():
     faults = []
 
     def check(request):
-        if not request.url.startswith("data:") and urlsplit(request.url).hostname != "127.0.0.1":
+        if not request.url.startswith(("data:", "file:")) and urlsplit(request.url).hostname != "127.0.0.1":
             faults.append(f"external request: {request.url}")
 
     api.expect.set_options(timeout=WAIT_MILLISECONDS)
