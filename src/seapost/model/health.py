@@ -34,7 +34,7 @@ OVERDUE_ADVICE: Final = (
 )
 HANDLERS_IDLE: Final = (
     "Handlers that sit idle in their transactions hold the consumer's connections; "
-    "move calls to other services into `prepare=` or an effect"
+    "move calls to other services into `prepare=` or an effect, or such a Django task out of ATOMIC_QUEUES"
 )
 
 

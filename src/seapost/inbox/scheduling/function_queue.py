@@ -114,5 +114,10 @@ class FunctionQueue:
             name = f"{function.__module__}.{getattr(function, '__qualname__', type(function).__name__)}"
             reason = advice.format("prepare_concurrency" if self.handler.prepare else "concurrency")
             get_logger("seapost.inbox").warning(
-                what, consumer=self._consumer, function=name, limit=self.limit, reason=reason
+                what,
+                consumer=self._consumer,
+                function=name,
+                event_type=self.handler.event.event_type,
+                limit=self.limit,
+                reason=reason,
             )
