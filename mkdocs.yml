@@ -106,7 +106,6 @@ nav:
           - guides/testing.md
           - guides/sqlalchemy.md
           - guides/routing.md
-          - guides/runtime.md
       - Between services:
           - guides/webhooks.md
           - guides/streams.md
@@ -129,7 +128,7 @@ nav:
       - Python API: reference/python.md
       - reference/events.md
       - Django: reference/django.md
-      - reference/worker-process.md
+      - reference/runtime.md
       - CLI: reference/cli.md
       - Settings: reference/settings.md
       - SQL: reference/sql-functions.md
