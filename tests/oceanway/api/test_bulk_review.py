@@ -28,11 +28,11 @@ def stage(api, client, http, tenant, oceanway):
     client.create_account("globex")
     client.top_up("globex", 1, reference="second")
 
-    def stage(name, cause, usage=None, account="acme", day="01-10"):
+    def stage(name, cause, usage=None, account="acme", day="01-10", detail="why"):
         client.admit(account, "mini", reserve="0.1", run_id=name)
         at = f"2025-{day}T00:00Z"
         api.sql("update api.call set occurred_at = %s where call_id = %s", at, f"ow.api/{tenant}|{name}")
-        http.post(f"/v1/runs/{name}/review", json={"cause": cause, "detail": "why", "usage": usage}).raise_for_status()
+        http.post(f"/v1/runs/{name}/review", json={"cause": cause, "detail": detail, "usage": usage}).raise_for_status()
 
     yield stage
     assert oceanway("review", "--waive", "--yes")[0] == 0
@@ -72,6 +72,26 @@ def test_only_a_served_call_fails_status(api, stage, oceanway, monkeypatch):
     stage("cut", "no_count", day="02-01")
     found = oceanway("status", "--limit=1", "--json")
     assert (found[0], names(found)) == (7, ["cut"])
+    assert re.search(r"Calls in review: 1\s+Unanswered calls, which hold nothing: 1", oceanway("review")[1])
+
+
+def test_a_bill_names_the_units_that_it_leaves_out(api, client, tenant, stage, oceanway, monkeypatch):
+    """A terminal can decline. A script is billed as it asked, and the correction that it is told works."""
+    for name in "abcd":
+        stage(name, "no_count", detail="cut; counted so far prompt_tokens=100000")
+    bill = ("--bill", "--usage=output_tokens=100000")
+    code, _, errors = oceanway("review", "a", *bill, typed="n\n")
+    assert (code, "zero: input_tokens." in errors, "prompt_tokens=100000" in errors) == (130, True, True)
+    code, output, errors = oceanway("review", "a", *bill)
+    assert (code, output) == (0, "Charged 0.06 USD for a.\n")
+    client.correct(re.search(r'correct\("(.+?)"', errors)[1], COUNT | {"output_tokens": 10**5})
+    assert client.account("acme").available == Decimal("0.625")
+    assert oceanway("review", "b", *bill, "--usage=prompt_tokens=100000", typed="")[::2] == (0, "")
+    assert oceanway("review", "c", *bill, "--yes", typed="")[0] == 0
+    with monkeypatch.context() as meter:
+        meter.setenv("OCEANWAY_API_KEY", api.key(tenant, {Scope.METER}))
+        code, _, errors = oceanway("review", "d", *bill)
+    assert (code, "billed as zero" in errors) == (0, True)
 
 
 def test_a_bulk_decision_takes_the_selected_calls_after_a_preview(api, client, stage, oceanway, monkeypatch):

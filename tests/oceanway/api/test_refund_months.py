@@ -132,3 +132,14 @@ def test_a_close_warns_of_unbooked_payments(tenant, take, pi, oceanway):
     take(checkout(pi, "acne", 5000, tenant=tenant))
     code, _, errors = oceanway("period", "close", "2025-01")
     assert (code, "unbooked payments: 1" in errors) == (0, True)
+    code, _, errors = oceanway("period", "close", "2999-01")
+    assert (code != 0, "unbooked payments: 1" in errors) == (True, True), "the warning precedes the close"
+
+
+def test_a_refund_by_hand_says_when_it_matches_stripes(client, tenant, take, pi, oceanway):
+    """Another amount is another refund."""
+    take(checkout(pi, "acme", 5000, tenant=tenant), refund(pi, "re_1", 1000))
+    by_hand = ("account", "refund", "acme", f"--top-up={pi}")
+    assert "matches 10 that Stripe" in oceanway(*by_hand, "10", "--reference=same")[2]
+    assert oceanway(*by_hand, "3", "--reference=other")[::2] == (0, "")
+    assert client.account("acme").balance == 38

@@ -84,7 +84,10 @@ def test_a_call_is_billed_at_the_prices_of_its_admission_or_by_another_book(clie
     """A later version does not reprice it."""
     review("a")
     client.publish_prices("mini", {"input_tokens": "0.0001"}, version="2")
-    assert decide("a", "--bill", "--usage", "input_tokens=1000") == (0, "Charged 0.00015 USD for a.\n")
+    assert decide("a", "--bill", "--usage=input_tokens=1000", "--usage=output_tokens=0") == (
+        0,
+        "Charged 0.00015 USD for a.\n",
+    )
     review("b", {"input_tokens": 10})
     client.publish_prices("large", {"input_tokens": "0.01"})
     assert decide("b", "--bill", "--price-book", "large") == (0, "Charged 0.1 USD for b.\n")

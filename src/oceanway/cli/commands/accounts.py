@@ -4,7 +4,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from datetime import datetime
+from decimal import Decimal
 from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 
 import typer
@@ -13,6 +15,7 @@ from pydantic import BaseModel
 from oceanway.cli.commands import review
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import JsonOption, parse_time
+from oceanway.contracts import money
 from seapost.runtime.cli import Fields, Output, Table, write_stdout
 
 if TYPE_CHECKING:
@@ -94,10 +97,17 @@ def refund(
     as_json: JsonOption = False,
 ) -> ExitCode:
     """Record that cash is paid back."""
-    return _show(
+    before = _taken_by_stripe(account)
+    code = _show(
         lambda client: client.refund(account, amount, reference=reference, top_up=top_up, occurred_at=occurred_at),
         as_json=as_json,
     )
+    if before and (after := _taken_by_stripe(account)) is not None and after < before:
+        Output(as_json=as_json).note(
+            f"This refund matches {money.text(before - after)} that Stripe has already taken, which counts once. "
+            "If they are separate, see `oceanway payment list` and `oceanway payment book --separate`."
+        )
+    return code
 
 
 @account_app.command("chargeback")
@@ -175,11 +185,13 @@ def close(
     """Close a month for all accounts, and name its calls that are still in review. This cannot be undone."""
     from oceanway.client import ApiError
 
-    output, closed = Output(as_json=as_json), _send(lambda client: client.close_period(period, time_zone=time_zone))
+    output = Output(as_json=as_json)
+    with suppress(ApiError):  # a key without the scope `read` gets the warning below
+        if count := len(_send(lambda client: client.unbooked_payments())):
+            output.note(f"Warning: unbooked payments: {count}. Any that you book after the close go to an open month.")
+    closed = _send(lambda client: client.close_period(period, time_zone=time_zone))
     try:
         calls = _send(lambda client: review.in_review(client, closed.start, closed.end))
-        if count := len(_send(lambda client: client.unbooked_payments())):
-            output.note(f"Warning: unbooked payments: {count}. Any that you book go to an open month.")
     except ApiError as error:  # a key can close a month without the scope `read`
         calls = None
         output.note(f"Warning: the month is closed, but its calls in review cannot be listed: {error}")
@@ -266,6 +278,17 @@ def _send(request: Callable[[Client], ResultT]) -> ResultT:
 
     with Client() as client:
         return request(client)
+
+
+def _taken_by_stripe(account: str) -> Decimal | None:
+    """The net amount of the account's chargebacks and Stripe's refunds, or None if the key cannot read it."""
+    from oceanway.client import ApiError
+
+    try:
+        entries = _send(lambda client: client.entries(account))
+    except ApiError:
+        return None
+    return -money.total([one.amount for one in entries if one.reason and one.kind in {"refund", "top_up"}])
 
 
 def _show(request: Callable[[Client], BaseModel], *, as_json: bool) -> ExitCode:

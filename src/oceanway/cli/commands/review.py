@@ -58,17 +58,21 @@ def review(
 
     with Client() as client:
         if run is not None:
+            omits = bill and counts and _warn_of_zeros(client, output, run, counts, ask=not (yes or dry_run or as_json))
             done, verb = (decide(run, dry_run=True), "Would charge") if dry_run else (decide(run), "Charged")
             output.emit(done, f"{verb} {done['amount']} {done['currency']} for {run}.")
+            if omits and not dry_run:
+                output.note(f'To correct the bill, pass every unit to Client().correct("{done["run"]}", usage).')
             return ExitCode.DONE
         calls = in_review(client, start, end, cause=cause, account=account)
         if bill is None:
-            output.emit({"reviews": calls}, table(calls, "detail"), f"Calls in review: {len(calls)}")
+            free = sum(one["cause"] == "unanswered" for one in calls)
+            rest = [f"Unanswered calls, which hold nothing: {free}"] if free else []
+            output.emit({"reviews": calls}, table(calls, "detail"), f"Calls in review: {len(calls) - free}", *rest)
             return ExitCode.DONE
         calls = [one for one in calls if cause or not bill or one["cause"] != "unanswered"]
-        for one in calls:
-            needs_book = bill and not price_book and one["cause"] == "other_model"
-            one.update(charge=None, problem="needs --price-book with --cause other_model" if needs_book else None)
+        problems = {"other_model": "needs --price-book with --cause other_model"} if bill and not price_book else {}
+        calls = [one | {"charge": None, "problem": problems.get(one["cause"])} for one in calls]
         if dry_run or (calls and not yes):
             code = _each(
                 output,
@@ -97,6 +101,29 @@ def table(calls: list[_Call], *more: str) -> Table:
     """One row per call."""
     names = (*_COLUMNS, *more)
     return Table(("call in review", "account", "time", *names[3:]), [[one[name] for name in names] for one in calls])
+
+
+def _warn_of_zeros(client: Client, output: Output, run: str, counts: dict[str, str], *, ask: bool) -> bool:
+    """Name the call's units that `counts` leaves out, and ask if it has counts so far. Returns whether it warned."""
+    from oceanway.client import ApiError
+    from oceanway.contracts import errors, tiers, usage
+
+    try:
+        call = client.run(run)
+        units = set(call.units).difference(tiers.tiered_units(call.units))
+        given = [unit for unit, count in usage.parse(counts, units).items() if count]
+        omitted = ", ".join(sorted(units.difference(counts, given)))
+    except (ApiError, errors.InvalidValue):  # a key can bill without the scope `read`; the API judges the usage
+        output.note("Warning: every unit that --usage leaves out is billed as zero.")
+        return True
+    if not omitted:
+        return False
+    output.note(f"Warning: not in --usage, so billed as zero: {omitted}.")
+    if so_far := (call.error or "").partition("; counted so far ")[2]:
+        output.note(f"--usage replaces the counts so far: {so_far}. Repeat it for every unit.")
+        if ask:
+            confirm("Bill this call?")
+    return True
 
 
 def _each(output: Output, calls: list[_Call], charge: Callable[[str], str], *, dry_run: bool) -> ExitCode:
