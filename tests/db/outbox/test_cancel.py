@@ -148,6 +148,7 @@ async def test_no_job_and_no_purge_brings_it_back(database, lean_kernel, tmp_pat
     assert (await replayed(), kernel.count("delivery_ready"), kernel.defects()) == ([0] * 4, 0, [])
     sealed = archive_all(database, kernel, clock, tmp_path)
     assert (archives.checked(tmp_path, sealed).events, archives.checked(tmp_path, sealed).faults) == (2, [])
+    clock.advance(31 * 86_400)  # by today's date, the partition ends up to 31 days after its events
     purge(database)
     assert (kernel.count("event"), kernel.count("named_event"), await replayed()) == (0, 0, [0] * 4)
     wanted = await jobs.preview("replay", destination=BILLING, event_ids=[builders.event_id_of(first)])

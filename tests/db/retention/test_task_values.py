@@ -1,7 +1,5 @@
 """The return values of Django's tasks are removed with their events."""
 
-from datetime import UTC, datetime
-
 import pytest
 
 from tests.db.retention.test_deletion import DAY, run_pass
@@ -16,7 +14,6 @@ pytestmark = pytest.mark.req("DJG-02")
 def test_a_value_goes_with_its_event(database, lean_kernel, tmp_path, way):
     """The function that reads tasks shows no other event."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
-    clock.set(datetime.now(UTC))
     old_events.delivered(kernel, clock, 2)
     kernel.rows("select seapost.task_return_v1(event_id, 'tasks-default', '7', null) from seapost.event")
     assert kernel.rows("select 1 from seapost.event, seapost.task_read_v1(event_id)") == []
