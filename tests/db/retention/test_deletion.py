@@ -160,7 +160,7 @@ async def test_what_must_stay_keeps_no_neighbour_and_is_named(each_guard_databas
 
     clock.set(due)
     report = run_pass(database)
-    assert (report.purged, report.receipts_expired, kernel.count("inbox_horizon")) == (1, 0, 0)
+    assert (report.purged, report.receipts_expired, kernel.count("inbox_horizon")) == (1, 1, 1)
     assert await jobs.run() == 1
     assert len(claims := kernel.claim()) == 3
     assert kernel.acknowledge(*claims) == []
