@@ -15,7 +15,7 @@ from tests.compat.python_names import PACKAGES
 from tests.kit.tree import ROOT
 
 PRIVATE = re.compile(r"_(?!_.*__$)\w+")
-DOCUMENTED = {"_asdict", "_fields", "_make", "_replace", "_exit"}  # named tuples and os._exit
+DOCUMENTED = {"_asdict", "_fields", "_make", "_replace", "_exit", "_current_frames"}  # named tuples, os and sys
 FORKS = """
 import os, seapost
 seapost.new_event_id()

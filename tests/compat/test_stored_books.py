@@ -126,6 +126,8 @@ def test_oceanway_keeps_the_books_and_continues_them(release):
         assert site.rows("oceanway_billing", KEEP_OPEN)
         with unchanged(site, ["oceanway_billing"], FACTS):
             site.run("oceanway init")
+            if release in since("0.6.0"):  # its objects stay until then, for a rollback
+                site.run("oceanway init --post")
         released = site.client["answers"]
         with site.pipeline() as pipeline, oceanway_api(site) as connect, connect(site.client["key"]) as client:
             assert _released_part(answers(client), released) == released
