@@ -275,7 +275,7 @@ def fastapi(tmp_path, empty_database, database_server, smtp):
     """Give a project with the files of the page's main path. Its own tests use this test's server."""
     env = {"DATABASE_URL": empty_database.url(), "SEAPOST_TEST_DSN": database_server.dsn()}
     project = _project("fastapi", tmp_path, smtp, **env)
-    for name in ("sqlalchemy", "runtime"):  # these continue its project
+    for name in ("sqlalchemy", "../reference/runtime"):  # these continue its project
         project.page += _project(name, tmp_path, smtp).page
     project.add(FASTAPI_PROJECT | project.blocks())
     empty_database.connect(autocommit=True).execute("create table users (id serial primary key, email text)")
