@@ -32,6 +32,7 @@ KINDS = {
     "prepare": "inbox.consumer(OrderPlaced, prepare=call, prepare_concurrency=2)(lambda transaction, event, it: it)",
 }
 DEFERRED = "select 1 from seapost.outbox_delivery_attempt_finishes where normalized_error_code = 'deferred'"
+OUTLIVED = "select 1 from seapost.outbox_delivery_attempt_starts where started_at < clock_timestamp() - interval '4 s'"
 
 
 def started(shop):
@@ -99,7 +100,8 @@ def test_an_effect_that_outlived_its_request_is_waited_for(shop, host):
     """It gets its receipt, so the next process does not repeat it."""
     (shop.folder / "seapost.toml").write_text("[destinations.billing]\ntimeout_seconds = 4\n")
     with stopping(shop, host, "effect") as process:
-        eventually(lambda: shop.connection.execute(DEFERRED).fetchone())
+        # A worker claims only what its own inbox can start, so nothing is deferred there.
+        eventually(lambda: shop.connection.execute(DEFERRED if host == "serve" else OUTLIVED).fetchone())
         time.sleep(2 * CLOSE_SECONDS)  # an inbox that closed at once would have given up by now
         if host == "dispatch":  # so their tenant's slots stay held
             assert shop.connection.execute("select count(*) from seapost.delivery_lease").fetchone() == (2,)
