@@ -3,11 +3,12 @@
 Every test case is in exactly one suite. `tests/suites.toml` names the exceptions to these rules:
 
 - `alone` has the tests with that mark.
-- `scenarios` has the heavy tests, and the stored data of all releases between a test's oldest and newest.
-- `fast` has the quick tests of the `unit` directories, and elsewhere one case of the first quick test of each file.
+- `scenarios` has the heavy tests, the cases of a light test that exceed `LIGHT_MAX` together, and the stored data of
+  all releases between a test's oldest and newest.
+- `fast` has the light tests of the `unit` directories, and elsewhere one case of the first light test of each file.
 - `slow` has the rest, and the Hypothesis tests, which draw new examples on every run.
 
-A test without a recorded cost counts as quick. `--suite=slow` also runs a fixed selection of the scenarios: those that
+A test without a recorded cost counts as light. `--suite=slow` also runs a fixed selection of the scenarios: those that
 `suites.toml` lists as essential, and the cheapest for each requirement that no other test proves.
 
 `--sample=behaviours` skips only cases that repeat a behaviour on an interchangeable axis: the driver or the guard
@@ -29,8 +30,8 @@ SUITE_OF = {entry: suite for suite, entries in LISTS.items() for entry in entrie
 """Directory, file or `file::function`, relative to `tests` -> suite."""
 
 COSTS = recorded()
-QUICK_MAX = 1.0
 LIGHT_MAX = 2.0
+"""What a light test costs at most, and what its cases in `slow` may cost together."""
 SEED = "fast"
 GUARD_LEVELS = ("each_guard_database", "each_scene")
 DRIVERS = ("kind", "library", "rig")
@@ -85,9 +86,15 @@ def sample(groups):
     return {random.Random(SEED + group).sample(cases, 1)[0] for group, cases in members.items()}
 
 
-def _suite_by_cost(name, costs):
-    cost = costs.get(name, 0)
-    return listed_suite(name) or ("fast" if cost <= QUICK_MAX else "slow" if cost <= LIGHT_MAX else "scenarios")
+def _beyond_budget(cases, costs):
+    """The cases that make their tests too costly. The choice depends only on the seed and on that test."""
+    members = defaultdict(list)
+    for case in cases:
+        members[name_of(case)].append(case)
+    for name, own in members.items():
+        if costs.get(name) and not name.endswith(ON_EVERY_DRIVER):
+            random.Random(SEED + name).shuffle(own)
+            yield from own[int(LIGHT_MAX / costs[name]) :]
 
 
 def divide(cases, randomized=(), alone=(), costs=COSTS):
@@ -96,7 +103,7 @@ def divide(cases, randomized=(), alone=(), costs=COSTS):
     suites, first_of_file = {}, {}
     for case in cases:
         name = name_of(case)
-        suite = _suite_by_cost(name, costs)
+        suite = listed_suite(name) or ("fast" if costs.get(name, 0) <= LIGHT_MAX else "scenarios")
         if suite in {"fast", "slow", "scenarios"} and case in alone:
             suite = "alone"
         elif suite == "fast" and case in randomized:
@@ -105,7 +112,8 @@ def divide(cases, randomized=(), alone=(), costs=COSTS):
             is_first = first_of_file.setdefault(name.partition("::")[0], name) == name
             suite = "fast" if case in representatives and (is_first or name in SUITE_OF) else "slow"
         suites[case] = suite
-    return suites
+    slow = [case for case, suite in suites.items() if suite == "slow"]
+    return suites | dict.fromkeys(_beyond_budget(slow, costs), "scenarios")
 
 
 def _between_releases(items):
@@ -178,7 +186,7 @@ def _keep_suite(config, items, suite, notes):
     for case, found in suites.items():
         cases[found].add(case)
     if suite == "fast":
-        notes.append(f"{len(cases['slow'])} more cases are in `make test-slow`")
+        notes.append(f"{len(cases['slow'] | cases['scenarios'])} more cases are in `make test-slow` and the scenarios")
     elif suite == "slow":
         marks = {item.nodeid: {one for mark in item.iter_markers("req") for one in mark.args} for item in items}
         cases["slow"] |= selection(suites, marks)

@@ -100,7 +100,7 @@ def test_a_matrix_keeps_one_case_and_the_others_are_slow():
 
     assert suites("db/test_new") == ["fast", "slow", "slow"]
     assert suites("orbit/unit/test_new") == ["fast"] * 3
-    assert suites("fault/test_new", 1.4) == ["slow"] * 3
+    assert suites("fault/test_new", 1.4) == ["fast", "scenarios", "slow"]
     assert suites("unit/test_new", 9) == ["scenarios"] * 3
     assert suites("contract/test_tidy") == ["lint"] * 3
     assert list(divide(["tests/unit/test_new.py::test_it"], {"tests/unit/test_new.py::test_it"}).values()) == ["slow"]
