@@ -25,6 +25,7 @@ from seapost.model.outcome import (
     UNCOUNTED_CODES,
     ErrorCode,
     NonRetryable,
+    Outcome,
     Retryable,
 )
 
@@ -163,7 +164,7 @@ def delay_seconds(
     return max(delay, settings.backoff_min_seconds)
 
 
-def hold_seconds(settings: DestinationSettings, outcomes: Iterable[Answer], rng: random.Random) -> float:
+def hold_seconds(settings: DestinationSettings, outcomes: Iterable[Outcome], rng: random.Random) -> float:
     """How long the endpoint asked for a pause. A handler's requested delay concerns its event only (F26)."""
     wishes = [
         one.retry_after_seconds or 0.0 for one in outcomes if isinstance(one, Retryable) and one.holds_destination
