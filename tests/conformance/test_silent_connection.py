@@ -1,15 +1,13 @@
 """A connection that a proxy has forgotten is replaced long before the handler's timeout."""
 
-import sys
-
 import pytest
 
 from tests.conformance.inbox_rig import ids, rig_of
 from tests.kit.drivers.inboxes import INBOXES
-from tests.kit.proxy import Proxy
+from tests.kit.proxy import Proxy, can_vanish
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="needs socket filters")
+@pytest.mark.skipif(not can_vanish(), reason="needs socket filters: Linux, and on some kernels root")
 @pytest.mark.req("DLV-23")
 @pytest.mark.parametrize("kind", INBOXES)
 async def test_the_event_runs_on_a_new_connection(database, kind, monkeypatch):

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import socket
-import sys
 from collections.abc import Iterator
 
 import pytest
 
-from tests.kit.proxy import Proxy
+from tests.kit.proxy import Proxy, can_vanish
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="packets can be swallowed on Linux only")
+pytestmark = pytest.mark.skipif(not can_vanish(), reason="needs socket filters: Linux, and on some kernels root")
 
 TCP_USER_TIMEOUT = 18
 """`socket.TCP_USER_TIMEOUT`, which not every platform names."""

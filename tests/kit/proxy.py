@@ -13,6 +13,7 @@ import contextlib
 import ctypes
 import socket
 import struct
+import sys
 import threading
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -31,6 +32,16 @@ DROP_ALL: Final = struct.pack("HL", 1, ctypes.addressof(_DROP))
 """A socket filter of one instruction that keeps no byte of any packet (`man 7 socket`, SO_ATTACH_FILTER)."""
 
 Address = str | tuple[str, int]
+
+
+def can_vanish() -> bool:
+    """Whether packets can be dropped here. Some Linux kernels allow a filter on a TCP socket only to root."""
+    if sys.platform != "linux":
+        return False
+    with socket.socket() as probe, contextlib.suppress(PermissionError):
+        probe.setsockopt(socket.SOL_SOCKET, ATTACH_FILTER, DROP_ALL)
+        return True
+    return False
 
 
 class Way(StrEnum):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from typing import ClassVar, Final
 
 from psycopg import conninfo
@@ -10,7 +9,7 @@ from psycopg import conninfo
 from tests.fault.matrix.fault import Fault
 from tests.fault.matrix.stage import Stage
 from tests.kit.orders import OrderOptions
-from tests.kit.proxy import Proxy
+from tests.kit.proxy import Proxy, can_vanish
 
 QUICK: Final = {
     "connect_timeout": 2,
@@ -40,7 +39,7 @@ class HalfOpen(Fault):
     @classmethod
     def gap(cls) -> str | None:
         """The wire lets the kernel drop packets, which only Linux does for it."""
-        return None if sys.platform == "linux" else "packets can be swallowed on Linux only"
+        return None if can_vanish() else "needs socket filters: Linux, and on some kernels root"
 
     def start(self) -> None:
         """Put the wire where the seed wants it."""
