@@ -42,6 +42,12 @@ def _own_routes() -> None:
         route_check.forget()
 
 
+@pytest.fixture(autouse=True)
+def _no_django_project() -> None:
+    """Errors advise `manage.py` once this module is imported, which a test of the released names does."""
+    sys.modules.pop("seapost.django.apps", None)
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport():
     """Escape lone surrogates in captured logs: xdist cannot send them, and would end the whole run."""
