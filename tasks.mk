@@ -224,7 +224,7 @@ bench-all: ##bench Benchmark Seapost and other PostgreSQL queues; 35 min (SECTIO
 bench-quick: ##bench Run shorter, less precise benchmarks
 	@benchmarks/run benchmarks --quick
 
-bench-handlers: ##bench Benchmark realistic handlers against PgQueuer (WORKLOADS="insert no-op")
+bench-handlers: ##bench Benchmark realistic handlers against PgQueuer (WORKLOADS="insert http")
 	@benchmarks/run $(if $(WORKLOADS),benchmarks.pair $(WORKLOADS),benchmarks handlers)
 
 bench-ordering: venv ##bench Compare ordered with unordered delivery; fail below 0.7 times the rate (BENCH_DSN=...)

@@ -11,7 +11,7 @@ from benchmarks.counters import COUNTERS
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, DRAIN_TWO, LATENCY, PGQUEUER, PROCRASTINATE, TASKS_DB
 from benchmarks.formatting import UNCONVERGED, paired, quantity, rough, table
 from benchmarks.handlers.measure import REUSED
-from benchmarks.handlers.workloads import COMPARED, LONE, MEMORY, PROCRASTINATE_CONCURRENCY, STORAGE
+from benchmarks.handlers.workloads import COMPARED, LONE, MEMORY, PROCRASTINATE_CONCURRENCY, STORAGE, WORKLOADS
 from benchmarks.results import Results
 from benchmarks.rounds import Rounds
 from seapost.harness.percentiles import percentile
@@ -41,8 +41,7 @@ HANDLERS: Final = (
     "handler), holds no connection while it waits, and by default does not retry a failed job; Seapost does. "
     "PgQueuer commits each row. Seapost shares a commit among up to 256 events, except in `commit-each` and "
     "`django`. The latter runs `manage.py seapost_worker` beside Procrastinate's Django integration, at a concurrency "
-    f"of {PROCRASTINATE_CONCURRENCY}. `no-op` differs from the empty drain above: here the worker is a process of "
-    "its own that keeps running, and there it is embedded and starts for each turn. `django-task` runs in an "
+    f"of {PROCRASTINATE_CONCURRENCY}. `django-task` runs in an "
     "ordinary queue, beside django-tasks-db. Each has one worker at its defaults and persistent connections: Seapost's "
     "runs four tasks at a time, and the other one."
 )
@@ -147,7 +146,8 @@ def handlers_table(handlers: Mapping[str, Rounds]) -> str:
             continue
         ran = [one for one in COMPARED if one.name in rounds.samples or one.name in rounds.failures]
         rows += [(f"`{one.name}`", one.description, *_cells(rounds, one.name)) for one in ran]
-        rows.append((RIVAL_NAMES[rounds.reference], f"as `{baseline}`", *_cells(rounds, rounds.reference)))
+        like = f"as `{baseline}`" if WORKLOADS[baseline] in COMPARED else WORKLOADS[baseline].description
+        rows.append((RIVAL_NAMES[rounds.reference], like, *_cells(rounds, rounds.reference)))
     found = [table(("workload", "handler", "rate", *HEADS), rows)] if rows else []
     if lone := handlers.get(LONE.name):
         sides = (("Seapost", LONE.name), (RIVAL_NAMES[lone.reference], lone.reference))

@@ -106,7 +106,6 @@ COMPARED: Final = (
     replace(_WAIT, name="wait-200ms", description="waits 200 ms in its transaction, then inserts", events=96),
     replace(_WAIT, name="prepare-200ms", description="waits 200 ms in `prepare`, then inserts", is_prepared=True),
     replace(_WAIT, description="waits 200 ms and inserts, as an external effect", is_external=True),
-    _EMPTY,
     replace(_EMPTY, name="http", description="does nothing, over HTTP", transport="HTTP", is_separate=True),
     replace(_EMPTY, name="nats", description="does nothing, over NATS", transport="NATS", is_separate=True),
 )
@@ -121,7 +120,7 @@ STORAGE: Final = Workload(
     10_000,
     filler_bytes=100 - len('{"filler":"","number":12345}'),
 )
-WORKLOADS: Final = {one.name: one for one in (*COMPARED, *MEMORY, STORAGE)}
+WORKLOADS: Final = {one.name: one for one in (*COMPARED, _EMPTY, *MEMORY, STORAGE)}
 
 
 class Progress:

@@ -7,7 +7,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import importlib
 import json
 import logging
@@ -30,7 +29,6 @@ def main() -> None:
     logging.disable(logging.WARNING)
     _, module, name, *arguments = sys.argv
     system: System = getattr(importlib.import_module(module), name)(*arguments)
-    gc.set_threshold(50_000)  # every hosted system gets the same
     uvloop.run(_serve(system, answers))
 
 
