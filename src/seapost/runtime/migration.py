@@ -43,7 +43,7 @@ def migrate(
         roles: `separate` or `single`. By default a new schema gets separate roles if the login can create them.
         on_dirty: how to treat a partially applied migration, as for `seapost migrate --on-dirty`.
         lock_timeout_seconds: how long to wait for each lock.
-        applications: then activate their routes in this database, keeping what running processes still need.
+        applications: then activate their routes in this database, leaving other event types alone.
         grant: logins that get the roles of a producer, a dispatcher, a consumer and an auditor.
     """
     if isinstance(grant, str):
