@@ -119,7 +119,7 @@ _LABELS: Final = {
     "no_consumer": "Check that `seapost consume` runs and that both sides' keys match.",
     "no_endpoint": "The application's lookup returned no endpoint. The event is sent once it does.",
     "no_handler": "Deploy a handler for this event type and version. Its deliveries are retried for the destination's "
-    "`rollout_seconds`, and then quarantined. Once it runs, `seapost destination retry-now` skips the wait.",
+    "`rollout_seconds`, and then quarantined. Once it runs, `seapost destination retry-now NAME` skips the wait.",
     NO_RESULTS: "The consumer started the delivery, but its result is unknown. It may have been applied.",
     "on_gone": "The endpoint answered 410, and `on_gone` failed with `{}`. The next 410 calls it again.",
     "results_lost": "The consumer shut down, or the broker lost a message.",

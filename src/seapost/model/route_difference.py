@@ -21,10 +21,10 @@ _APPLY: Final = "run `seapost migrate --app APP` with the latest code (in Django
 _APPLY_OR_SWITCH: Final = f"{_APPLY}, or `seapost projection cutover` for a projection's new version"
 _UNLESS: Final = "Unless a rollout is in progress or ended in the last minute"
 _WORDS: Final[dict[DifferenceKind, tuple[str, str]]] = {
-    "unapplied": ("The code routes {0} to {1}, but the database does not, so {1} misses them", f"{_UNLESS}, {_APPLY}"),
+    "unapplied": ("A process routes {0} to {1}, but the database does not, so {1} misses them", f"{_UNLESS}, {_APPLY}"),
     "missed": ("The database did not route {0} to {1} for a time, so {1} has missed {2}", ""),
-    "changed": ("The code and the database differ in the route of {0} to {1}", f"{_UNLESS}, {_APPLY_OR_SWITCH}"),
-    "undeclared": ("The database routes {0} to {1}, but the code does not", f"{_UNLESS}, {_APPLY}"),
+    "changed": ("A process and the database differ in the route of {0} to {1}", f"{_UNLESS}, {_APPLY_OR_SWITCH}"),
+    "undeclared": ("The database routes {0} to {1}, but a process does not", f"{_UNLESS}, {_APPLY}"),
     "unrouted": ("A process is ready for {0} at {1}, but no route sends them there", f"Add the route and {_APPLY}"),
     "unhandled": ("The database routes {0} to {1}, but a process has no handler", f"{_UNLESS}, deploy one"),
     "removed": (
@@ -139,7 +139,10 @@ class Stranded:
         """What to do, with commands in backticks."""
         retire = f"seapost destination retire {self.destination} --type {self.event_type} --case routes-stranded"
         steps = [f"If {name} does that job now, move them: `{retire} --move-to {name}`." for name in self.successors]
-        steps = steps or [f"To finish them, run a worker that has {self.destination} and its old handler or queue."]
+        steps = steps or [
+            f"To finish them, run a worker that has {self.destination} and their handler or queue.",
+            "After a rollback, you can leave them until you deploy the newer release again.",
+        ]
         return " ".join([*steps, f"To give them up: `{retire}`."])
 
     def to_json(self) -> dict[str, object]:

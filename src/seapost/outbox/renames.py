@@ -120,7 +120,7 @@ def _of_added(active: set[_Route], planned: set[_Route], old: set[_Route], new: 
             if other not in planned and other.has_inbox and route.has_inbox:
                 yield _consumer(route.destination, other.consumer, route.consumer)
         elif other not in planned and (_lacks(old, route.destination) or _lacks(new, other.destination)):
-            yield _replacement(other, route)
+            yield _replacement(other, route, is_move=_lacks(old, route.destination) != _lacks(new, other.destination))
         elif _is_same_inbox(other, route):
             yield _shared_consumer(other.destination, route.destination, route.consumer)
 
@@ -175,13 +175,17 @@ def _is_same_inbox(one: _Route, other: _Route) -> bool:
     return one.has_inbox and other.has_inbox and one.consumer == other.consumer
 
 
-def _replacement(before: _Route, after: _Route) -> Rename:
+def _replacement(before: _Route, after: _Route, *, is_move: bool) -> Rename:
+    """`is_move` means that one of the two destinations has other routes."""
     old, new = before.destination, after.destination
     advice = (
         f"the backlog and settings of {old} do not move. If no worker finishes that backlog, `seapost status` prints "
         f"the command that moves it. Only if new events must not overtake it, apply with --register-only, run `seapost "
         f"destination pause {new}`, apply, and resume {new} when {old} has no unfinished deliveries"
     )
+    if is_move:
+        advice = f"this may be only a job that moves; {advice}. Do not replay to {new} what {old} has received"
+        return Rename("destination", old, new, advice)
     return Rename("destination", old, new, advice + _history_advice(before, after))
 
 

@@ -71,7 +71,7 @@ async def test_an_unapplied_route_is_named_until_its_events_are_replayed(databas
     logging.configure()  # flushes
     assert "seapost destination replay billing" in capsys.readouterr().err
     assert values(exported, "seapost_route_differences", destination="billing", state="unapplied") == [1]
-    sentence = f"The code routes {ORDERED} events to billing, but the database does not"
+    sentence = f"A process routes {ORDERED} events to billing, but the database does not"
     assert sentence in (await run("status")).stdout
     assert sentence in (await run("doctor --json")).stdout
     async with client(create_console(database.dsn, access=Access(token=TOKEN))) as browser:

@@ -76,8 +76,9 @@ async def test_a_moved_backlog_keeps_its_delays_and_repeats_nothing(strict_datab
     assert (note.kind, note.events) == ("stranded", 5)
     async with client(create_console(database.dsn, access=Access(token=TOKEN))) as browser:
         assert note.message in (await browser.get("/destinations/depot")).text
-    for _ in range(2):
-        assert (await run(database, tmp_path, re.findall("`(.+?)`", note.advice)[0] + " --yes")).code == 0
+    moves = [await run(database, tmp_path, re.findall("`(.+?)`", note.advice)[0] + " --yes") for _ in range(2)]
+    assert [one.code for one in moves] == [0, 0]
+    assert "4 deliveries moved, and 1 already handled" in moves[0].stdout
     with database.connect() as connection:
         assert seapost.cancel(connection, last) == "cancelled"
     stock = inbox("stock", Ordered)

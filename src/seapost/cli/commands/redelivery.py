@@ -23,6 +23,11 @@ from seapost.runtime.settings import load_settings
 
 app = typer.Typer(help="Manage redeliver, replay, reconcile and retire jobs.", no_args_is_help=True)
 
+_MOVED_IN_DOUBT = (
+    "If the old inbox has stopped and its receipts are in this database, the move repeats no handler's writes. An "
+    "effect or `prepare` can run again."
+)
+
 KeyArgument = Annotated[str, typer.Argument(metavar="KEY", help="The job's idempotency key.")]
 OnlyOption = Annotated[str | None, typer.Option("--destination", metavar="D", help="Only this destination.")]
 BatchOption = Annotated[int, typer.Option("--batch-size", min=1, max=10_000, help="Events per transaction.")]
@@ -46,13 +51,13 @@ def report(output: Output, jobs: Redelivery, job: RedeliveryJob) -> ExitCode:
     destination = job.selection.get("destination")
     is_held = job.kind == "reconcile" and job.state == "finished" and asyncio.run(jobs.is_held(str(destination)))
     held = f"{destination} stays held until `seapost destination reconcile {destination}` compares all its events."
-    verb = "moved" if "moveTo" in job.selection else "retired" if job.kind == "retire" else "queued"
     following = "resume" if job.state == "running" else "show"
     stored = job.preview | {"problems": job.preview.get("problems", {}) | (doubts := _not_stopped(jobs, job))}
     output.emit(
         {"preview": job.preview, "job": _document(job), "held": is_held, "notStopped": doubts},
-        f"{job.processed} deliveries {verb}; the job is {job.state}.",
+        f"{_done(jobs, job)}; the job is {job.state}.",
         *problem_lines(stored),
+        *([_MOVED_IN_DOUBT] if "moveTo" in job.selection and "unanswered" in doubts else []),
         *([held] if is_held else []),
         f"next: seapost redelivery {following} {shlex.quote(job.idempotency_key)}",
     )
@@ -60,6 +65,15 @@ def report(output: Output, jobs: Redelivery, job: RedeliveryJob) -> ExitCode:
         return ExitCode.PARTIAL
     code = exit_code(job.preview, counted_doubts(job.selection, doubts))
     return code or (ExitCode.PARTIAL if is_held else ExitCode.DONE)
+
+
+def _done(jobs: Redelivery, job: RedeliveryJob) -> str:
+    if "moveTo" not in job.selection:
+        return f"{job.processed} deliveries {'retired' if job.kind == 'retire' else 'queued'}"
+    outcomes = asyncio.run(jobs.outcomes(job.idempotency_key))
+    moved = sum(count for status, count in outcomes.items() if status != "retired")
+    rest = f", and {job.processed - moved} already handled or sent there" if moved < job.processed else ""
+    return f"{moved} deliveries moved{rest}"
 
 
 def _not_stopped(jobs: Redelivery, job: RedeliveryJob) -> dict[str, object]:

@@ -206,7 +206,7 @@ def _blocks(report: Status, tasks: Sequence[Mapping[str, object]]) -> list[Block
     blocks += _running(report) + _held(report) + _streams(report) + _schedules(report)
     if report.cancelled:
         blocks += ["", f"events cancelled or replaced in the last 24 hours: {_count(report.cancelled)}"]
-    for difference in (*report.route_differences, *report.route_notes):
+    for difference in (*report.route_notes, *report.route_differences):
         blocks += ["", f"routes: {difference.message}", f"  {difference.advice}"]
     for notice in report.projection_notices:
         blocks += ["", f"projections: {notice}"]

@@ -22,6 +22,7 @@ from seapost.model.health import (
     WorkerRecord,
 )
 from seapost.model.outcome import ErrorCode
+from seapost.model.route_difference import Stranded
 from seapost.model.streams import SubscriptionStatus
 from seapost.runtime.operator.endpoints import Endpoints
 from seapost.store.destination import BlockedKey
@@ -102,11 +103,26 @@ def diagnose(seen: Evidence) -> Diagnosis:
     if seen.endpoints and seen.endpoints.failing:  # what waits for a customer's endpoint is no fault of this service
         keys = [key for key in seen.blocked_keys if key.state == "quarantined"]
         seen = replace(seen, failure=seen.endpoints.failure, blocked_keys=keys, running=())
-    retried = seen.failure and seen.failure.error_code != ErrorCode.TIMEOUT and seen.failure.event_id
-    if any(one.event_id == retried for one in seen.long_running):  # after a timeout, running long is no good sign
+    if seen.failure and _is_past(seen.failure, seen):
         seen = replace(seen, failure=None)
     found = _dispatchers(seen) or _failures(seen) or _delays(seen) or _progress(seen)
     return replace(found, severity="error") if found.code == "backing_off" and seen.is_stalled else found
+
+
+def with_stranded(found: Diagnosis, seen: Evidence, stranded: Sequence[Stranded]) -> Diagnosis:
+    """Do not advise deploying a handler or starting a worker for a route that has left the code."""
+    types = ", ".join(one.event_type for one in stranded if one.destination == seen.queue.destination)
+    if types and (found.cause == NO_HANDLER or (found.code == "no_dispatcher" and not seen.routed_types)):
+        return replace(found, advice=f"The code no longer routes {types} here. Follow the note on that backlog.")
+    return found
+
+
+def _is_past(failure: Failure, seen: Evidence) -> bool:
+    """Whether long attempts show that the cause has gone. After a timeout, running long is no good sign."""
+    if failure.error_ref == NO_HANDLER and seen.queue.pending == seen.queue.due:  # it would fail at once, and back off
+        return bool(seen.long_running)
+    is_running = any(one.event_id == failure.event_id for one in seen.long_running)
+    return is_running and failure.error_code != ErrorCode.TIMEOUT
 
 
 def _dispatchers(seen: Evidence) -> Diagnosis | None:

@@ -12,7 +12,7 @@ from seapost.model.health import Diagnosis, Running
 from seapost.model.streams import SubscriptionStatus
 from seapost.outbox import old_types
 from seapost.runtime.databases import Session
-from seapost.runtime.operator.diagnosis import Evidence, diagnose
+from seapost.runtime.operator.diagnosis import Evidence, diagnose, with_stranded
 from seapost.runtime.operator.endpoints import read_endpoints
 from seapost.runtime.operator.results import Status
 from seapost.store import health, inspection, quarantine, route_differences, schedules, status, streams
@@ -43,6 +43,7 @@ async def read_status(connection: Session, destinations: Sequence[str], *, audit
         if not seen.workers or seen.failure or seen.queue.quarantined
         for one in await route_differences.stranded(connection, name, seen.routed_types)
     ]
+    diagnoses = {name: with_stranded(diagnose(one), one, stranded) for name, one in evidence.items()}
     overdue = await overdue_async(connection)
     info = connection.info
     return Status(
@@ -55,7 +56,7 @@ async def read_status(connection: Session, destinations: Sequence[str], *, audit
         set_aside=await quarantine.set_aside(connection),
         blocked_keys={name: one.blocked_keys[:BLOCKED_KEYS_MAX] for name, one in evidence.items() if one.queue.ordered},
         workers={name: one.workers for name, one in evidence.items()},
-        diagnoses={name: await _with_place(connection, name, diagnose(one)) for name, one in evidence.items()},
+        diagnoses={name: await _with_place(connection, name, one) for name, one in diagnoses.items()},
         running={name: await _with_tasks(connection, one.long_running) for name, one in evidence.items()},
         streams=subscriptions,
         failing_endpoints={name: one.endpoints.failing for name, one in evidence.items() if one.endpoints},
