@@ -36,6 +36,7 @@ extra_css:
   - assets/site.css
 
 plugins:
+  - meta
   - search
   - offline
 

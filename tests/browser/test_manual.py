@@ -1,5 +1,7 @@
 """The site of `make docs`, opened from disk."""
 
+import pytest
+
 from tests.kit.tree import ROOT
 
 
@@ -12,3 +14,16 @@ async def test_links_and_search_work_without_a_server(page):
     await page.locator(".md-search-result__link").first.click()
     await page.wait_for_url("**/reference/glossary.html*")
     assert "Glossary" in await page.locator("article.md-content__inner h1").inner_text()
+
+
+@pytest.mark.parametrize(
+    ("words", "wanted"),
+    [("rollback", "basics/deploy"), ("roll back", "basics/deploy"), ("delete old events", "operations/retention")],
+)
+async def test_search_ranks_the_users_pages_above_the_specification(page, words, wanted):
+    """The page with the steps is among the first three."""
+    await page.goto((ROOT / "build/site/index.html").as_uri() + f"?q={words}")
+    links = page.locator(".md-search-result__item > a:first-child")
+    await links.nth(2).wait_for()
+    found = " ".join([await links.nth(place).get_attribute("href") for place in range(3)])
+    assert (wanted in found, "/spec/" in found, "/decisions/" in found) == (True, False, False), found
