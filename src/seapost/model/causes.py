@@ -118,8 +118,9 @@ _LABELS: Final = {
     "lookup_waiting": "The event was not looked up, because other lookups for its tenant or key do not return.",
     "no_consumer": "Check that `seapost consume` runs and that both sides' keys match.",
     "no_endpoint": "The application's lookup returned no endpoint. The event is sent once it does.",
-    "no_handler": "Deploy a handler for this event type and version. Its deliveries are retried for the destination's "
-    "`rollout_seconds`, and then quarantined. Once it runs, `seapost destination retry-now NAME` skips the wait.",
+    "no_handler": "If the job has moved or was removed, `seapost status` has the command for its backlog. Otherwise "
+    "deploy a handler for this event type and version. Deliveries wait for one for the destination's "
+    "`rollout_seconds`, and are then quarantined.",
     NO_RESULTS: "The consumer started the delivery, but its result is unknown. It may have been applied.",
     "on_gone": "The endpoint answered 410, and `on_gone` failed with `{}`. The next 410 calls it again.",
     "results_lost": "The consumer shut down, or the broker lost a message.",

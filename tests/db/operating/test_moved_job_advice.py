@@ -1,12 +1,13 @@
 """After a job has moved or was rolled back, `migrate` and `status` advise the step that fits."""
 
+import re
 from datetime import timedelta
 
 import pytest
 
 from seapost import runtime
 from tests.db.operating.test_route_differences import shop
-from tests.db.operating.test_route_gaps import append, apply
+from tests.db.operating.test_route_gaps import append, apply, run
 from tests.kit.clock import Clock
 
 HOUR = timedelta(hours=1)
@@ -42,6 +43,30 @@ async def test_only_a_route_in_the_code_needs_a_handler_or_a_worker(
         lean_kernel.retry(lean_kernel.claim_one("stock"), delay=HOUR, **NO_HANDLER)
         lean_kernel.run(HEARTBEAT)
     assert advice in (await diagnosis(database)).advice
+
+
+async def test_the_advised_retry_runs_as_printed(database, lean_kernel, tmp_path):
+    """It ends the wait of a delivery that found no handler."""
+    apply(database, shop("stock"))
+    append(database, 1)
+    lean_kernel.retry(lean_kernel.claim_one("stock"), delay=HOUR, **NO_HANDLER)
+    lean_kernel.run(HEARTBEAT)
+    [command] = re.findall("`(seapost .+?)`", (await diagnosis(database)).advice)
+    assert (await run(database, tmp_path, command)).code == 0
+    assert len(lean_kernel.claim("stock")) == 1
+
+
+@pytest.mark.req("SET-40")
+async def test_a_moved_jobs_delivery_leads_to_the_move(database, lean_kernel, tmp_path):
+    """The first command in its advice prints it."""
+    apply(database, shop("stock"))
+    append(database, 1)
+    apply(database, shop("depot"))
+    claim = lean_kernel.claim_one("stock")
+    lean_kernel.retry(claim, delay=HOUR, **NO_HANDLER)
+    shown = await run(database, tmp_path, f"seapost delivery show {claim.fence.event_id} stock --json")
+    command = re.findall("`(seapost .+?)`", shown.stdout)[0]
+    assert "--move-to depot" in (await run(database, tmp_path, command)).stdout
 
 
 @pytest.mark.parametrize(

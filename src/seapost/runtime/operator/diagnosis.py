@@ -176,6 +176,11 @@ def _failures(seen: Evidence) -> Diagnosis | None:
         text = "Deliveries are backing off until the consumer has an earlier revision of their key"
     elif seen.failure.error_ref == NO_HANDLER:
         text = "A process of the consumer has no handler for an event, so its deliveries wait for one that has"
+        advice = (
+            "Deploy a handler within the destination's `rollout_seconds`, or they are quarantined. Once it runs, "
+            f"`seapost destination retry-now {seen.queue.destination}` skips the wait."
+        )
+        return replace(_diagnosis("backing_off", "warning", text, seen.failure), advice=advice)
     elif seen.failure.error_ref == "delivery_set_unregistered":
         text = "The consumer does not know these routes; register them with `seapost routes apply --consumer`"
     return _diagnosis("backing_off", "warning", text, seen.failure)
