@@ -39,11 +39,11 @@ HANDLERS: Final = (
     "the same handler. PgQueuer always runs its handler in the worker, one job per call, in the queue's database, so "
     "one PgQueuer row serves the rows above it. It uses asyncpg's default pool and batches of 100 (500 for an empty "
     "handler), holds no connection while it waits, and by default does not retry a failed job; Seapost does. "
-    "PgQueuer commits each row. Seapost shares a commit among up to 256 events, except in `commit-each` and "
-    "`django`. The latter runs `manage.py seapost_worker` beside Procrastinate's Django integration, at a concurrency "
-    f"of {PROCRASTINATE_CONCURRENCY}. `django-task` runs in an "
-    "ordinary queue, beside django-tasks-db. Each has one worker at its defaults and persistent connections: Seapost's "
-    "runs four tasks at a time, and the other one."
+    "PgQueuer commits each row. Seapost shares a commit among up to 256 events, except in `commit-each` and the two "
+    "Django workloads, which run under `manage.py seapost_worker`. `django` is compared with Procrastinate's Django "
+    f"integration, at a concurrency of {PROCRASTINATE_CONCURRENCY}. `django-task` runs in an ordinary queue, and is "
+    "compared with django-tasks-db. Both sides have persistent connections and one worker at its defaults: Seapost "
+    "runs four tasks at a time, and django-tasks-db runs one."
 )
 BURST: Final = (
     "One transaction appends a burst of jobs that each take a second. Every worker runs four jobs at a time. Each time "
@@ -172,5 +172,6 @@ def _orbit_latency(results: Results) -> str:
         return ""
     return (
         f"At {found.made:.0f} results per second, the time from commit to handler was {rough(found.took.p50, 'ms')} "
-        f"at p50 and {rough(found.took.p99, 'ms')} at p99."
+        f"at p50 and {rough(found.took.p99, 'ms')} at p99. This is one run, which aimed at {found.asked:.0f} a second. "
+        "A run that falls behind that rate has several times the latency of one that keeps up."
     )
