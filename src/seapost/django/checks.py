@@ -20,6 +20,7 @@ from seapost.adapters._django.routing import routed_alias, routed_models
 from seapost.adapters.django import DjangoTransactions
 from seapost.database.borrowed import SEARCH_PATH
 from seapost.django import project
+from seapost.django._setting_checks import ignored_settings
 from seapost.inbox.inbox import Inbox
 from seapost.model.errors import SchemaMissing, SeapostError
 
@@ -28,13 +29,15 @@ _STATE: Final = f"select {SEARCH_PATH}, to_regnamespace('seapost') is not null"
 
 def check_project(**_: object) -> list[checks.CheckMessage]:
     """Check the settings, routes and inboxes without connecting."""
+    if project.is_unused():
+        return []
     try:
         settings = project.settings()
     except (ImproperlyConfigured, SeapostError) as error:
         return [checks.Error(str(error), id="seapost.E001")]
     found = project.discover()
     problems = [*_duplicates(found), *_routes(found, settings), *_transactions(found.inboxes)]
-    return [*problems, *_routers(found), *_driver()]
+    return [*problems, *ignored_settings(found, settings), *_routers(found), *_driver()]
 
 
 def check_named(inboxes: Iterable[Inbox]) -> list[checks.CheckMessage]:
@@ -53,7 +56,7 @@ def warn_of_other_database(*, using: str, plan: Sequence[tuple[object, bool]] | 
     if using != DEFAULT_DB_ALIAS or using == options.database or plan is None or project.is_testing():
         return
     steps = [step for step, is_on in (("schema", options.migrate), ("routes", options.apply_routes)) if is_on]
-    if steps and not any(backwards for _, backwards in plan):
+    if steps and not project.is_unused() and not any(backwards for _, backwards in plan):
         sys.stdout.flush()
         sys.stderr.write(
             f"WARNING: This run did NOT update Seapost's {' or '.join(steps)}, because Seapost uses the database "

@@ -9,6 +9,7 @@ from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from typing import TextIO
 
+from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import CommandError
 from django.db.backends.base.schema import BaseDatabaseSchemaEditor
 
@@ -22,7 +23,7 @@ def command_errors() -> Generator[None]:
     """Let Django print Seapost's errors without a traceback."""
     try:
         yield
-    except SeapostError as error:
+    except (SeapostError, ImproperlyConfigured) as error:
         raise CommandError(str(error)) from error
 
 
@@ -33,14 +34,14 @@ def install(_apps: object, schema_editor: BaseDatabaseSchemaEditor) -> None:
 
 def apply_routes(_apps: object, schema_editor: BaseDatabaseSchemaEditor) -> None:
     """For `RunPython`: activate the project's routes now, so that a data migration can append events."""
-    if schema_editor.connection.alias == project.options().database:
+    if schema_editor.connection.alias == project.options().database and not project.is_unused():
         _apply_routes()
 
 
 def before_migrate(*, using: str, verbosity: int, stdout: TextIO | None = None, **_: object) -> None:
     """Upgrade on every run: a release can change functions without adding a migration."""
     options = project.options()
-    if using != options.database or not (options.migrate or project.is_testing()):
+    if using != options.database or project.is_unused() or not (options.migrate or project.is_testing()):
         return
     with command_errors():
         report = runtime.migrate(settings=project.settings())
@@ -59,7 +60,7 @@ def after_migrate(
 ) -> None:
     """Apply the routes once all migrations have succeeded. `flush` sends this signal too, without a plan."""
     options = project.options()
-    if using != options.database:
+    if using != options.database or project.is_unused():
         return
     if project.is_testing():
         if plan is None:

@@ -9,11 +9,13 @@ import json
 import os
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
+from difflib import get_close_matches
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from django.apps import apps
 from django.conf import settings as django_settings
@@ -30,6 +32,9 @@ from seapost.outbox.application import Application
 
 if TYPE_CHECKING:
     from seapost.runtime.settings import Settings
+
+ENTRY_KEYS: Final = ("BACKEND", "QUEUES", "OPTIONS")
+"""What is read from an entry of `TASKS`."""
 
 
 class Options(BaseModel):
@@ -59,10 +64,27 @@ def options() -> Options:
         found = Options.model_validate(getattr(django_settings, "SEAPOST", {}))
     except ValidationError as error:
         first = error.errors()[0]
-        raise ImproperlyConfigured(f"SEAPOST{list(first['loc'][:1]) or ''}: {first['msg']}.") from None
+        hint = meant(first["loc"][-1]) if first["type"] == "extra_forbidden" or first["loc"][1:] else ""
+        raise ImproperlyConfigured(f"SEAPOST{list(first['loc'][:1]) or ''}: {first['msg']}. {hint}".strip()) from None
     if found.database not in connections:
         raise ImproperlyConfigured(f"SEAPOST['DATABASE']: {found.database!r} is not in DATABASES.")
     return found
+
+
+def meant(key: object, alias: str = "default") -> str:
+    """A question with the place of the setting that a misplaced or misspelt key resembles; empty if there is none."""
+    from seapost.runtime.settings import SECTIONS, known_fields
+
+    fields = [one.place for one in reversed(known_fields()) if one.place[0] in SECTIONS]
+    places = {one[-1].upper(): f"SEAPOST['SETTINGS'][{one[0]!r}][{one[-1]!r}]" for one in fields}
+    places |= {name.upper(): f"SEAPOST['SETTINGS'][{name!r}]" for name in (*SECTIONS, "destinations")}
+    places |= {name: f"SEAPOST[{name!r}]" for name in map(str.upper, Options.model_fields)}
+    places |= {name: f"TASKS[{alias!r}][{name!r}]" for name in ENTRY_KEYS}
+    with suppress(ImproperlyConfigured):  # neither Django 6 nor the backport
+        from seapost.django._task_queues import _Options
+
+        places |= {name: f"TASKS[{alias!r}]['OPTIONS'][{name!r}]" for name in map(str.upper, _Options.model_fields)}
+    return "".join(f"Did you mean {places[one]}?" for one in get_close_matches(str(key).upper(), places, 1, 0.75))
 
 
 def discover() -> Discovered:
@@ -90,6 +112,18 @@ def _is_projection(member: object) -> bool:
 
 
 def _task_queues() -> Iterator[Application | Inbox]:
+    for alias, entry in task_entries():
+        from seapost.django._task_queues import _Options, parts_of
+
+        given = entry.get("OPTIONS")
+        for key in given if isinstance(given, dict) else ():
+            if key not in map(str.upper, _Options.model_fields) and (hint := meant(key, alias)):
+                raise ImproperlyConfigured(f"TASKS[{alias!r}]['OPTIONS'][{key!r}]: unknown option. {hint}")
+        yield from parts_of(alias)
+
+
+def task_entries() -> Iterator[tuple[str, dict[str, Any]]]:
+    """The entries of `TASKS` that have Seapost's backend, with their aliases."""
     if not (find_spec("django.tasks") or find_spec("django_tasks")):
         return
     for alias, entry in getattr(django_settings, "TASKS", {}).items():
@@ -98,9 +132,7 @@ def _task_queues() -> Iterator[Application | Inbox]:
         except ImportError:  # Django's own check reports it
             continue
         if (module := sys.modules.get("seapost.django.tasks")) and issubclass(backend, module.SeapostBackend):
-            from seapost.django._task_queues import parts_of
-
-            yield from parts_of(alias)
+            yield alias, entry
 
 
 def config_file() -> Path | None:
@@ -127,6 +159,11 @@ def dsn() -> str:
         )
     role = connection.settings_dict["OPTIONS"].get("assume_role")
     return dsn_from_parameters(connection.get_connection_params(), role=role)
+
+
+def is_unused() -> bool:
+    """Whether the database is not PostgreSQL and nothing needs it to be, as in tests with another task backend."""
+    return connections[options().database].vendor != "postgresql" and discover() == Discovered((), ())
 
 
 def is_testing() -> bool:
