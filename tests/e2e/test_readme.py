@@ -46,9 +46,10 @@ def test_the_example_is_short() -> None:
 
 
 @pytest.mark.timeout(300)
-def test_the_example_runs_as_printed(folder: Path) -> None:
-    """In an empty folder, its two commands end with the line that the README announces."""
-    with PageRun(README, folder) as run:
+@pytest.mark.parametrize("page", ["README.md", "PACKAGE.md"])
+def test_the_example_runs_as_printed(folder: Path, page: str) -> None:
+    """In an empty folder, its two commands end with the line that the page announces."""
+    with PageRun(ROOT / page, folder) as run:
         run.run()
 
 

@@ -12,8 +12,6 @@ from pathlib import Path
 
 from markdown_it import MarkdownIt
 
-from tests.kit.tree import ROOT
-
 
 def _tokens(markdown):
     for block in MarkdownIt("commonmark").enable("table").parse(markdown):
@@ -27,15 +25,9 @@ def _addresses(markdown):
             yield from re.findall(r"""\b(?:href|src|srcset)=["']?([^"' >]*)""", token.content)
 
 
-def _code(markdown):
-    return [token.content for token in _tokens(markdown) if token.type in {"fence", "code_inline"}]
-
-
-def faults(description, readme):
-    """The broken links of a description, and the README's code that it lacks because a substitution changed it."""
-    broken = [one for one in _addresses(description) if not one.startswith(("https://", "http://"))]
-    kept = _code(description)
-    return [f"broken link: {one}" for one in broken] + [f"lost code: {one}" for one in _code(readme) if one not in kept]
+def faults(description):
+    """The links and images of a description that would be broken on an index."""
+    return [f"broken link: {one}" for one in _addresses(description) if not one.startswith(("https://", "http://"))]
 
 
 def _description(path):
@@ -49,6 +41,5 @@ def _description(path):
 
 
 if __name__ == "__main__":
-    README = (ROOT / "README.md").read_text(encoding="utf-8")
-    found = [f"{name}: {fault}" for name in sys.argv[1:] for fault in faults(_description(Path(name)), README)]
+    found = [f"{name}: {fault}" for name in sys.argv[1:] for fault in faults(_description(Path(name)))]
     sys.exit("\n".join(found) or 0)
