@@ -268,9 +268,12 @@ class TaskMachine(RuleBasedStateMachine):
 
     @rule(task=tasks)
     def return_late(self, task: Modelled) -> None:
-        """The worker of an ended attempt changes nothing, even while a newer attempt runs."""
+        """The worker of an ended attempt changes nothing, unless a review still waits for its result (TSK-10)."""
         for held in task.old:
-            self._confirm_ended(task, held, ("succeeded", "none", False, "1.00"))
+            if held.attempt_id == task.current:
+                self.confirm(task, "succeeded", "none", retryable=False, result="1.00")
+            else:
+                self._confirm_ended(task, held, ("succeeded", "none", False, "1.00"))
             with _refused() as codes:
                 self.platform.heartbeat(held)
             assert codes == ["OB010"]
@@ -344,3 +347,17 @@ def test_the_database_is_the_automaton(orbit_database: TestDatabase) -> None:
             max_examples=40, stateful_step_count=40, deadline=None, suppress_health_check=[HealthCheck.too_slow]
         ),
     )
+
+
+@pytest.mark.req("orbit:TSK-10")
+def test_a_late_result_ends_the_review_of_a_cancelled_unsafe_task(orbit_database: TestDatabase) -> None:
+    """The cancel leaves the effect in doubt, and the attempt's own result settles it."""
+    machine = TaskMachine()
+    machine.connection = orbit_database.connect(autocommit=True)
+    machine.begin()
+    task = machine.submit("unsafe", 1)
+    machine.claim(1)
+    machine.cancel(task, stale=False)
+    machine.return_late(task)
+    machine.the_database_agrees()
+    assert task.events[-2:] == ["task.needs_review", "task.succeeded"]
