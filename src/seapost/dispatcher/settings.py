@@ -47,7 +47,8 @@ class DestinationSettings:
         timeout_seconds: timeout of one call to the consumer.
         backoff_base_seconds: upper bound of the first retry delay; it doubles with each failure.
         backoff_min_seconds: minimum retry delay.
-        backoff_max_seconds: maximum retry delay, unless the consumer requests a longer one.
+        backoff_max_seconds: maximum retry delay, unless the consumer requests a longer one. For a queue of Django's
+            tasks, the default is 3600.
         retry_after_max_seconds: maximum retry delay or destination pause that a `Retry-After` header can request. If
             you set it, it also limits a handler's own `Retry(after_seconds=...)`.
         max_attempts: counted failures after which a delivery is quarantined. If unset, the limit of an inbox in the

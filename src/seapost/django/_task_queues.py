@@ -20,10 +20,9 @@ from seapost.inbox.inbox import EFFECT_CONCURRENCY_MAX, HANDLER_TIMEOUT_SECONDS,
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.task_names import DESTINATION_PREFIX
 from seapost.outbox.application import Application
-from seapost.runtime.retries import DefaultTaskQueue
+from seapost.runtime.retries import TaskQueue
 
-ATTEMPTS: Final = 10
-"""For a queue that sets only its delays."""
+ATTEMPTS: Final = 20
 CONCURRENCY: Final = 4
 
 _Count = Annotated[int, Field(ge=1, le=EFFECT_CONCURRENCY_MAX)]
@@ -82,13 +81,12 @@ def _inbox(application: Application, alias: str, queue: str, options: _Options) 
 
     name, concurrency = stored_name(alias, queue), int(limit(options.concurrency, CONCURRENCY))
     seconds, is_atomic = limit(options.timeout_seconds, HANDLER_TIMEOUT_SECONDS), queue in options.atomic_queues
-    attempts = int(limit(options.max_attempts, 0))
-    inbox = (Inbox if attempts else DefaultTaskQueue)(
+    inbox = TaskQueue(
         DESTINATION_PREFIX + name,
         transactions=DjangoTransactions(project_alias(), threads=concurrency),
         transaction_per_event=is_atomic,  # one task's failure must not repeat another
         handler_timeout_seconds=seconds,
-        max_attempts=attempts or ATTEMPTS,
+        max_attempts=int(limit(options.max_attempts, ATTEMPTS)),
     )
     application.route(event := queue_event(name), inbox)
     if is_atomic:

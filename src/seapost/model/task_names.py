@@ -14,6 +14,7 @@ from seapost.model.deliveries import DeliveryState
 
 TYPE_PREFIX: Final = "django.tasks."
 DESTINATION_PREFIX: Final = "tasks-"
+BACKOFF_MAX_SECONDS: Final = 3_600.0
 _KIND: Final = re.compile(rb'{"aggregate":{"id":"[^"]*","kind":"([\w.-]+)"')
 _CLASS: Final = "Exception class: "
 

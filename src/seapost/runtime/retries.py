@@ -6,22 +6,24 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from seapost.dispatcher.settings import DestinationSettings
 from seapost.inbox.inbox import Inbox
+from seapost.model.task_names import BACKOFF_MAX_SECONDS
 
 if TYPE_CHECKING:
-    from seapost.dispatcher.settings import DestinationSettings
     from seapost.runtime.settings import DestinationEntry
 
 
-class DefaultTaskQueue(Inbox):
-    """A queue of Django's tasks without `MAX_ATTEMPTS`. Unless its delays are set, it retries for about four hours."""
+class TaskQueue(Inbox):
+    """A queue of Django's tasks, which has its own default for the longest delay (DJG-01)."""
 
 
 def with_retries(entry: DestinationEntry, inboxes: Iterable[Inbox]) -> DestinationSettings:
     """The destination's settings, which go before those of its inboxes."""
     own = [one for one in inboxes if one.destination == entry.worker.name]
-    if entry.worker.max_attempts:
-        return entry.worker
-    if not entry.sets_backoff and any(isinstance(one, DefaultTaskQueue) for one in own):
-        return replace(entry.worker, max_attempts=20, backoff_max_seconds=3_600.0)
-    return replace(entry.worker, max_attempts=max((one.max_attempts for one in own if one.max_attempts), default=None))
+    worker, declared = entry.worker, max((one.max_attempts for one in own if one.max_attempts), default=None)
+    is_default = worker.backoff_max_seconds == DestinationSettings(name=worker.name).backoff_max_seconds
+    # An entry that was built in code has no `sets_backoff`, so its value has to tell.
+    if is_default and not entry.sets_backoff and any(isinstance(one, TaskQueue) for one in own):
+        worker = replace(worker, backoff_max_seconds=BACKOFF_MAX_SECONDS)
+    return replace(worker, max_attempts=worker.max_attempts or declared)

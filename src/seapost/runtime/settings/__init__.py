@@ -21,6 +21,7 @@ from seapost.database.urls import Dsn
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
 from seapost.model.errors import InvalidSetting
 from seapost.model.streams import NAME
+from seapost.model.task_names import BACKOFF_MAX_SECONDS, DESTINATION_PREFIX
 from seapost.runtime.settings.connection import DatabaseSettings, Seconds
 from seapost.runtime.settings.databases import choose_databases
 from seapost.runtime.settings.layers import MANY, Layer, Place, SettingField, fields_of
@@ -195,7 +196,7 @@ class DestinationEntry:
 
     worker: DestinationSettings
     address: AddressSettings
-    sets_backoff: bool = field(default=False, kw_only=True, compare=False, repr=False)
+    sets_backoff: bool = field(default=False, kw_only=True, compare=False, repr=False)  # `backoff_max_seconds` is given
 
 
 @dataclass(frozen=True, slots=True)
@@ -330,12 +331,17 @@ def _destination(name: str, layer: Layer) -> DestinationEntry:
     mine = {key: given for key, given in layer.items() if key[:2] == place}
     address = {key: given for key, given in mine.items() if key[2] in AddressSettings.model_fields}
     worker = {key: given for key, given in mine.items() if key not in address}
+    sets_max = (*place, "backoff_max_seconds") in worker
     try:
-        return DestinationEntry(
-            validate_section(DestinationSettings, place, worker, name=name),
-            validate_section(AddressSettings, place, address),
-            sets_backoff=any(key[2].startswith("backoff_") for key in worker),
-        )
+        try:
+            found = validate_section(DestinationSettings, place, worker, name=name)
+        except InvalidSetting:  # the first delay of a queue of tasks may be above the usual longest one
+            if sets_max or not name.startswith(DESTINATION_PREFIX):
+                raise
+            found = validate_section(
+                DestinationSettings, place, worker, name=name, backoff_max_seconds=BACKOFF_MAX_SECONDS
+            )
+        return DestinationEntry(found, validate_section(AddressSettings, place, address), sets_backoff=sets_max)
     except InvalidSetting as error:
         if "(" not in error.message:  # the destination's name is invalid
             raise InvalidSetting(f"{error.message} ({next(iter(mine.values())).source})") from None
