@@ -20,6 +20,7 @@ class ScheduleStatus:
         overdue_seconds: how long that tick has been due.
         is_running: whether a process has looked at this schedule in the last minute.
         is_removed: whether the applied code lacks it, so that it ends with the processes that run it.
+        is_failing: whether a task's tick has replaced a failed one, and has not ended yet.
     """
 
     application: str
@@ -32,6 +33,7 @@ class ScheduleStatus:
     overdue_seconds: float
     is_running: bool
     is_removed: bool
+    is_failing: bool = False
 
     @property
     def is_late(self) -> bool:
@@ -40,7 +42,7 @@ class ScheduleStatus:
 
     @property
     def advice(self) -> str | None:
-        """Why ticks are not appended and what to do, with commands in backticks."""
+        """Why ticks are not appended or fail, and what to do, with commands in backticks."""
         if not self.is_running:
             return (
                 f"No process runs it. Pass the application {self.application} to a `Worker` or to `seapost dispatch "
@@ -49,6 +51,11 @@ class ScheduleStatus:
             )
         if self.failure is not None:
             return f"Its tick fails, and is tried again: {self.failure}"
+        if self.is_failing:
+            return (
+                "Its task has failed, and the tick that replaced it has not succeeded yet. "
+                "`seapost delivery list --state retired` has the errors."
+            )
         if self.is_removed:
             return "It has been removed, and ends with the last process that has it."
         return "A process is appending its missed ticks." if self.is_late else None
@@ -63,6 +70,7 @@ class ScheduleStatus:
             "nextAt": self.next_at,
             "lastAt": self.last_at,
             "late": self.is_late,
+            "failing": self.is_failing,
             "running": self.is_running,
             "advice": self.advice,
         }

@@ -18,6 +18,7 @@ from seapost.contracts.events import Event
 from seapost.contracts.identifiers import check_name
 from seapost.inbox.drivers import clean_up
 from seapost.model.errors import ContractError, EventConflict
+from seapost.model.task_names import TYPE_PREFIX
 from seapost.outbox.append import EventOptions, batch_of, prepare
 from seapost.outbox.cron import Cron
 from seapost.store import schedules as store
@@ -125,6 +126,7 @@ class Schedule:
                 generated=generated,
                 overlap=overlap,
                 replaces=replaces,
+                replaces_failed=event.event_type.startswith(TYPE_PREFIX),  # the ticks of a task are all alike
             )
 
         try:

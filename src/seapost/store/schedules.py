@@ -19,7 +19,7 @@ Identity = tuple[str, str]
 
 _DECLARE: Final = "select * from seapost.schedule_declare_v1(%s, %s, %s, %s, %s, %s)"
 _REMOVE: Final = "select seapost.schedule_remove_v1(%s, %s::text[], %s, %s)"
-_TICK: Final = "select seapost.schedule_tick_v2(%s, %s, %s, %s, %s, %s, %s::int, %s, %s)"
+_TICK: Final = "select seapost.schedule_tick_v3(%s, %s, %s, %s, %s, %s, %s::int, %s, %s, %s)"
 
 
 class Stored(NamedTuple):
@@ -73,9 +73,10 @@ async def tick(
     generated: int,
     overlap: bool,
     replaces: bool,
+    replaces_failed: bool,
 ) -> bool:
     """Append a tick and move the schedule on; False if another process has."""
-    arguments = (*identity, due_at, tick_at, next_at, envelope, generated, overlap, replaces)
+    arguments = (*identity, due_at, tick_at, next_at, envelope, generated, overlap, replaces, replaces_failed)
     [(is_own,)] = await call_async(connection, _TICK, arguments)
     return is_own
 
@@ -100,6 +101,6 @@ async def statuses(connection: Connection) -> list[ScheduleStatus]:
     """All periodic events."""
     query = (
         "select application, name, cron, timezone, next_at, last_at, failure, overdue_seconds, is_running,"
-        " is_removed from seapost.schedules order by 1, 2"
+        " is_removed, is_failing from seapost.schedules order by 1, 2"
     )
     return await records_async(connection, ScheduleStatus, query)

@@ -1,0 +1,163 @@
+"""A new tick of a task's schedule retires those that have failed and wait."""
+
+from datetime import timedelta
+
+import psycopg
+import pytest
+
+import seapost
+from seapost.django._task_events import call_of, queue_event
+from seapost.store import schedules
+from tests.db.periodic.test_ticks import HOUR, Due
+from tests.db.periodic.test_turns import Hourly
+from tests.kit.clock import Clock
+from tests.kit.eventually import eventually
+from tests.kit.kernel import Kernel
+
+pytestmark = pytest.mark.req("PER-01")
+
+CALL, LATER = call_of("default", "jobs.tasks:poll", [], {}), timedelta(hours=12)
+SETTINGS = """
+OPTIONS = {"SCHEDULES": {"jobs.tasks.poll": "* * * * *"}}
+TASKS = {"default": {"BACKEND": "seapost.django.tasks.SeapostBackend", "OPTIONS": OPTIONS}}
+"""
+TASKS = """
+from django.tasks import task
+
+@task
+def poll():
+    raise ConnectionError
+"""
+
+
+class Ticks(Hourly):
+    """An hourly schedule of a task or of an event, whose attempts the test makes."""
+
+    def __init__(self, database, event=CALL, **options):
+        self.database, self.kernel, self.event = database, Kernel(database.connect(autocommit=True)), event
+        self.clock, self.application, self.leased = Clock(self.kernel.connection), seapost.Application("shop"), {}
+        self.application.periodic("report", "@hourly", event, missed="latest", **options)
+        self.application.route(queue_event("default"), "reports")
+        self.application.route(Due, "reports")
+        database.route(self.application)
+
+    async def tick(self):
+        """Append the next tick, and return whether the schedule is reported as failing."""
+        self.clock.advance(HOUR)
+        [schedule] = self.application.schedules
+        async with await psycopg.AsyncConnection.connect(self.database.dsn, autocommit=True) as connection:
+            await schedule.append(connection, await schedule.declare(connection, "run"), self.event)
+        return await self.is_reported()
+
+    async def is_reported(self):
+        """Whether the schedule needs attention because its task fails."""
+        async with await psycopg.AsyncConnection.connect(self.database.dsn, autocommit=True) as connection:
+            [found] = await schedules.statuses(connection)
+        return "Its task has failed" in (found.advice or "")
+
+    def take(self, **options):
+        """Claim the only tick that may run."""
+        [hour] = self.claim(**options)
+        return self.leased[hour]
+
+    def states(self):
+        """Of all deliveries, by the time of their event's ID."""
+        assert self.kernel.defects() == []
+        return [row[0] for row in self.kernel.rows("select status from seapost.outbox_deliveries order by event_id")]
+
+
+def lose(one):
+    """The worker dies during the attempt."""
+    one.take(lease=timedelta(seconds=1))
+    one.clock.advance(2)
+    one.kernel.recover(delay=LATER)
+
+
+FIRST_TICK = {  # what happens to it, and its state after the second tick
+    "fails": (lambda one: one.kernel.retry(one.take(), delay=LATER), "retired"),
+    "is due again": (lambda one: one.kernel.retry(one.take()), "retired"),
+    "loses its worker": (lose, "retired"),
+    "waits behind a backlog": (lambda _: None, "pending"),
+    "is put back uncounted": (lambda one: one.kernel.retry(one.take(), counted=False), "pending"),
+    "runs": (lambda one: one.take(), "leased"),
+    "runs its retry": (lambda one: (one.kernel.retry(one.take()), one.take()), "leased"),
+    "is quarantined": (lambda one: one.kernel.quarantine(one.take()), "quarantined"),
+    "succeeds": (lambda one: one.kernel.acknowledge(one.take()), "acknowledged"),
+}
+
+
+@pytest.mark.parametrize("case", FIRST_TICK)
+async def test_only_a_failed_tick_that_waits_is_retired(database, case):
+    """And only then is the schedule reported."""
+    one, (happen, state) = Ticks(database), FIRST_TICK[case]
+    await one.tick()
+    happen(one)
+    assert (await one.tick(), one.states()) == (state == "retired", [state, "pending"])
+
+
+@pytest.mark.parametrize("overlap", [True, False])
+async def test_a_periodic_event_keeps_its_failed_ticks(database, overlap):
+    """Its ticks can differ, so none stands for another."""
+    one = Ticks(database, Due(), overlap=overlap)
+    await one.tick()
+    one.kernel.retry(one.take(), delay=LATER)
+    assert (await one.tick(), one.states()) == (False, ["pending", "pending"])
+
+
+async def test_a_hung_tick_stops_no_other_and_is_retired_after_it_has_failed(database):
+    """Although it is no longer the previous one. A failed call that was enqueued by hand stays."""
+    one = Ticks(database)
+    with database.connect() as connection:
+        seapost.append(connection, CALL)
+    one.kernel.retry(by_hand := one.take(), delay=LATER)
+    await one.tick()
+    hung = one.take()
+    await one.tick()
+    one.kernel.retry(second := one.take(), hung, delay=LATER)
+    await one.tick()
+    states = [one.kernel.status(claim.fence.event_id, "reports") for claim in (by_hand, hung, second)]
+    assert (states, one.kernel.defects()) == (["pending", "retired", "retired"], [])
+
+
+async def test_a_failing_schedule_is_reported_until_a_tick_succeeds(database):
+    """Also while the new tick waits or runs, when no unfinished delivery has an error."""
+    one = Ticks(database)
+    await one.tick()
+    running = one.take()
+    for _ in range(3):
+        one.kernel.retry(running, delay=LATER)
+        assert await one.tick()
+        running = one.take()
+        assert await one.is_reported()
+    one.kernel.acknowledge(running)
+    assert (await one.is_reported(), await one.tick()) == (False, False)
+    assert one.states() == ["retired"] * 3 + ["acknowledged", "pending"]
+
+
+async def test_ticks_of_release_0_7_0_retire_nothing_and_the_next_new_one_catches_up(database, monkeypatch):
+    """Old workers call the released function, during a rollout or after a rollback."""
+    one = Ticks(database)
+    with monkeypatch.context() as patch:
+        patch.setattr(schedules, "_TICK", "select seapost.schedule_tick_v2(%s,%s,%s,%s,%s,%s,%s::int,%s,%s) and %s")
+        for _ in range(2):
+            assert not await one.tick()
+            one.kernel.retry(one.take(), delay=LATER)
+    assert (await one.tick(), one.states()) == (True, ["retired", "retired", "pending"])
+
+
+def test_status_names_an_entry_of_schedules_that_always_fails(site):
+    """With a real worker, and a tick each minute."""
+    site.write(SETTINGS, tasks=TASKS)
+    site.manage("migrate")
+    kernel = Kernel(site.database.connect(autocommit=True))
+    query = "select count(*) from seapost.outbox_deliveries where "
+    kernel.run("select seapost.schedule_advance(60)")
+    slow = {"SEAPOST_DESTINATIONS_TASKS_DEFAULT_BACKOFF_" + name + "_SECONDS": "600" for name in ("MIN", "BASE")}
+    for condition in ("status = 'pending' and failure_count > 0", "status = 'retired'"):
+        with site.worker(**slow):
+            eventually(lambda condition=condition: kernel.value(query + condition))
+        kernel.run("select seapost.schedule_advance(60)")
+    report = site.manage("seapost", "status")
+    assert "the periodic event jobs.tasks.poll" in report
+    assert "jobs.tasks.poll: Its task has failed" in report
+    assert "ConnectionError" in site.manage("seapost", "delivery", "list", "--state", "retired")
