@@ -30,7 +30,7 @@ DiagnosisCode = Literal[
 
 OVERDUE_ADVICE: Final = (
     "It is not repeated while it runs. If it hangs, restart its worker and give the call at that line a timeout. If it "
-    "needs this long, raise the inbox's `handler_timeout_seconds`, or `TIMEOUT_SECONDS` for Django's tasks."
+    "needs this long, let it finish; no setting has to change."
 )
 HANDLERS_IDLE: Final = (
     "Handlers that sit idle in their transactions hold the consumer's connections; "
