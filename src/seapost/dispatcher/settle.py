@@ -32,6 +32,7 @@ from seapost.model.delivery import Claim, Refusal
 from seapost.model.errors import ContractError
 from seapost.model.failure import INVALID_ANSWER, Blame, Want
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Retryable
+from seapost.model.task_names import task_fields
 from seapost.store import delivery, delivery_set
 from seapost.store.delivery import QuarantineRequest, RetryRequest, Settlement
 from seapost.telemetry import tracing
@@ -260,6 +261,7 @@ class Settler:
             schema_version=claim.member.schema_version,
             event_id=claim.fence.event_id,
             attempt_id=claim.fence.attempt_id,
+            **task_fields(claim.member.event_type, claim.envelope, claim.attempt_number),
             code=request.code,
             reference=request.reference,
         )

@@ -1,10 +1,11 @@
-"""Django logs each failed attempt as an error, and so does Seapost. This keeps the console and `ADMINS` to one."""
+"""Django logs a task's exception, and Seapost logs each failed attempt. Neither the console nor `ADMINS` get both."""
 # pyright: basic
 # Django has no types of its own.
 
 from __future__ import annotations
 
 import logging
+from collections import deque
 from collections.abc import Generator
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -12,55 +13,81 @@ from typing import Final
 
 from django.utils.log import AdminEmailHandler
 
+from seapost.inbox.failures import task_failure_level
 from seapost.inbox.metadata import Received
-from seapost.model.errors import Reject, Retry
-from seapost.model.task_names import TYPE_PREFIX
+from seapost.model.errors import Reject
 from seapost.telemetry.catalog import LogEvent
-from seapost.telemetry.forwarding import is_console
+from seapost.telemetry.forwarding import handlers_of, is_console
+from seapost.telemetry.logging import prints_details
+from seapost.telemetry.relay import RECORDS_MAX
 
-_failure: Final = ContextVar[tuple[int, str]]("seapost_task_failure", default=(logging.NOTSET, ""))
+_FAILURES: Final = frozenset(
+    {LogEvent.HANDLER_FAILED, LogEvent.HANDLER_REJECTED, LogEvent.HANDLER_TIMED_OUT, LogEvent.TRANSACTION_FAILED}
+)
+_failure: Final = ContextVar[tuple[BaseException, Received]]("seapost_task_failure")
+_reported: Final = deque[tuple[str, int]](maxlen=2 * RECORDS_MAX)
+"""The latest attempts that Django has mailed or Seapost has logged, by event ID and number."""
+
+
+def watch_failures() -> None:
+    """Call before an attempt, because `dictConfig` disables a logger that exists when the settings load."""
+    logging.getLogger("seapost.inbox").addFilter(_mail_once)
 
 
 @contextmanager
 def logging_failure(name: str, error: BaseException, received: Received) -> Generator[None]:
-    """In the block, this logger's errors get the level and note of the attempt, and are not printed."""
-    logger: logging.Logger | None = logging.getLogger(name)
-    logger.addFilter(_set_level)
-    if not logger.hasHandlers():
-        logger.addHandler(logging.NullHandler())  # or Python would print them
-    while logger:
-        for handler in logger.handlers:
-            if is_console(getattr(handler, "stream", None)):
-                handler.addFilter(_is_not_djangos)
-            elif isinstance(handler, AdminEmailHandler):
-                handler.addFilter(_is_not_seaposts)
-        logger = logger.parent if logger.propagate else None
-    token = _failure.set(_level_and_note(error, received))
+    """In the block, this logger's errors are Django's record of the attempt."""
+    logging.getLogger(name).addFilter(_adjust)
+    token = _failure.set((error, received))
     try:
         yield
     finally:
         _failure.reset(token)
 
 
-def _level_and_note(error: BaseException, received: Received) -> tuple[int, str]:
-    """Django mails errors to `ADMINS`, who need to hear of the first attempt and of the last."""
-    is_last = received.is_last_attempt or isinstance(error, Reject)
-    level = logging.ERROR if is_last or received.attempt_number == 1 else logging.WARNING
-    return logging.INFO if isinstance(error, Retry) else level, " (last attempt)" if is_last else " (will be retried)"
+def _adjust(record: logging.LogRecord) -> bool:
+    """Give Django's record the attempt's level, and keep it from the console if Seapost prints the exception."""
+    if record.levelno != logging.ERROR or (failure := _failure.get(None)) is None:
+        return True
+    (error, received), logger = failure, logging.getLogger(record.name)
+    is_last, attempt = received.is_last_attempt, (str(received.event_id), received.attempt_number)
+    level = task_failure_level(error, is_first=not received._has_failed, is_last=is_last)  # noqa: SLF001
+    record.levelno, record.levelname = level, logging.getLevelName(level)
+    record.msg = f"{record.msg} ({'last attempt' if is_last or isinstance(error, Reject) else 'will be retried'})"
+    if prints_details(level) and attempt not in _reported:  # after a timeout, Seapost prints nothing more
+        record.seapost_task_printed = True
+        if not logger.hasHandlers():
+            logger.addHandler(logging.NullHandler())  # or Python would print it
+        for handler in handlers_of(logger):
+            if is_console(getattr(handler, "stream", None)):
+                handler.addFilter(_is_not_printed)
+    if _mailers(record.name):
+        _reported.append(attempt)
+    return logger.isEnabledFor(level)
 
 
-def _set_level(record: logging.LogRecord) -> bool:
-    level, note = _failure.get()
-    if level and record.levelno == logging.ERROR:
-        record.msg = f"{record.msg}{note}"
-        vars(record).update(levelno=level, levelname=logging.getLevelName(level), seapost_task_failed=True)
-    return logging.getLogger(record.name).isEnabledFor(record.levelno)
-
-
-def _is_not_djangos(record: logging.LogRecord) -> bool:
-    return not hasattr(record, "seapost_task_failed")
-
-
-def _is_not_seaposts(record: logging.LogRecord) -> bool:
+def _mail_once(record: logging.LogRecord) -> bool:
+    """Seapost's record reaches `ADMINS` if Django's has not: after a timeout, or from a logger without mail."""
     fields = getattr(record, "seapost", {})
-    return fields.get("event") != LogEvent.HANDLER_FAILED or not fields["event_type"].startswith(TYPE_PREFIX)
+    if fields.get("event") not in _FAILURES or "task" not in fields:
+        return True
+    attempt, mailers = (fields["event_id"], fields["attempt"]), _mailers(record.name)
+    record.seapost_mailed = attempt in _reported
+    _reported.append(attempt)
+    for handler in mailers or _mailers("django"):
+        handler.addFilter(_is_not_mailed)
+        if not mailers and record.levelno >= handler.level:
+            handler.handle(record)
+    return True
+
+
+def _mailers(name: str) -> list[logging.Handler]:
+    return [one for one in handlers_of(logging.getLogger(name)) if isinstance(one, AdminEmailHandler)]
+
+
+def _is_not_printed(record: logging.LogRecord) -> bool:
+    return not hasattr(record, "seapost_task_printed")
+
+
+def _is_not_mailed(record: logging.LogRecord) -> bool:
+    return not getattr(record, "seapost_mailed", False)

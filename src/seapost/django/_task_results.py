@@ -5,26 +5,29 @@
 from __future__ import annotations
 
 import json
-from contextlib import suppress
+import time
 from dataclasses import replace
 from datetime import datetime
+from itertools import count
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
 from django.conf import settings
-from django.db import InterfaceError, OperationalError, connections
+from django.db import Error, connections
 from django.utils import timezone
 
 from seapost.adapters._django.routing import project_alias
 from seapost.database.sqlstates import translated_cause
 from seapost.django._task_packages import Missing, Task, TaskResult, package_of
+from seapost.inbox.effects import RECORD_AGAIN_SECONDS
 from seapost.inbox.metadata import Received
 from seapost.model.causes import advice_for, cause_of
 from seapost.model.error_text import bounded_message
 from seapost.model.task_names import split_class
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
 
 VALUE_BYTES_MAX: Final = 2**20
-RECONNECTS_MAX: Final = 4
 _STATUSES: Final = {"pending": "READY", "leased": "RUNNING", "acknowledged": "SUCCESSFUL"}
 
 
@@ -58,17 +61,23 @@ def changed(result: TaskResult, status: str, returned: object = None, **fields: 
 
 
 def store(task: Task, received: Received, returned: object) -> None:
-    """Store the value or why it is missing, in the task's transaction if it has one."""
-    is_atomic = connections[project_alias()].in_atomic_block
+    """Store the value or why it is missing, in the task's transaction if it has one. Otherwise wait out an outage."""
+    connection = connections[project_alias()]
+    is_atomic = connection.in_atomic_block
     if returned is None and (is_atomic or received.attempt_number == 1):  # no earlier attempt has left a value
         return
     statement = "select seapost.task_return_v1(%s, %s, %s, %s)", received.event_id, received.consumer
     encoded = (None, None) if returned is None else _encoded(task, returned)
-    for _ in range(0 if is_atomic else RECONNECTS_MAX):  # a connection that broke while idle must not repeat the task
-        with suppress(InterfaceError, OperationalError):
+    for failures in count():
+        try:
             _row(*statement, *encoded)
             return
-    _row(*statement, *encoded)
+        except Error as error:
+            if is_atomic:
+                raise
+            get_logger("seapost.inbox").warning(LogEvent.INBOX_UNAVAILABLE, consumer=received.consumer, exc_info=error)
+        connection.close()  # it may be broken, or stay read-only
+        time.sleep(min(failures / 10, RECORD_AGAIN_SECONDS))
 
 
 def _encoded(task: Task, returned: object) -> tuple[str | None, str | None]:

@@ -4,23 +4,28 @@
 
 from __future__ import annotations
 
+import inspect
 import os
 import socket
+from collections.abc import Awaitable
+from contextlib import suppress
 from functools import partial
 from pkgutil import resolve_name
 from traceback import format_exc
 from typing import Any, Final
 
+from asgiref.sync import async_to_sync
 from django.db import transaction
 from django.utils import timezone
 
 from seapost.django._task_events import TaskCall
-from seapost.django._task_logs import logging_failure
+from seapost.django._task_logs import logging_failure, watch_failures
 from seapost.django._task_packages import Task, package_of
 from seapost.django._task_results import changed, ready, store
 from seapost.inbox.failures import HandlerMissing
 from seapost.inbox.handler import raise_refusal, require_finished
 from seapost.inbox.metadata import Received
+from seapost.inbox.permits import CALLER
 
 DECLARED: Final[dict[str, Task]] = {}
 """By path. After `later = task(function)`, the path leads to the plain function."""
@@ -44,6 +49,7 @@ def declared(path: str) -> Task:
 
 def run(alias: str, queue: str, connection: Any, call: TaskCall, received: Received) -> None:  # noqa: ANN401 - Django's
     """Call the task. `connection` has the receipt's transaction, or is None in an effect."""
+    watch_failures()
     task, now = declared(call.task).using(backend=alias, queue_name=queue), timezone.now()
     package, sender = package_of(task), type(task.get_backend())
     result = changed(
@@ -57,16 +63,18 @@ def run(alias: str, queue: str, connection: Any, call: TaskCall, received: Recei
     )
 
     def finish(status: str, **fields: object) -> None:
-        """A receiver's error must neither repeat the task nor hide its error."""
-        finished = changed(result, status, finished_at=timezone.now(), **fields)
-        package.signals.task_finished.send_robust(sender, task_result=finished)
+        """Nothing here may repeat the task or hide its error. The task may have changed its arguments in place."""
+        args, kwargs = call.arguments()
+        finished = changed(result, status, finished_at=timezone.now(), args=args, kwargs=kwargs, **fields)
+        with suppress(BaseException):  # `send_robust` logs a receiver's `Exception`, and passes on the rest
+            package.signals.task_finished.send_robust(sender, task_result=finished)
 
     try:
         package.signals.task_started.send(sender, task_result=result)
         context = [package.base.TaskContext(task_result=result)] if task.takes_context else []
-        returned = task.call(*context, *result.args, **result.kwargs)
-        require_finished(returned)
-        raise_refusal(returned)
+        returned = _finished(task, task.call(*context, *result.args, **result.kwargs))
+        if connection is None and (caller := CALLER.get(None)):
+            caller.has_returned = True
         store(task, received, returned)
     except BaseException as error:  # Django's own receiver logs the exception that is being handled
         path = f"{type(error).__module__}.{type(error).__qualname__}"
@@ -78,3 +86,17 @@ def run(alias: str, queue: str, connection: Any, call: TaskCall, received: Recei
         succeed()
     else:
         transaction.on_commit(succeed, using=connection.alias)
+
+
+def _finished(task: Task, returned: object) -> object:
+    """The task's value. A coroutine is work that is still to do, and the body of a generator function has not run."""
+    while inspect.iscoroutine(returned):
+        returned = async_to_sync(_awaited)(returned)
+    if inspect.isgeneratorfunction(function := inspect.unwrap(task.func)) or inspect.isasyncgenfunction(function):
+        require_finished(returned)
+    raise_refusal(returned)
+    return returned
+
+
+async def _awaited(call: Awaitable[object]) -> object:
+    return await call

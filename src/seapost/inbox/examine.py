@@ -20,7 +20,7 @@ The digest covers the exact bytes and is checked before anything is parsed (F36)
 from __future__ import annotations
 
 import hmac
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from typing import Final
 from uuid import UUID
@@ -80,7 +80,8 @@ class Accepted:
         if self._received is None:
             self._envelope = to_envelope(self.opened)
             number, is_last = self.delivery.attempt_number, self.delivery.is_last_attempt
-            self._received = Received.of(self._envelope, number, self.consumer, is_last_attempt=is_last)
+            received = Received.of(self._envelope, number, self.consumer, is_last_attempt=is_last)
+            self._received = replace(received, _has_failed=True) if self.delivery.has_failed else received
         return self._received
 
     def take_event(self) -> Event:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import traceback
 from contextlib import suppress
 from dataclasses import replace
@@ -71,6 +72,15 @@ class LockWaitHidden(Exception):
 
 class HandlerTimedOut(Exception):
     """Signal: a handler has not returned in time."""
+
+
+def task_failure_level(error: BaseException, *, is_first: bool, is_last: bool) -> int:
+    """The level of every log record about a task's failed attempt (DJG-01)."""
+    if isinstance(error, Retry | Retire):
+        return logging.INFO
+    if isinstance(error, HandlerMissing):
+        return logging.WARNING
+    return logging.ERROR if is_first or is_last or isinstance(error, Reject) else logging.WARNING
 
 
 def is_lock_conflict(error: BaseException) -> bool:

@@ -33,6 +33,7 @@ class Received:
     attempt_number: int
     consumer: str = field(default="", compare=False)
     is_last_attempt: bool = field(default=False, kw_only=True)
+    _has_failed: bool = field(default=False, kw_only=True, compare=False, repr=False)
 
     @property
     def idempotency_key(self) -> str:

@@ -25,6 +25,7 @@ from seapost.model.causes import failure_of
 from seapost.model.failure import Blame
 from seapost.model.health import OVERDUE_ADVICE
 from seapost.model.outcome import Acknowledged, ErrorCode, Outcome
+from seapost.model.task_names import task_fields
 from seapost.store import owners
 from seapost.store.owners import Failed
 from seapost.telemetry.catalog import LogEvent
@@ -93,12 +94,13 @@ class Ownership:
 
     def mark_overdue(self, event: Pending, thread: int) -> None:
         """Report a function that has outlasted the default timeout."""
-        self.overdue[event] = thread
+        self.overdue[event], delivery = thread, event.item.delivery
         get_logger("seapost.inbox").error(
             LogEvent.FUNCTION_OVERDUE,
             consumer=self._key,
             event_id=event.item.event_id,
-            event_type=event.item.delivery.event_type,
+            event_type=delivery.event_type,
+            **task_fields(delivery.event_type, delivery.envelope, delivery.attempt_number),
             place=place_of_thread(thread),
             advice=OVERDUE_ADVICE,
         )

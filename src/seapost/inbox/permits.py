@@ -31,6 +31,8 @@ class Caller:
     waited_seconds: float = 0.0
     is_waiting: bool = False
     is_overdue: bool = False
+    has_returned: bool = False
+    """A task's own function has returned, so no timeout may repeat it."""
 
     @contextmanager
     def waiting(self) -> Generator[None]:

@@ -33,7 +33,7 @@ FAILURES: Final = frozenset(
 )
 """The failures of an application's own code, and their end in quarantine or retirement: always forwarded."""
 
-_KIND: Final = ("consumer", "event_type", "code")
+_KIND: Final = ("consumer", "event_type", "task", "code")
 _NOT_IN_MESSAGE: Final = frozenset({"at", "level", "event", "logger", "error", "error_messages", *_KIND})
 
 
@@ -64,7 +64,7 @@ def forward(
             rest.append(f"message={described['message']}")
     template = _one_line(kind).replace("%", "%%") + "%s"
     exc_info = None if error is None else (type(error), error, error.__traceback__)
-    handlers = list(_handlers(logger))
+    handlers = list(handlers_of(logger))
     for handler in handlers:
         if is_printed and is_console(getattr(handler, "stream", None)):
             handler.addFilter(_is_not_printed)
@@ -112,7 +112,8 @@ def _one_line(parts: list[str]) -> str:
     return "".join(one if one.isprintable() else ascii(one)[1:-1] for one in " ".join(parts))
 
 
-def _handlers(logger: logging.Logger) -> Iterator[logging.Handler]:
+def handlers_of(logger: logging.Logger) -> Iterator[logging.Handler]:
+    """The application's handlers that this logger's records reach."""
     current: logging.Logger | None = None if logger.disabled else logger
     while current is not None:
         yield from (handler for handler in current.handlers if not isinstance(handler, logging.NullHandler))

@@ -168,6 +168,11 @@ def shows_messages() -> bool:
     return _OUTPUT.sink.level <= LEVELS["debug"]
 
 
+def prints_details(level: int) -> bool:
+    """Whether a failure of this level is written with its exception's message and traceback."""
+    return shows_details() and level >= _OUTPUT.sink.level
+
+
 def message_of(value: object) -> str:
     """`str(value)`, bounded and with recognizable credentials masked; a broken `__str__` yields a placeholder."""
     try:

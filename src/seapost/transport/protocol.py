@@ -42,6 +42,7 @@ class IncomingDelivery(NamedTuple):
         digest: 32 bytes, the stated `eventEnvelopeSha256`.
         envelope: the exact bytes of the envelope.
         is_last_attempt: as in `Claim`. Transports send this beside the body.
+        has_failed: an earlier attempt counted as a failure, and not only because its worker ended. It has no wire form.
     """
 
     event_id: UUID
@@ -54,6 +55,7 @@ class IncomingDelivery(NamedTuple):
     digest: bytes
     envelope: bytes
     is_last_attempt: bool = False
+    has_failed: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,4 +182,5 @@ def _incoming(claim: Claim) -> IncomingDelivery:
         claim.event_digest,
         claim.envelope,
         claim.is_last_attempt,
+        claim.failure_count > claim.lost_count,
     )

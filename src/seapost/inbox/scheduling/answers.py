@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Iterable
 from dataclasses import replace
 from datetime import datetime
@@ -17,6 +18,7 @@ from seapost.inbox.failures import (
     StateChanged,
     TransactionLost,
     outcome_of,
+    task_failure_level,
 )
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receipts import ConsumerReceiptWriter
@@ -96,15 +98,16 @@ class Answers:
         fields = {**self._fields(delivery), "reference": reference, "exc_info": cause}
         match cause:
             case Retry():
-                _log.info(LogEvent.HANDLER_FAILED, code=cause.code, **fields)
+                level, event, fields["code"] = logging.INFO, LogEvent.HANDLER_FAILED, cause.code
             case Reject():
-                _log.warning(LogEvent.HANDLER_REJECTED, code=cause.code, **fields)
+                level, event, fields["code"] = logging.WARNING, LogEvent.HANDLER_REJECTED, cause.code
             case HandlerTimedOut():
-                _log.error(LogEvent.HANDLER_TIMED_OUT, **fields)
-            case _ if by_handler:
-                _log.error(LogEvent.HANDLER_FAILED, **fields)
+                level, event = logging.ERROR, LogEvent.HANDLER_TIMED_OUT
             case _:
-                _log.error(LogEvent.TRANSACTION_FAILED, **fields)
+                level, event = logging.ERROR, LogEvent.HANDLER_FAILED if by_handler else LogEvent.TRANSACTION_FAILED
+        if "task" in fields:
+            level = task_failure_level(cause, is_first=not delivery.has_failed, is_last=delivery.is_last_attempt)
+        _log.log(level, event, **fields)
         outcome = outcome_of(cause, reference, failure=failure)
         if isinstance(outcome, Acknowledged) or not delivery.event_type.startswith(TYPE_PREFIX):
             return outcome
