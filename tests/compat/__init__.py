@@ -7,6 +7,7 @@ RELEASES = {
     "0.4.0": "aab1b307",
     "0.5.0": "9d1c9e18",
     "0.6.0": "b0fa2c5a",
+    "0.7.0": "3a9bc3f3",
 }
 """The commit of each release, oldest first."""
 

@@ -137,6 +137,9 @@ def test_oceanway_keeps_the_books_and_continues_them(release):
                 _check_limits_and_stripe(site, connect, client, release)
             if release in since("0.5.0"):
                 _check_reviews_and_tax(site, pipeline, client)
+            if release in since("0.7.0"):  # the separate refund of 30 does not count toward Stripe's new total
+                StripeEndpoint(pipeline.pools[Database.BILLING]).take(refunded("pi_4", 4_000))
+                assert client.account("twice").balance == 100 - 30 - 40
             _check_imports_and_months(site, pipeline, client)
             closed = released["statements"][:2]
             assert _released_part(answers(client)["statements"][:2], closed) == closed

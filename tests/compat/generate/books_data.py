@@ -85,6 +85,8 @@ def write(site, release):
             import_module(f"{__package__}.payments_data").write(site, pipeline, client)
         if release in since("0.5.0"):
             import_module(f"{__package__}.payments_data").write_reviews_and_tax(site, pipeline, client)
+        if release in since("0.7.0"):
+            import_module(f"{__package__}.payments_data").write_separate_refunds(pipeline, client)
         site.client["answers"] = answers(client)
         client.correct("raised", {"input_tokens": 11})
         client.correct("lowered", {"input_tokens": 9})

@@ -37,3 +37,13 @@ def write_reviews_and_tax(site, pipeline, client):
     client.admit("taxed", "model", reserve=20, run_id="reviewed")
     post(site, "runs/reviewed/review", cause="unpriced", detail="a search", usage={"input_tokens": 3})
     assert post(site, "price-books/choose", names=["preferred", "model"]) == ["model"]
+
+
+def write_separate_refunds(pipeline, client):
+    """Leave `twice` with Stripe's refund and one by hand, which an operator has declared separate."""
+    client.create_account("twice")
+    endpoint = StripeEndpoint(pipeline.pools[Database.BILLING])
+    endpoint.take(checkout("pi_4", "twice", 10_000))
+    client.refund("twice", 30, reference="by-transfer", top_up="pi_4")
+    endpoint.take(refunded("pi_4", 3_000))
+    assert client.book_payment("pi_4", "twice", separate=True).balance == 40
