@@ -34,7 +34,7 @@ class Outage(TransactionTestCase):
         self.assertEqual(self.counts(), before)
         self.assertEqual({*re.findall(r'href="tasks-\w+/(.*?)/', self.client.get(page).content.decode())}, refused)
         user.user_permissions.add(Permission.objects.get(codename="retry_delivery"))
-        self.assertContains(self.client.post(page + "&state=waiting", {"retry_all": ""}, follow=True), "No failing")
+        self.assertContains(self.client.post(page + "&state=waiting", {"retry_all": ""}, follow=True), "No retrying")
         self.client.post(page, {"retry_all": ""})
         self.assertEqual(self.counts(), before | {"Total": "7 1 0 0 6", "refuse": "5 0 0 0 5"})
 """

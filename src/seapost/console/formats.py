@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Final
 
-from seapost.model.causes import advice_for, cause_of
+from seapost.model.causes import advice_for, cause_of, in_words
 from seapost.model.task_names import task_name
 from seapost.telemetry.error_details import class_and_place
 
@@ -69,5 +69,5 @@ def labelled(cells: str, headings: Sequence[str]) -> str:
 
 FILTERS: Final[Mapping[str, Callable[..., str | None]]] = {
     one.__name__: one
-    for one in (number, duration, timestamp, ago, pretty, visible, labelled, cause_of, advice_for, task_name)
+    for one in (number, duration, timestamp, ago, pretty, visible, labelled, cause_of, advice_for, in_words, task_name)
 }

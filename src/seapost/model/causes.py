@@ -121,7 +121,7 @@ _LABELS: Final = {
     "no_handler": "If the job has moved or was removed, `seapost status` has the command for its backlog. Otherwise "
     "deploy a handler for this event type and version. Deliveries wait for one for the destination's "
     "`rollout_seconds`, and are then quarantined.",
-    NO_RESULTS: "The consumer started the delivery, but its result is unknown. It may have been applied.",
+    NO_RESULTS: "The worker stopped or did not answer after the attempt had started. It may have been applied.",
     "on_gone": "The endpoint answered 410, and `on_gone` failed with `{}`. The next 410 calls it again.",
     "results_lost": "The consumer shut down, or the broker lost a message.",
     "route_mismatch": "The destination's `url` or `nats_mode` does not match the kind of its route.",
@@ -233,8 +233,17 @@ def quarantine_message(outcome: Retryable | NonRetryable) -> str | None:
     return outcome.message
 
 
+def in_words(cause: str | None, error_code: str | None) -> str | None:
+    """The cause as a page shows it. `no_results` would read as if a task had returned nothing."""
+    if (cause or "").partition("-")[0] not in {NO_RESULTS, ErrorCode.WORKER_STOPPED}:
+        return cause
+    return "the worker stopped" + " or did not answer" * (error_code != ErrorCode.WORKER_STOPPED)
+
+
 def advice_for(error_code: str | None, cause: str | None) -> str:
     """What an error means and what to check, with code in backticks. Empty if neither argument is known."""
+    if (error_code, cause) == (ErrorCode.WORKER_STOPPED, NO_RESULTS):
+        return "The worker stopped during the attempt, as in a deployment. It may have been applied."
     general = _CODES.get(error_code or "", "")
     kind, _, name = (cause or "").partition("-")
     is_raised = kind == "handler" and cause != _TIMED_OUT

@@ -13,6 +13,7 @@ from starlette.responses import Response
 
 from seapost.console.glances import previews, read
 from seapost.console.visit import Visit
+from seapost.model.causes import in_words
 from seapost.model.deliveries import STATES, DeliveryFilter
 from seapost.model.errors import InvalidSetting
 from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, Selection
@@ -76,7 +77,7 @@ async def preview(visit: Visit, operator: Operator) -> Response:
         context["left_out"] = len({*ticked}) - len(found)
     waiting = [one.event_id for one in found if action == "retry" and one.state == "retrying"]
     event_ids = [one.event_id for one in found if action != "retry" or one.state != "retrying"]
-    counts = Counter((one.event_type or "(archived)", one.state, one.cause) for one in found)
+    counts = Counter((one.event_type or "(archived)", one.state, in_words(one.cause, one.error_code)) for one in found)
     if event_ids and visit.user.actions:
         [(context["requires_approval"],)] = await read(operator, REQUIRES_APPROVAL)
         context["job"] = await operator.redelivery.preview(

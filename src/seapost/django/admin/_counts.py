@@ -14,7 +14,7 @@ from seapost.store import delivery_list, health
 FILTERS: Final[Mapping[str, Sequence[str]]] = {
     "all": STATES,
     "quarantined": ("quarantined",),
-    "failing": ("retrying",),
+    "retrying": ("retrying",),
     "running": ("running",),
     "waiting": WAITING,
 }

@@ -25,7 +25,7 @@ from seapost.django import project
 from seapost.django._task_events import unpacked
 from seapost.django.admin._counts import FILTERS, count_table, query_of
 from seapost.django.admin.models import Delivery
-from seapost.model.causes import cause_of
+from seapost.model.causes import advice_for, cause_of, in_words
 from seapost.model.deliveries import DeliveryFilter
 from seapost.model.errors import SeapostError
 from seapost.model.redelivery import RedeliveryOptions, Selection
@@ -69,6 +69,8 @@ class DeliveryAdmin(admin.ModelAdmin):
         def view(request: _Request, **arguments: object) -> HttpResponse:
             if not _may(request, "view_delivery"):
                 raise PermissionDenied
+            if project.is_unused():
+                return self._render(request, "base", title="Deliveries need PostgreSQL")
             operator = runtime.Operator(settings=project.settings(), actor=str(request.user.get_username()))
             try:
                 return page(request, operator, **arguments)
@@ -87,7 +89,7 @@ class DeliveryAdmin(admin.ModelAdmin):
         return TemplateResponse(request, f"seapost_admin/{name}.html", context, status=status)
 
     def _list(self, request: _Request, operator: Operator) -> HttpResponse:
-        state = request.GET.get("state", "all")
+        state = request.GET.get("state", "all").replace("failing", "retrying")  # links of 0.7.0
         task, destination = request.GET.get("task", ""), request.GET.get("destination", "")
         states, key = FILTERS.get(state, [state]), f"{task}/" if task else None
         where = DeliveryFilter(states=states, destination=destination or None, key=key)
@@ -96,10 +98,10 @@ class DeliveryAdmin(admin.ModelAdmin):
         page = async_to_sync(operator.deliveries)(
             where, limit=100, cursor=request.GET.get("cursor"), search_seconds=_SEARCH_SECONDS, messages=True
         )
-        rows = [
-            (one, task_name(one.event_type, one.key) or one.event_type, _error(request, one.error_message, one.cause))
-            for one in page.items
-        ]
+        rows = []
+        for one in page.items:
+            error = _error(request, one.error_message, one.cause, one.error_code)
+            rows.append((one, task_name(one.event_type, one.key) or one.event_type, error))
         filters = {"states": list(FILTERS), "state": state, "task": task, "destination": destination}
         filters |= {"query": query_of(state, task, destination), "has_failed": _FAILED & {*states}}
         filters["counts"] = async_to_sync(count_table)(operator)
@@ -114,9 +116,11 @@ class DeliveryAdmin(admin.ModelAdmin):
             payload = json.dumps(fields, indent=2, ensure_ascii=False)
             get_logger("seapost.console").info(LogEvent.PAYLOAD_VIEWED, actor=operator.actor, event_id=event_id)
         for one in reversed(found.attempts):
-            error = _error(request, one.error_message, cause_of(one.normalized_error_code, one.sanitized_error_ref))
+            cause = cause_of(code := one.normalized_error_code, one.sanitized_error_ref)
+            error = _error(request, one.error_message, cause, code)
             trace, _ = split_class(one.error_traceback)
-            attempts.append(asdict(one) | {"error_message": error, "error_traceback": payload and trace})
+            advice = "" if "\n" in trace else advice_for(code, cause).replace("`", "")  # one line is only a place
+            attempts.append(asdict(one) | {"error": error, "error_traceback": payload and trace, "advice": advice})
         title = task or event.event_type
         return self._render(request, "show", title=title, delivery=found.delivery, attempts=attempts, payload=payload)
 
@@ -154,7 +158,7 @@ def _retry_all(request: _Request, operator: Operator, where: DeliveryFilter) -> 
         if (cursor := page.next) is None:
             break
     if is_empty:
-        messages.warning(request, "No failing or quarantined delivery matches.")
+        messages.warning(request, "No retrying or quarantined delivery matches.")
     return HttpResponseRedirect(request.get_full_path())
 
 
@@ -181,6 +185,6 @@ def _may(request: _Request, permission: str) -> bool:
     return request.user.has_perm(f"seapost_admin.{permission}")
 
 
-def _error(request: _Request, text: str | None, cause: str | None) -> str:
+def _error(request: _Request, text: str | None, cause: str | None, code: str | None) -> str:
     """A message can quote the payload."""
-    return (text if _may(request, "view_payload") else class_and_place(text, cause)) or cause or ""
+    return (text if _may(request, "view_payload") else class_and_place(text, cause)) or in_words(cause, code) or ""
