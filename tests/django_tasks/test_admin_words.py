@@ -5,9 +5,8 @@ import pytest
 from seapost.model.causes import advice_for, in_words
 from tests.django_tasks import test_admin_pages as admin
 
-TESTS = (
-    admin.TESTS.partition("    def test_permissions")[0]
-    + r"""
+SET_UP = admin.TESTS.partition("    def test_permissions")[0]
+TESTS = """
     def rewrite(self, columns):
         with transaction.atomic(), connection.cursor() as cursor:
             cursor.execute("set local session_replication_role = replica")
@@ -30,12 +29,11 @@ TESTS = (
             self.assertContains(shown := self.client.get(one), "the worker stopped")
             self.assertNotContains(shown, "no_results")
 """
-)
 
 
 def test_the_pages_speak_plainly(site):
     """One word for failing tasks, whose earlier link still works; a stopped worker; why a traceback is missing."""
-    site.write(admin.SETTINGS, urls=admin.URLS, inbox=admin.INBOX, tests=TESTS)
+    site.write(admin.SETTINGS, urls=admin.URLS, inbox=admin.INBOX, tests=SET_UP + TESTS)
     assert "Ran 1 test" in site.manage("test", "jobs")
 
 
