@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import Callable, Coroutine, Generator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import Any, TypeVar
 
@@ -21,7 +21,10 @@ ResultT = TypeVar("ResultT")
 
 def abort_connection(connection: BaseConnection[Any]) -> None:
     """Shut the socket down through a duplicate descriptor; psycopg still closes the connection."""
-    with suppress(OSError, psycopg.Error), socket.socket(fileno=socket.dup(connection.pgconn.socket)) as duplicate:
+    with (
+        suppress(OSError, psycopg.Error),
+        closing(socket.SocketType(fileno=socket.dup(connection.pgconn.socket))) as duplicate,
+    ):
         duplicate.shutdown(socket.SHUT_RDWR)
 
 

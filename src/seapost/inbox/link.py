@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
-from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from threading import Lock
 from typing import Any, Final, LiteralString, NoReturn, cast
@@ -125,7 +125,7 @@ async def begun(connection: Any, begin: Awaitable[object]) -> None:  # noqa: ANN
 
 async def _disconnect(connection: Connection[Any] | AsyncConnection[Any]) -> None:
     """Cancel first: a backend that is running a statement does not notice a closed socket."""
-    with socket.socket(fileno=socket.dup(connection.pgconn.socket)) as duplicate:
+    with closing(socket.SocketType(fileno=socket.dup(connection.pgconn.socket))) as duplicate:
         with suppress(psycopg.Error):
             if connection.pgconn.transaction_status == TransactionStatus.ACTIVE:
                 if isinstance(connection, Connection):

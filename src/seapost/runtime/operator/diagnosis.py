@@ -11,7 +11,7 @@ from datetime import timedelta
 from typing import Final
 from uuid import UUID
 
-from seapost.model.causes import NO_HANDLER, advice_for, cause_of
+from seapost.model.causes import NO_HANDLER, advice_for, cause_of, in_words
 from seapost.model.health import (
     HANDLERS_IDLE,
     OVERDUE_ADVICE,
@@ -236,5 +236,5 @@ def _diagnosis(code: DiagnosisCode, severity: Severity, text: str, sample: Failu
     event_id, error_code, error_ref = sample or (None, None, None)
     cause = None if code in _OWN_ADVICE else cause_of(error_code, error_ref)
     advice = _OWN_ADVICE.get(code) or advice_for(error_code, cause) or None
-    message = f"{text} (last error: {cause})." if cause else f"{text}."
+    message = f"{text} (last error: {in_words(cause, error_code)})." if cause else f"{text}."
     return Diagnosis(code, severity, message, event_id, error_code, error_ref, cause, advice)
