@@ -58,7 +58,9 @@ def lose_connection():
 TESTS = r"""
 from datetime import timedelta
 from unittest.mock import patch
-from uuid import uuid4
+from uuid import UUID, uuid4
+from django.db import transaction
+from seapost.adapters.django import cancel
 from django.tasks.exceptions import TaskResultDoesNotExist
 from django.test import TestCase, TransactionTestCase
 from jobs.tasks import *
@@ -109,6 +111,12 @@ class RolledBack(TestCase):
             self.assertEqual([one.exception_class for one in result.errors], classes)
             self.assertGreater(result.finished_at, result.last_attempted_at)
 
+    def test_cancelled(self):
+        done, waiting = after_run(echo.enqueue()), echo.enqueue()
+        with transaction.atomic():
+            self.assertEqual([bool(cancel(UUID(one.id))) for one in (done, waiting)], [False, True])
+        self.assertEqual((after_run(waiting).status, waiting.attempts), ("FAILED", 0))
+
     def test_unknown_ids(self):
         for one in ("", "x\0", 123, str(uuid4()), echo.using(backend="other").enqueue().id):
             self.assertRaises(TaskResultDoesNotExist, echo.get_result, one)
@@ -145,7 +153,7 @@ print(json.dumps([result.return_value, *((one.exception_class_path, one.tracebac
 def test_a_result_follows_its_task(site):
     """Its states, times, attempts, errors and value, in both kinds of queue."""
     site.write(SETTINGS, tasks=TASKS, tests=TESTS)
-    assert "Ran 8 tests" in site.manage("test", "jobs")
+    assert "Ran 9 tests" in site.manage("test", "jobs")
 
 
 def test_a_producer_reads_an_errors_class_but_not_its_message(site):
