@@ -59,7 +59,12 @@ def send(event):
 
 
 def _wait_for(worker, text):
-    eventually(lambda: text in "".join(worker.stderr), what=text)
+    """Django starts twice before the first job, and a reload that kills the worker leaves its lease for a minute."""
+    try:
+        eventually(lambda: text in "".join(worker.stderr), what=text, deadline_seconds=90)
+    except AssertionError as error:
+        error.add_note("".join([*worker.stdout, *worker.stderr]))
+        raise
 
 
 def test_each_record_is_printed_once_as_json(database, tmp_path):
@@ -97,6 +102,7 @@ def start(database, tmp_path):
     )
 
 
+@pytest.mark.timeout(300)
 def test_a_debug_worker_prints_tracebacks_and_reloads(start, tmp_path):
     """It outlives a syntax error, and the next version gets the event."""
     module = tmp_path / "jobs" / "inbox.py"

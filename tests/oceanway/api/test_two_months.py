@@ -14,6 +14,7 @@ from oceanway.api.store import call
 from oceanway.cli.main import run
 from oceanway.client import Conflict, InsufficientFunds, UsageRecord
 from oceanway.installation.layout import Database
+from tests.kit.seeds import varied
 from tests.oceanway.kit.books import CHANGE, NEW, OLD, Books, price
 from tests.oceanway.kit.retention import simulated
 
@@ -322,6 +323,8 @@ def site(api, tmp_path_factory):
         yield site
 
 
+# A timeout would also fail the next case: the deliveries that it leaves leased block the purge in the shared databases.
+@pytest.mark.timeout(600)
 @pytest.mark.parametrize("collect_debt", [False, True])
 @pytest.mark.parametrize("seed", range(int(os.environ.get("OCEANWAY_MODEL_SEEDS", "1"))))
 def test_random_operations(api, client, books, site, seed, collect_debt, request):
@@ -329,7 +332,7 @@ def test_random_operations(api, client, books, site, seed, collect_debt, request
     request.addfinalizer(api.pipeline.start_works)
     api.pipeline.start_works(collect_debt=collect_debt)
     books.collect_debt = collect_debt
-    rng = random.Random(seed)
+    rng = random.Random(seed := varied(seed))
     machine = Machine(api, client, books, site, rng)
     steps = rng.choices(list(WEIGHTS), list(WEIGHTS.values()), k=80)
     for step in ["top_up", "grant", "limit", *steps[:50], "purge", "purge_runs", *steps[50:], "settle"]:

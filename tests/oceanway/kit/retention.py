@@ -56,7 +56,7 @@ class Site:
         """Run Seapost's maintenance once in each database."""
         for database in Database:
             [report] = maintain(settings=maintenance_settings(self.settings, database)).values()
-            assert (report.problems, report.skipped) == ([], False)
+            assert (report.problems, report.skipped) == ([], False), f"{database}: {report}"
 
     def purge(self, batch=2):
         """Run one pass over the old runs."""
