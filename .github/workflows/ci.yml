@@ -11,12 +11,17 @@ on:
         description: Run with FULL=1, as a release requires
         type: boolean
         default: false
+      fresh:
+        description: Draw new random examples
+        type: boolean
+        default: false
 
 permissions:
   contents: read
 
 env:
   FULL: ${{ inputs.full && '1' || '' }}
+  FRESH: ${{ inputs.fresh && '1' || '' }}
   PYTHON: python # the job's own; .ci/run would otherwise prefer /usr/bin/python3
 
 defaults:

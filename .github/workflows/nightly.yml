@@ -1,4 +1,5 @@
 # Runs all of .ci/run with FULL=1: every scenario, every release's stored data and every environment.
+# The random tests draw new examples each night.
 name: Nightly
 
 on:
@@ -14,3 +15,4 @@ jobs:
     uses: ./.github/workflows/ci.yml
     with:
       full: true
+      fresh: true

@@ -1,4 +1,7 @@
-"""Hypothesis settings: a slow machine fails no test, and a failure in CI can be repeated with `CI=1`."""
+"""Hypothesis settings: a slow machine fails no test, and a failure in CI can be repeated with `CI=1`.
+
+`FRESH=1` draws new examples even in CI. A failure then prints the decorator that repeats it.
+"""
 
 import math
 import os
@@ -17,6 +20,6 @@ settings.register_profile(
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow],
     print_blob=True,
-    derandomize="CI" in os.environ,
+    derandomize="CI" in os.environ and not os.environ.get("FRESH"),
 )
 settings.load_profile("seapost")

@@ -6,6 +6,7 @@ from uuid import uuid4
 
 import pytest
 
+from tests.kit.seeds import varied
 from tests.operations.machine import Operations, play
 from tests.operations.model import Sale
 from tests.operations.oracle import Event, Oracle, Row
@@ -167,7 +168,7 @@ HISTORIES = {
 @pytest.mark.parametrize("seed", range(1, 5))
 def test_random_operator_actions_lose_nothing(database_server, seed):
     """Every committed event is applied once and in order, or reported. Odd seeds use HTTP."""
-    history = play(database_server, seed)
+    history = play(database_server, varied(seed))
     assert "model.teardown()" in history
 
 

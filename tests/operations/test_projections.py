@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.kit.seeds import varied
 from tests.operations import fold
 from tests.operations.fold import Fact
 from tests.operations.machine import ReadModels, play
@@ -84,7 +85,7 @@ HISTORIES = {
 @pytest.mark.parametrize("seed", range(1, len(PLACES) + 1))
 def test_a_proved_projection_equals_the_committed_events(database_server, seed):
     """After any operator actions, and a last version can always be proved."""
-    assert "model.teardown()" in play(database_server, seed, steps=8, projection=True)
+    assert "model.teardown()" in play(database_server, varied(seed), steps=8, projection=True)
 
 
 @pytest.mark.parametrize("name", HISTORIES)

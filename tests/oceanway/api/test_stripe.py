@@ -22,6 +22,7 @@ from oceanway.installation.settings import load_settings
 from seapost.console import Access
 from seapost.errors import InvalidSetting
 from tests.kit.html_pages import all_rows, mounted
+from tests.kit.seeds import varied
 from tests.oceanway.api.test_console_books import console  # noqa: F401 - a fixture
 from tests.oceanway.api.test_corrections import rows
 from tests.oceanway.api.test_funds import _proved, use  # noqa: F401 - an autouse fixture
@@ -167,7 +168,7 @@ def history(rng, pi, account, tenant):
 @pytest.mark.parametrize("seed", range(int(os.environ.get("OCEANWAY_MODEL_SEEDS", "3"))))
 def test_random_histories_in_random_order(client, tenant, take, seed):
     """Events are shuffled, repeated and concurrent. One account is created only after half of them."""
-    print(f"seed {seed}")  # noqa: T201
+    print(f"seed {(seed := varied(seed))}")  # noqa: T201
     rng, events, expected = random.Random(seed), [], {"acme": 1, "late": 0}
     for account in rng.choices(list(expected), k=20):
         own, left = history(rng, new_id(), account, tenant)

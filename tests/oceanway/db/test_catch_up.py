@@ -176,7 +176,6 @@ def test_any_order_of_everything_ends_with_the_newest_input_and_balanced_books(b
             max_examples=15,
             stateful_step_count=25,
             deadline=None,
-            derandomize=True,
             database=None,
             phases=[Phase.generate],
             suppress_health_check=[HealthCheck.too_slow, HealthCheck.filter_too_much],
