@@ -43,6 +43,7 @@ class Endpoints(Routes):
             accepted[key].append(json.loads(request.body)["data"]["step"])
             return status(204)
 
+        self.trade([Sale("a", "rollback")])  # with a projection, a sale may deploy, which would remove the new route
         self._build()
         lookup = seapost.EndpointLookup(find, on_gone=lambda _, one: gone.append(one.id))
         shop.deployed.route(self.event_class, seapost.Destination("hooks", webhook=lookup, ordered=True))

@@ -165,6 +165,7 @@ HISTORIES = {
 }
 
 
+@pytest.mark.timeout(300)
 @pytest.mark.parametrize("seed", range(1, 5))
 def test_random_operator_actions_lose_nothing(database_server, seed):
     """Every committed event is applied once and in order, or reported. Odd seeds use HTTP."""

@@ -82,6 +82,7 @@ HISTORIES = {
 }
 
 
+@pytest.mark.timeout(300)
 @pytest.mark.parametrize("seed", range(1, len(PLACES) + 1))
 def test_a_proved_projection_equals_the_committed_events(database_server, seed):
     """After any operator actions, and a last version can always be proved."""
