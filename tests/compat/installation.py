@@ -124,6 +124,8 @@ def restored(name, release="0.1.0"):
 def _examine(site):
     files = {path.name for path in site.folder.glob("*.toml")}
     lines = ["seapost doctor", "seapost doctor --consumer"] if "seapost.toml" in files else ["orbit doctor"]
+    if not files and "DJANGO_SETTINGS_MODULE" in site.env:
+        lines = ["python -m django seapost doctor"]
     for line in ["oceanway doctor"] if "oceanway.toml" in files else lines:
         assert "is obsolete" not in site.run(line).stdout
 

@@ -52,7 +52,7 @@ def test_stored_results_read_as_they_did_and_unfinished_tasks_get_theirs(release
         site.env["DJANGO_SETTINGS_MODULE"] = "settings"
         with unchanged(site, ["postgres"], ("seapost.outbox_deliveries", "seapost.task_result")):
             site.run("python -m django migrate")
-            site.run("seapost migrate --post")
+            site.run("python -m django seapost migrate --post")
         released = site.client["results"]
         assert {one["status"] for one in released.values()} == {"READY", "RUNNING", "SUCCESSFUL", "FAILED"}
         assert _results(site) == released

@@ -49,6 +49,12 @@ for number in range(40):
 """
 AFTER_THE_LEASES = """create or replace function seapost.clock_now() returns timestamptz language sql
 return clock_timestamp() + interval '61 seconds'"""
+STATUS = """
+import sys
+from django.core.management import call_command
+sys.argv[0] = "manage.py"
+call_command("seapost", "status")
+"""
 ACKNOWLEDGED = "select 1 from seapost.outbox_deliveries where status = 'acknowledged' having count(*) = %s"
 
 
@@ -91,6 +97,7 @@ def test_a_new_task_needs_no_route_and_waits_for_a_worker_that_has_it(site):
         old.finish()
     listed = json.loads(site.manage("seapost", "status", "--json"))["tasks"]
     assert {one["task"]: one["count"] for one in listed} == {"jobs.tasks.count": 1, "jobs.tasks.mail": 1}
+    assert "see: manage.py seapost delivery show " in site.manage("shell", "-c", STATUS)
     assert "jobs.tasks.mail" in site.manage("seapost", "delivery", "list")
     with site.worker():
         eventually_row(connection, ACKNOWLEDGED, [2], deadline_seconds=60)

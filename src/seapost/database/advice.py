@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 
 
@@ -13,6 +14,11 @@ def migrate_command(*, with_routes: bool = False) -> str:
     if "seapost.adapters.sqlalchemy" in sys.modules:
         return f"{command}, or `alembic upgrade head` with seapost.alembic.run_migrations(application) in env.py"
     return command
+
+
+def as_typed(text: str) -> str:
+    """The text with its commands as they are typed where this command was."""
+    return re.sub(r"(`|see: )(?=seapost )", r"\1manage.py ", text) if sys.argv[0].endswith("manage.py") else text
 
 
 def schema_missing() -> str:

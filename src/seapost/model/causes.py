@@ -102,8 +102,8 @@ _LABELS: Final = {
     "disconnected": "The connection to the consumer broke during the call; check whether it crashed.",
     "earlier_event": "The event was leased in a run of its key, and released because an earlier event did not finish.",
     "endpoint_waiting": "The event was not sent, because its endpoint is busy, failing or has asked for a pause.",
-    "handler": "The handler raised `{}`. Its message and traceback are stored only if the process that runs the "
-    "handler has `SEAPOST_LOG_ERROR_DETAILS=true`, or is a development worker.",
+    "handler": "The handler raised `{}`. If its message and traceback are missing, set `log.error_details`, or "
+    "`SEAPOST_LOG_ERROR_DETAILS=true`, in the process that runs the handler.",
     _TIMED_OUT: "The function did not finish in time; find what it waits for, or raise its own timeout or the inbox's "
     "`handler_timeout_seconds`.",
     "handler-Retry": "The handler asked for a retry. `seapost delivery list` has its reason.",

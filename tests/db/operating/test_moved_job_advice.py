@@ -45,11 +45,12 @@ async def test_only_a_route_in_the_code_needs_a_handler_or_a_worker(
     assert advice in (await diagnosis(database)).advice
 
 
-async def test_the_advised_retry_runs_as_printed(database, lean_kernel, tmp_path):
-    """It ends the wait of a delivery that found no handler."""
+@pytest.mark.parametrize("failure", [NO_HANDLER, {}], ids=["no-handler", "outage"])
+async def test_the_advised_retry_runs_as_printed(database, lean_kernel, tmp_path, failure):
+    """It ends the wait of a delivery that has failed."""
     apply(database, shop("stock"))
     append(database, 1)
-    lean_kernel.retry(lean_kernel.claim_one("stock"), delay=HOUR, **NO_HANDLER)
+    lean_kernel.retry(lean_kernel.claim_one("stock"), delay=HOUR, **failure)
     lean_kernel.run(HEARTBEAT)
     [command] = re.findall("`(seapost .+?)`", (await diagnosis(database)).advice)
     assert (await run(database, tmp_path, command)).code == 0

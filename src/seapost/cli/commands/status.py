@@ -13,6 +13,7 @@ from pydantic.alias_generators import to_camel
 from seapost.cli._task_counts import task_counts
 from seapost.cli.blocked_keys import blocked_document, blocked_table
 from seapost.cli.tenant_limits import limit_notes
+from seapost.database.advice import as_typed
 from seapost.model.causes import cause_of
 from seapost.model.health import Diagnosis, WorkerRecord
 from seapost.runtime.cli.exit_codes import ExitCode
@@ -169,9 +170,9 @@ def _diagnoses(report: Status) -> list[Block]:
     for name, found in sorted(report.diagnoses.items(), key=lambda item: item[1].severity == "ok"):
         blocks.append(f"{name}: {found.message}")
         if found.advice is not None:
-            blocks.append(f"  {found.advice}")
+            blocks.append(as_typed(f"  {found.advice}"))
         if found.event_id is not None:
-            blocks.append(f"  see: seapost delivery show {found.event_id} {name}")
+            blocks.append(as_typed(f"  see: seapost delivery show {found.event_id} {name}"))
     return blocks
 
 
@@ -207,7 +208,7 @@ def _blocks(report: Status, tasks: Sequence[Mapping[str, object]]) -> list[Block
     if report.cancelled:
         blocks += ["", f"events cancelled or replaced in the last 24 hours: {_count(report.cancelled)}"]
     for difference in (*report.route_notes, *report.route_differences):
-        blocks += ["", f"routes: {difference.message}", f"  {difference.advice}"]
+        blocks += ["", f"routes: {difference.message}", as_typed(f"  {difference.advice}")]
     for notice in report.projection_notices:
         blocks += ["", f"projections: {notice}"]
     for notice in report.overdue:
@@ -285,7 +286,7 @@ def _schedules(report: Status) -> list[Block]:
         }
         for name, one in named.items()
     ]
-    return [*_table(rows), *(f"{name}: {one.advice}" for name, one in named.items() if one.advice)]
+    return [*_table(rows), *(as_typed(f"{name}: {one.advice}") for name, one in named.items() if one.advice)]
 
 
 def _count(number: int) -> int | str:

@@ -38,6 +38,7 @@ _BROKER_CAUSES: Final = {
     "stream_full": "The broker's stream is full",
     "no_consumer": "No consumer is taking requests from the broker",
 }
+_FOLLOW: Final = "Follow the note on that backlog."
 _OWN_ADVICE: Final[dict[DiagnosisCode, str]] = {  # for these, an earlier failure is not the cause
     "no_dispatcher": "Start `seapost dispatch`, a `Worker` in the application, or in Django `manage.py "
     "seapost_worker`. If one runs, check that it serves this destination and reaches the database.",
@@ -113,7 +114,8 @@ def with_stranded(found: Diagnosis, seen: Evidence, stranded: Sequence[Stranded]
     """Do not advise deploying a handler or starting a worker for a route that has left the code."""
     types = ", ".join(one.event_type for one in stranded if one.destination == seen.queue.destination)
     if types and (found.cause == NO_HANDLER or (found.code == "no_dispatcher" and not seen.routed_types)):
-        return replace(found, advice=f"The code no longer routes {types} here. Follow the note on that backlog.")
+        message = found.message if found.cause == NO_HANDLER else "No worker serves this destination."
+        return replace(found, message=message, advice=f"The code no longer routes {types} here. {_FOLLOW}")
     return found
 
 
@@ -172,18 +174,20 @@ def _failures(seen: Evidence) -> Diagnosis | None:
     if seen.failure is None:
         return None
     text = "Individual deliveries failed and are backing off before their next attempt"
+    skipping = f"`seapost destination retry-now {seen.queue.destination}` skips the wait."
     if seen.failure.error_code == ErrorCode.REVISION_GAP:
         text = "Deliveries are backing off until the consumer has an earlier revision of their key"
     elif seen.failure.error_ref == NO_HANDLER:
-        text = "A process of the consumer has no handler for an event, so its deliveries wait for one that has"
+        text = "A process of the consumer has no handler for an event or task, so its deliveries wait for one that has"
         advice = (
-            "Deploy a handler within the destination's `rollout_seconds`, or they are quarantined. Once it runs, "
-            f"`seapost destination retry-now {seen.queue.destination}` skips the wait."
+            "Deploy a handler within the destination's `rollout_seconds`, an hour by default, or they are quarantined. "
+            f"Once it runs, {skipping}"
         )
         return replace(_diagnosis("backing_off", "warning", text, seen.failure), advice=advice)
     elif seen.failure.error_ref == "delivery_set_unregistered":
         text = "The consumer does not know these routes; register them with `seapost routes apply --consumer`"
-    return _diagnosis("backing_off", "warning", text, seen.failure)
+    found = _diagnosis("backing_off", "warning", text, seen.failure)
+    return replace(found, advice=f"{found.advice or ''} Once the cause has gone, {skipping}".strip())
 
 
 def _delays(seen: Evidence) -> Diagnosis | None:
