@@ -91,7 +91,7 @@ generate: manifest orbit-docs docs ## Regenerate the schema manifests and refere
 UV := build/uv/bin/uv
 UV_COMPILE = $(UV) pip compile --quiet --universal --python-version 3.11 \
 	--no-emit-index-url --generate-hashes --no-header
-USER_EXTRAS := alembic all asyncpg django kafka rabbitmq sqlalchemy testing
+USER_EXTRAS := alembic all asyncpg celery django kafka rabbitmq sqlalchemy testing
 NEWEST_COMPILE = $(subst 3.11,3.14,$(UV_COMPILE)) $(addprefix --extra ,$(USER_EXTRAS)) --group build --group newest \
 	pyproject.toml requirements/platforms.in
 PLATFORMS := {x86_64,aarch64}-{manylinux_2_28,apple-darwin}
@@ -102,6 +102,7 @@ lock: $(UV) ## Regenerate the pinned, hashed requirement files (UPGRADE=--upgrad
 		--constraint requirements/dev.txt pyproject.toml requirements/platforms.in -o requirements/runtime.txt
 	@$(UV_COMPILE) $(UPGRADE) --no-deps requirements/demo.in -o requirements/demo.txt
 	@$(UV_COMPILE) $(UPGRADE) requirements/bench.in -o requirements/bench.txt
+	@$(UV_COMPILE) $(UPGRADE) --no-deps requirements/celery.in -o requirements/celery.txt
 	@$(UV_COMPILE) $(UPGRADE) requirements/twine.in -o requirements/twine.txt
 	@$(UV_COMPILE) $(UPGRADE) --group build pyproject.toml requirements/providers.in -o requirements/providers.txt
 	@$(UV_COMPILE) $(UPGRADE) $(addprefix --extra ,console embedded litellm stripe) --group build \
