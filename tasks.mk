@@ -16,7 +16,7 @@ TESTED := $(shell find src tests examples benchmarks docs/spec -name '*.py' -o -
 ABOUT_NO_SERVER := archive/test_places.py archive/test_verify.py examples test_embedded.py test_system_user.py testing
 
 LOWEST := build/lowest
-# At least one real use of every library that users install.
+# At least one real use of every library that users install; Celery has `test-oldest-celery`.
 LOWEST_TESTS := tests/durability tests/compat/test_dependencies.py tests/conformance/test_append.py \
 	tests/compat/test_stored_data.py::test_seapost_verifies_and_restores_the_archive \
 	tests/conformance/test_django.py tests/conformance/test_sqlalchemy.py tests/db/archive/test_places.py \
@@ -58,6 +58,23 @@ $(NEWEST)/.$(notdir $(NEWEST_LOCK)): $(NEWEST_LOCK) pyproject.toml
 	@$(NEWEST)/bin/pip -qq install --no-compile --require-hashes --no-deps --only-binary :all: -r $<
 	@$(NEWEST)/bin/pip -qq install --no-deps --no-build-isolation --editable .
 	@touch $@
+
+OLDEST_CELERY := build/oldest-celery
+
+# These wheels are pure Python, so one folder serves every interpreter.
+$(OLDEST_CELERY)/.installed: requirements/celery.txt | $(BIN)/python
+	@echo "setting up $(OLDEST_CELERY)"
+	@rm -rf $(OLDEST_CELERY)
+	@$(PIP) install --no-compile --require-hashes --no-deps --only-binary :all: --target $(OLDEST_CELERY) -r $<
+	@touch $@
+
+# $(call with_oldest_celery,PYTHON): fail unless the pinned versions are imported, then run the tests.
+# Without django_celery_results, pytest would skip them.
+with_oldest_celery = export PYTHONPATH="$(CURDIR)/$(OLDEST_CELERY)" PYTEST_ADDOPTS=-pno:ddtrace $(TEST_ENV); \
+	diff <(grep == requirements/celery.in) <($(1) -c 'import billiard, celery, django_celery_results, kombu; \
+		[print(f"{one.__name__}=={one.__version__}") for one in (billiard, celery, kombu)]') || \
+		{ echo "$(1) does not import the versions in requirements/celery.in" >&2; exit 1; }; \
+	$(1) -m pytest -n 0 $(PYTEST_ARGS) tests/django_tasks/test_celery_tasks.py
 
 PROVIDERS := build/providers
 
@@ -129,6 +146,12 @@ test-lowest: $(LOWEST)/.installed ##verify Run a selection of the tests with the
 test-newest: $(NEWEST)/.$(notdir $(NEWEST_LOCK)) ##verify Run a selection on Python 3.14 with the newest libraries and two tracers (NEWEST_PYTHON=..., UNLOCKED=1)
 	@PYTEST_ADDOPTS=-pno:ddtrace $(TEST_ENV) $(NEWEST)/bin/python -m pytest -n $(WORKERS) -m 'not alone' --sample=behaviours \
 		$(PYTEST_ARGS) $(NEWEST_TESTS)
+
+test-oldest-celery: venv $(OLDEST_CELERY)/.installed ##verify Run Celery's tasks on the oldest Celery, with Django 5.2 if .venv has Python 3.11
+	@$(call with_oldest_celery,$(BIN)/python)
+
+test-oldest-celery-on-newest: $(NEWEST)/.$(notdir $(NEWEST_LOCK)) $(OLDEST_CELERY)/.installed ##verify The same on Python 3.14 with the newest Django (NEWEST_PYTHON=...)
+	@$(call with_oldest_celery,$(NEWEST)/bin/python)
 
 test-install: venv $(TWINE)/.installed ##verify Build and check dist/, install the wheel, the sdist and with FULL=1 a git URL, and run the first tutorial or `seapost demo` on each
 	@.ci/install

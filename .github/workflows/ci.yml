@@ -59,6 +59,7 @@ jobs:
         part: ${{ fromJSON(needs.plan.outputs.parts) }}
         include:
           - { python: "3.14", part: newest }
+          - { python: "3.11", part: newest } # only the oldest Celery on Django 5.2; the rest needs 3.14
     runs-on: ubuntu-latest
     timeout-minutes: 120
     # Debian 12 packages PostgreSQL 15 and every program that .ci/run installs, which it does only as root.

@@ -83,13 +83,15 @@ def test_an_unknown_part_is_refused_before_anything_runs(run, part):
 
 def test_a_missing_python_3_14_is_a_named_skip(run, tmp_path):
     """A version manager's shim may exist without that version."""
-    assert run("newest")[1] == ["venv", "test-newest NEWEST_PYTHON=python3.14"]
+    always = ["venv", "test-oldest-celery"]
+    on_newest = [f"{name} NEWEST_PYTHON=python3.14" for name in ("test-newest", "test-oldest-celery-on-newest")]
+    assert run("newest")[1] == always + on_newest
     (tmp_path / "bin/python3.14").write_text("#!/bin/sh\nexit 127\n")
     (tmp_path / "bin/micromamba").unlink()
     for name in ("bash", "cat", "dirname", "grep", "mktemp", "rm", "sed", "tee", "touch"):
         (tmp_path / "bin" / name).symlink_to(shutil.which(name))
     done, calls = run("newest", PATH=f"{tmp_path}/bin")
-    assert (done.returncode, calls, "skipped: test-newest (Python 3.14 is not" in done.stdout) == (0, ["venv"], True)
+    assert (done.returncode, calls, "skipped: test-newest (Python 3.14 is not" in done.stdout) == (0, always, True)
 
 
 def test_a_python_3_14_that_micromamba_cannot_install_fails_the_run(run, tmp_path):
