@@ -148,6 +148,8 @@ PROCRASTINATE: Final = Entrant(
 )
 TASKS_DB: Final = Entrant(name="django-tasks-db", kind=Kind.PYTHON, target="", package="django_tasks_db", workloads=())
 """Runs only a handler workload."""
+CELERY_ON_REDIS: Final = Entrant(name="Celery on Redis", kind=Kind.PYTHON, target="", package="redis", workloads=())
+"""Runs only Celery's task. Its environment has `celery[redis]`."""
 RIVALS: Final = (
     PGQUEUER,
     FASTSTREAM,

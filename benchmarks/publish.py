@@ -10,6 +10,7 @@ from typing import Final
 from benchmarks import capacity, headline, report
 from benchmarks.chart import chart
 from benchmarks.entrants import ROOT
+from benchmarks.formatting import UNCONVERGED, table
 from benchmarks.goals import goals_table
 from benchmarks.report import CHART
 from benchmarks.results import Results
@@ -56,6 +57,39 @@ def publish(built: Path, root: Path, *, force: bool = False) -> list[Path]:
     return list(files)
 
 
+def publish_celery(built: Path, root: Path) -> list[Path]:
+    """Replace only Celery's figures, and mark them as those of a separate run; returns the files written.
+
+    Raises:
+        NothingToPublish: nothing was written.
+    """
+    results = Results.load(built)
+    if results is None or results.celery is None or results.settings.name != "full":
+        raise NothingToPublish("there are no figures of Celery at full size; run `make bench SECTIONS=celery` first")
+    if any(one.failures for one in results.celery.workloads.values()):
+        raise NothingToPublish("a workload of Celery failed; repeat `make bench SECTIONS=celery`")
+    page, readme = root / "docs" / "benchmarks" / "results.md", root / "README.md"
+    before, heading, after = _figures(page).partition(report.AFTER_CELERY)
+    if not heading:
+        raise NothingToPublish(f"{page.name} has no figures of a full run; run `make bench` first")
+    section = report.celery_section(results, is_separate=True)
+    kept = [one for one in _figures(readme).splitlines() if not any(map(one.count, headline.CELERY_ROWS.values()))]
+    note = " ([separate run](docs/benchmarks/results.md#celerys-tasks))"
+    rows = table((), headline.celery_rows(results, note)).splitlines()[2:]
+    rows = [row.replace(UNCONVERGED, "did not converge") for row in rows]  # the table's opening may not explain it
+    files = {
+        page: _filled(page, f"{before.partition(report.CELERY_HEADING)[0]}{section}\n\n{heading}{after}"),
+        readme: _filled(readme, "\n".join(kept + rows)),
+    }
+    for path, text in files.items():
+        _ = path.write_text(text, encoding="utf-8")
+    return list(files)
+
+
+def _figures(page: Path) -> str:
+    return page.read_text(encoding="utf-8").partition(BEGIN)[2].partition(END)[0].strip()
+
+
 def _pages(results: Results) -> dict[str, str]:
     scaling = f"No figures ({results.failures.get('scaling', 'not run')})."
     if results.components:
@@ -81,9 +115,13 @@ def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.publish")
     _ = parser.add_argument("folder", nargs="?", type=Path, default=BUILT, help="of the run (default build/bench)")
     _ = parser.add_argument("--force", action="store_true", help="accept a short or incomplete run; the pages say so")
+    _ = parser.add_argument("--celery", action="store_true", help="publish only that section, as a separate run")
     options = parser.parse_args(arguments)
     try:
-        written = publish(options.folder, ROOT, force=options.force)
+        if options.celery:
+            written = publish_celery(options.folder, ROOT)
+        else:
+            written = publish(options.folder, ROOT, force=options.force)
     except (NothingToPublish, ValueError) as error:
         print(error, file=sys.stderr)
         return 1

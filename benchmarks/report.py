@@ -45,6 +45,12 @@ HANDLERS: Final = (
     "compared with django-tasks-db. Both sides have persistent connections and one worker at its defaults: Seapost "
     "runs four tasks at a time, and django-tasks-db runs one."
 )
+CELERY_HEADING: Final = "## Celery's tasks"
+CELERY: Final = (
+    "The same Celery task, which calls `update_or_create`, runs under `seapost_worker` and under Celery's prefork "
+    "worker on Redis. Each side runs four tasks at a time and keeps its database connections open. On Seapost, `delay` "
+    "waits for a durable commit; Redis, at its defaults, answers from memory."
+)
 BURST: Final = (
     "One transaction appends a burst of jobs that each take a second. Every worker runs four jobs at a time. Each time "
     "is from one run, from the commit until the queue is empty."
@@ -58,6 +64,7 @@ ORBIT: Final = (
     "PostgreSQL directly. The rate of deliveries on one subscription is under "
     "[old snapshots](#large-tables-and-old-snapshots)."
 )
+AFTER_CELERY: Final = "## More workers"
 RIVAL_NAMES: Final = {PGQUEUER.name: "PgQueuer", PROCRASTINATE.name: "Procrastinate", TASKS_DB.name: TASKS_DB.name}
 HEADS: Final = ("ratio", "halves", "rounds", "server CPU", "client CPU")
 
@@ -74,7 +81,8 @@ def page(results: Results) -> str:
         "## Handlers",
         HANDLERS,
         handlers_table(results.handlers),
-        "## More workers",
+        celery_section(results),
+        AFTER_CELERY,
         BURST,
         burst.figures(results.bursts),
         "## Storage and memory",
@@ -95,6 +103,16 @@ def page(results: Results) -> str:
     if results.problems():
         parts += ["## Not measured", table(("what", "reason"), results.problems())]
     return "\n\n".join(part for part in parts if part)
+
+
+def celery_section(results: Results, *, is_separate: bool = False) -> str:
+    """Celery's figures, under their own conditions. `is_separate` if the rest of the page is from another run."""
+    if (found := results.celery) is None:
+        return f"{CELERY_HEADING}\n\nNo figures ({results.failures.get('celery', 'not run')})."
+    source = f"Measured by `{results.command()}`"
+    if is_separate:
+        source = f"These figures are from a separate run, of `{results.command('celery')}`,"
+    return "\n\n".join((CELERY_HEADING, f"{source} {found.conditions}", CELERY, tables(found.workloads)))
 
 
 def tables(workloads: Mapping[str, Rounds]) -> str:

@@ -11,6 +11,7 @@ from pydantic import TypeAdapter, ValidationError
 from benchmarks.burst import Burst
 from benchmarks.components import Costs
 from benchmarks.contest import Contest
+from benchmarks.handlers.against_celery import Comparison
 from benchmarks.rounds import Rounds
 from benchmarks.settings import Settings
 from orbit.bench.deliveries import LatencyFigures
@@ -41,6 +42,7 @@ class Results:
     pending: list[str] = field(default_factory=list[str])
     systems: Contest = field(default_factory=Contest)
     handlers: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
+    celery: Comparison | None = None
     bursts: dict[str, Burst] = field(default_factory=dict[str, Burst])
     decay: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
     orbit: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
@@ -50,19 +52,25 @@ class Results:
     counters: dict[str, float] = field(default_factory=dict[str, float])
     failures: dict[str, str] = field(default_factory=dict[str, str])
 
+    def command(self, section: str = "") -> str:
+        """What repeats the run, or one section of it."""
+        if self.settings.name == "full":
+            return f"make bench SECTIONS={section}" if section else "make bench"
+        return f"python -m benchmarks --{self.settings.name} {section}".strip()
+
     @property
     def provenance(self) -> str:
         """One sentence on the command, the hardware and the versions."""
-        command = "make bench" if self.settings.name == "full" else f"python -m benchmarks --{self.settings.name}"
         return (
-            f"Measured by `{command}` on {self.machine['cores']} cores shared by all processes, with Python "
+            f"Measured by `{self.command()}` on {self.machine['cores']} cores shared by all processes, with Python "
             f"{self.machine['python']} and PostgreSQL {self.server.get('postgresql', '(embedded)')}."
         )
 
     @property
     def compared(self) -> dict[str, Rounds]:
         """Every workload that was measured in rounds."""
-        return self.systems.workloads | self.handlers | self.decay | self.orbit
+        celery = self.celery.workloads if self.celery else {}
+        return self.systems.workloads | self.handlers | celery | self.decay | self.orbit
 
     def rounds(self, workload: str) -> Rounds:
         """Empty if the workload was not measured."""

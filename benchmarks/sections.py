@@ -9,7 +9,7 @@ from typing import Final
 
 from benchmarks import burst, components, contest, counters, decay, machine
 from benchmarks.entrants import ENTRANTS
-from benchmarks.handlers import measure
+from benchmarks.handlers import against_celery, measure
 from benchmarks.handlers.workloads import COMPARED, MEMORY, STORAGE
 from benchmarks.orbit import compared, plan
 from benchmarks.results import LARGE_TABLES, ORBIT_SNAPSHOT, SEAPOST_SNAPSHOT, Results
@@ -38,6 +38,15 @@ def _handlers(settings: Settings, results: Results, say: Say) -> None:
     results.handlers = {}
     with _server(settings, results) as dsn:
         results.handlers = measure.compare(settings, dsn, COMPARED, say)
+
+
+def _celery(settings: Settings, results: Results, say: Say) -> None:
+    results.celery = None
+    if reason := against_celery.missing():
+        results.failures["celery"] = f"not run: {reason}"
+        return
+    with _server(settings, results) as dsn:
+        results.celery = against_celery.compare(settings, dsn, say)
 
 
 def _burst(settings: Settings, results: Results, _: Say) -> None:
@@ -90,6 +99,7 @@ SECTIONS: Final[dict[str, Section]] = {
     "systems": _systems,
     "orbit": _orbit,
     "handlers": _handlers,
+    "celery": _celery,
     "burst": _burst,
     "snapshot": _decay(SEAPOST_SNAPSHOT, decay.old_snapshot),
     "orbit-snapshot": _decay(ORBIT_SNAPSHOT, compared.old_snapshot),

@@ -19,7 +19,14 @@ from benchmarks import meters
 from benchmarks.drain import DESTINATION
 from benchmarks.entrants import RIVAL_PYTHON, ROOT, SEAPOST
 from benchmarks.events import Measured, install
-from benchmarks.handlers.workloads import ENTRYPOINT, INSTALLED, PROCRASTINATE_CONCURRENCY, Progress, Workload
+from benchmarks.handlers.workloads import (
+    CELERY_CONCURRENCY,
+    ENTRYPOINT,
+    INSTALLED,
+    PROCRASTINATE_CONCURRENCY,
+    Progress,
+    Workload,
+)
 from benchmarks.hosting import LOG_BYTES_MAX, SystemFailed
 from seapost.django._task_events import call_of
 from seapost.harness.nats_cluster import NatsCluster, find_nats_server
@@ -42,6 +49,9 @@ DEFER: Final = """
     select 'default', %s, jsonb_build_object('number', n, 'filler', %s::text)
     from generate_series(%s::int, %s::int - 1) as n"""
 TASK: Final = "benchmarks.handlers.django_app.queued:write"
+TASKS_BACKEND: Final = "seapost.django.tasks.SeapostBackend"
+CELERY_APP: Final = "benchmarks.handlers.django_app.celery_app"
+PRODUCE: Final = "import django; django.setup(); import benchmarks.handlers.django_app.celery_tasks as t; t.produce()"
 ENQUEUE_TASKS: Final = """
     insert into django_tasks_database_dbtaskresult (id, status, enqueued_at, task_path, args_kwargs, priority,
         worker_ids, queue_name, backend_name, run_after, exception_class_path, traceback)
@@ -56,6 +66,12 @@ def missing_broker() -> str | None:
     if find_nats_server() is None:
         return "nats-server is not installed"
     return None if find_spec("nats") else "the nats extra is not installed"
+
+
+def _stop(process: subprocess.Popen[bytes]) -> None:
+    """Let it end its own children, which could outlive a kill."""
+    process.terminate()
+    _ = process.wait(START_SECONDS_MAX)
 
 
 class Workers:
@@ -86,7 +102,7 @@ class Workers:
     def start_seapost(self, *, broker_nodes: int = 1) -> int:
         """Migrate and start the dispatcher; returns its process id."""
         if self._workload.is_task:
-            self._environment["BENCH_TASKS_BACKEND"] = "seapost.django.tasks.SeapostBackend"
+            self._environment["BENCH_TASKS_BACKEND"] = TASKS_BACKEND
             return self._migrate_and_start(sys.executable, "seapost.django", "seapost_worker")
         install(self._dsn)
         if self._workload.is_django:
@@ -116,13 +132,45 @@ class Workers:
         self._environment["BENCH_TASKS_BACKEND"] = "django_tasks_db.DatabaseBackend"
         return self._migrate_and_start(RIVAL_PYTHON, "django_tasks_db", "db_worker", "--verbosity=0")
 
+    def _start_redis(self) -> str:
+        port = free_port()
+        _ = self.start("redis-server", "--bind", "127.0.0.1", "--port", str(port))
+        self.wait_for_start(lambda: b"Ready to accept connections" in (self._folder / "log").read_bytes())
+        return f"redis://127.0.0.1:{port}"
+
+    def start_celery(self, *, is_on_redis: bool, has_worker: bool) -> Callable[[str], str]:
+        """Start Celery's project on a Redis of its own, or on Seapost; returns how to ask its producer."""
+        self._environment = {name: one for name, one in self._environment.items() if not name.startswith("CELERY_")}
+        self._environment["BENCH_BROKER_URL"] = self._start_redis() if is_on_redis else "memory://"
+        python = RIVAL_PYTHON if is_on_redis else sys.executable
+        if not is_on_redis:
+            self._environment["BENCH_TASKS_BACKEND"] = TASKS_BACKEND
+            self._migrate(python, "seapost.django")
+            if has_worker:
+                _ = self.start(python, "-m", "django", "seapost_worker")
+        elif has_worker:
+            options = ("--pool=prefork", f"--concurrency={CELERY_CONCURRENCY}")
+            _ = self.start(python, "-m", "celery", "--app", CELERY_APP, "worker", *options)
+            _ = self._stack.callback(_stop, self._processes[-1])
+        _ = self.start(python, "-c", PRODUCE, is_piped=True)
+        questions, answers = self._processes[-1].stdin, self._processes[-1].stdout
+
+        def ask(line: str) -> str:
+            if questions and answers and questions.write(f"{line}\n".encode()) and (answer := answers.readline()):
+                return answer.decode()
+            raise self.failure("lost its producer")
+
+        return ask
+
     def _migrate_and_start(self, python: str | Path, app: str, *command: str) -> int:
+        self._migrate(python, app)
+        return self.start(python, "-m", "django", *command)
+
+    def _migrate(self, python: str | Path, app: str) -> None:
         self._environment["BENCH_DJANGO_APP"] = app
-        manage = (python, "-m", "django")
-        _ = self.start(*manage, "migrate")
+        _ = self.start(python, "-m", "django", "migrate")
         if self._processes.pop().wait(START_SECONDS_MAX):
             raise self.failure("could not migrate")
-        return self.start(*manage, *command)
 
     def append_seapost(self, connection: meters.Connection, numbers: range) -> None:
         """Append these events in one transaction."""
@@ -200,10 +248,13 @@ class Workers:
             encoding="utf-8",
         )
 
-    def start(self, *command: str | Path) -> int:
+    def start(self, *command: str | Path, is_piped: bool = False) -> int:
         """Start any program; returns its process id."""
         with (self._folder / "log").open("ab") as log:
-            process = subprocess.Popen(command, cwd=self._folder, env=self._environment, stdout=log, stderr=log)
+            stdin, stdout = (subprocess.PIPE, subprocess.PIPE) if is_piped else (None, log)
+            process = subprocess.Popen(
+                command, bufsize=0, cwd=self._folder, env=self._environment, stdin=stdin, stdout=stdout, stderr=log
+            )
         self._processes.append(self._stack.enter_context(process))
         _ = self._stack.callback(process.kill)
         return process.pid

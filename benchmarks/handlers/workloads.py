@@ -24,6 +24,8 @@ insert into counter (id) select generate_series(0, {COUNTERS - 1});
 """
 DJANGO_COLUMNS: Final = "alter table effect add primary key (number), add filler text not null"
 PROCRASTINATE_CONCURRENCY: Final = 16
+CELERY_CONCURRENCY: Final = 4
+HELD_QUEUE: Final = "held"
 RESET: Final = "truncate effect; update counter set total = 0 where total <> 0"
 INSERT: Final = "insert into effect (number) values (%s)"
 INCREMENT: Final = (
@@ -86,6 +88,7 @@ LONE: Final = replace(_INSERT, name="lone", events=30, is_lone=True, baseline="l
 DJANGO: Final = Workload(
     "django", "calls Django's `update_or_create`", 200, INSERT, is_django=True, baseline="django", seconds_max=45
 )
+CELERY: Final = replace(DJANGO, name="celery-task", events=300, is_task=True, baseline="celery-task")
 COMPARED: Final = (
     LONE,
     replace(_INSERT, has_goal=True),
@@ -120,7 +123,7 @@ STORAGE: Final = Workload(
     10_000,
     filler_bytes=100 - len('{"filler":"","number":12345}'),
 )
-WORKLOADS: Final = {one.name: one for one in (*COMPARED, _EMPTY, *MEMORY, STORAGE)}
+WORKLOADS: Final = {one.name: one for one in (*COMPARED, CELERY, _EMPTY, *MEMORY, STORAGE)}
 
 
 class Progress:

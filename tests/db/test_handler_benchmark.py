@@ -6,6 +6,7 @@ from contextlib import ExitStack
 import psycopg
 import pytest
 
+from benchmarks.handlers.against_celery import Project
 from benchmarks.handlers.measure import SEAPOST, Drainer, verify
 from benchmarks.handlers.workloads import SCHEMA, WORKLOADS
 from benchmarks.hosting import SystemFailed
@@ -19,6 +20,14 @@ def test_one_worker_drains_backlog_after_backlog(empty_database, name, events):
     with ExitStack() as stack:
         worker = Drainer(stack, empty_database.dsn, WORKLOADS[name], SEAPOST)
         assert all(worker.drain(events).value > 0 for _ in range(2))
+
+
+def test_celerys_backlog_is_drained_on_seapost(empty_database):
+    """The producer holds each backlog back until it is whole, and each turn verifies its rows."""
+    pytest.importorskip("celery")
+    with ExitStack() as stack:
+        project = Project(stack, empty_database.dsn, SEAPOST, has_worker=True)
+        assert all(project.drain(20).value > 0 for _ in range(2))
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the CPU clocks of other processes")

@@ -2,14 +2,14 @@
 # pyright: basic
 # Django has no types of its own.
 
-from threading import Lock
+from multiprocessing import get_context
 from typing import ClassVar
 
 from django.db import models
 
 from benchmarks.handlers.workloads import Work
 
-_progress, _lock = Work().progress, Lock()
+_progress, _lock = Work().progress, get_context("fork").Lock()  # Celery forks its workers
 
 
 class Effect(models.Model):  # noqa: DJ008 - never displayed

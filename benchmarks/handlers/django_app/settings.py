@@ -13,7 +13,12 @@ DATABASES = {
         "CONN_MAX_AGE": None,  # by default, Procrastinate would reconnect for every job
     }
 }
-INSTALLED_APPS = [os.environ["BENCH_DJANGO_APP"], "benchmarks.handlers.django_app"]
+INSTALLED_APPS = [*os.environ.get("BENCH_DJANGO_APP", "").split(), "benchmarks.handlers.django_app"]
 if _backend := os.environ.get("BENCH_TASKS_BACKEND"):
     TASKS = {"default": {"BACKEND": _backend}}
     SEAPOST = {"MODULES": ()}  # without the inbox of the `django` workload
+if CELERY_BROKER_URL := os.environ.get("BENCH_BROKER_URL"):
+    CELERY_IMPORTS = ["benchmarks.handlers.django_app.celery_tasks"]
+    CELERY_DB_REUSE_MAX = 1_000_000  # Celery ignores CONN_MAX_AGE, and would reconnect for every task
+    if _backend:
+        CELERY_BROKER_TRANSPORT = "seapost.django.celery:Transport"

@@ -17,9 +17,11 @@ from benchmarks.contest import Contest
 from benchmarks.entrants import APPEND_ONE, DRAIN, LATENCY, PGQUEUER, Entrant
 from benchmarks.formatting import quantity
 from benchmarks.goals import goals_table
-from benchmarks.publish import BEGIN, END, NothingToPublish, publish, write
+from benchmarks.handlers import against_celery
+from benchmarks.publish import BEGIN, END, NothingToPublish, publish, publish_celery, write
 from benchmarks.results import Results
 from benchmarks.rounds import Rounds, Sample
+from benchmarks.sections import SECTIONS
 from benchmarks.settings import FULL, QUICK
 from seapost.harness.percentiles import percentile
 
@@ -122,6 +124,38 @@ def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
     assert "against Procrastinate | 0.75 × |" in files["README.md"]
     assert "| seapost | 60.0 s | 20.0 s | 3.00 × | 80, 60, 60, 40 |" in files["results.md"]
     assert re.findall("above|stale|below", files["README.md"]) == ["above", "below"]
+
+
+def test_celerys_figures_are_published_alone(tmp_path):
+    """They replace only their own lines and name their own conditions. A short run is refused."""
+    built, page, readme = tmp_path / "built", tmp_path / "docs/benchmarks/results.md", tmp_path / "README.md"
+    page.parent.mkdir(parents=True)
+    page.write_text(f"{BEGIN}\n\nPython 3.1\n\n## More workers\n\nold\n\n{END}")
+    readme.write_text(f"{BEGIN}\n\nPython 3.1\n\n| old | 1 |\n\n{END}")
+
+    def run(rates, name="full"):
+        workloads = {against_celery.DRAIN: _rounds(rates, 100), against_celery.DELAY: _rounds([25] * 4, 100)}
+        write(replace(_results(name), celery=against_celery.Comparison("with Python 3.2.", workloads)), built)
+        publish_celery(built, tmp_path)
+
+    run([900, 900, 100, 100])
+    assert "| did not converge |" in readme.read_text(encoding="utf-8")
+    run([200] * 4)
+    with pytest.raises(NothingToPublish, match="full size"):
+        run([900] * 4, "quick")
+    text, summary = page.read_text(encoding="utf-8"), readme.read_text(encoding="utf-8")
+    assert re.findall(r"Python 3\.\d|## .*|separate run|old", text) == [
+        *("Python 3.1", "## Celery's tasks", "separate run", "Python 3.2", "## More workers", "old")
+    ]
+    assert summary.startswith(f"{BEGIN}\n\nPython 3.1\n\n| old | 1 |\n| Drain rate of Celery's")
+    assert re.findall(r"separate run.* \| (.*) × \|", summary) == ["2", "0.25"]
+
+
+def test_celery_is_skipped_without_redis(tmp_path, monkeypatch):
+    """The page gives the reason."""
+    monkeypatch.setenv("PATH", str(tmp_path))
+    SECTIONS["celery"](FULL, results := _results(), print)
+    assert "No figures (not run: redis-server is not installed)." in report.page(results)
 
 
 def test_sections_survive_a_failure_and_an_interruption(tmp_path):

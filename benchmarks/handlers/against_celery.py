@@ -1,0 +1,123 @@
+"""The same Celery task on Seapost and on Celery's prefork worker with Redis: the rates of a drain and of `delay`."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+import time
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from importlib.metadata import version
+from importlib.util import find_spec
+from typing import Final
+
+import psycopg
+
+from benchmarks import machine, meters
+from benchmarks.entrants import CELERY_ON_REDIS
+from benchmarks.handlers.measure import DRAIN_SECONDS_MAX, QUEUED, SEAPOST, SUCCEEDED, WARM_UP_SHARE, verify
+from benchmarks.handlers.workers import Workers
+from benchmarks.handlers.workloads import CELERY, CELERY_CONCURRENCY, DJANGO_COLUMNS, RESET, SCHEMA
+from benchmarks.hosting import SystemFailed
+from benchmarks.rounds import Rounds, Sample, Say, Turns, alternate
+from benchmarks.server import fresh_database
+from benchmarks.settings import Settings
+
+REDIS: Final = CELERY_ON_REDIS.name
+DRAIN: Final = "Drain of Celery's tasks"
+DELAY: Final = "`delay`, 1 per transaction"
+SESSIONS: Final = "select sessions from pg_stat_database where datname = current_database()"
+
+
+@dataclass(frozen=True, slots=True)
+class Comparison:
+    """Both workloads, and a sentence on what ran, so that they can be published without the rest of a run."""
+
+    conditions: str
+    workloads: dict[str, Rounds]
+
+
+def missing() -> str | None:
+    """Why this cannot be measured here; None when it can."""
+    if shutil.which("redis-server") is None:
+        return "redis-server is not installed"
+    return CELERY_ON_REDIS.missing() if find_spec("celery") else "the celery extra is not installed"
+
+
+def compare(settings: Settings, dsn: str, say: Say) -> Comparison:
+    """Measure both workloads in paired rounds."""
+    budgets = {SEAPOST: replace(settings.survey, seconds_max=min(settings.survey.seconds_max, CELERY.seconds_max))}
+    workloads: dict[str, Rounds] = {}
+    shape, before = machine.shape(), os.getloadavg()[0]
+    for name in (DRAIN, DELAY):
+        say(name)
+        turns = {system: _turns(settings, dsn, name, system) for system in (SEAPOST, REDIS)}
+        workloads[name] = alternate(Rounds(REDIS), turns, budgets, say)
+    banner = subprocess.run(["redis-server", "--version"], capture_output=True, text=True, check=True).stdout
+    conditions = (
+        f"on {shape['cores']} cores shared by all processes, with Python {shape['python']}, PostgreSQL "
+        f"{machine.server(dsn)['postgresql']}, Django {version('django')}, Celery {version('celery')} and Redis "
+        f"{re.findall(r'v=([0-9.]+)', banner)[0]}. The load average was {before:.1f} before and "
+        f"{os.getloadavg()[0]:.1f} after."
+    )
+    return Comparison(conditions, workloads)
+
+
+def _turns(settings: Settings, dsn: str, name: str, system: str) -> Turns:
+    with ExitStack() as stack:
+        project = Project(stack, dsn, system, has_worker=name == DRAIN)
+        turn = project.drain if name == DRAIN else project.delay
+        yield turn(settings.scaled(round(CELERY.events * WARM_UP_SHARE)))
+        while True:
+            yield turn(settings.scaled(CELERY.events))
+
+
+class Project:
+    """A Django project on one transport and a new database, with a process that calls its task."""
+
+    def __init__(self, stack: ExitStack, dsn: str, system: str, *, has_worker: bool) -> None:
+        database = stack.enter_context(fresh_database(dsn))
+        self._database = stack.enter_context(psycopg.connect(database, autocommit=True))
+        _ = self._database.execute(SCHEMA.encode())
+        _ = self._database.execute(DJANGO_COLUMNS)
+        self._workers = workers = Workers(stack, database, CELERY, database)
+        self._system, self._succeeded = system, 0
+        self._ask = workers.start_celery(is_on_redis=system == REDIS, has_worker=has_worker)
+        self._meter = meters.CpuMeter(dsn, workers.process_ids)
+
+    def drain(self, events: int) -> Sample:
+        """One backlog. Raises SystemFailed when the worker fails, is too slow, reconnects or leaves wrong results."""
+        workers, progress = self._workers, self._workers.progress
+        _ = self._database.execute(RESET.encode())
+        progress.reset()
+        _ = self._ask(f"hold {events}")
+        self._meter.start()
+        _ = self._ask("release")
+        workers.wait_for_start(lambda: progress.started_at)
+        if not workers.wait(lambda: progress.returns >= events and not self._queued(), DRAIN_SECONDS_MAX):
+            raise workers.failure(f"did not finish {events:,} tasks within {DRAIN_SECONDS_MAX:g} s")
+        sample = self._meter.sample(events, time.monotonic() - progress.started_at)
+        verify(self._database, CELERY, events)
+        self._succeeded += events
+        if self._system == SEAPOST:
+            if (succeeded := meters.scalar(self._database, SUCCEEDED[SEAPOST])) != self._succeeded:
+                raise SystemFailed(f"{succeeded} tasks are recorded as done, not {self._succeeded}")
+        elif (opened := meters.scalar(self._database, SESSIONS) - 1) > CELERY_CONCURRENCY:
+            raise SystemFailed(f"Celery opened {opened} database connections for {self._succeeded} tasks")
+        return sample
+
+    def delay(self, events: int) -> Sample:
+        """Calls outside any transaction, with no worker running. Raises SystemFailed unless each stored one task."""
+        before = self._queued()
+        self._meter.start()
+        sample = self._meter.sample(events, float(self._ask(f"delay {events}")))
+        if (stored := self._queued() - before) != events:
+            raise SystemFailed(f"{stored} tasks were stored, not {events}")
+        return sample
+
+    def _queued(self) -> float:
+        if self._system == SEAPOST:
+            return meters.scalar(self._database, QUEUED[SEAPOST])
+        return int(self._ask("queued"))
