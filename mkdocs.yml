@@ -86,6 +86,7 @@ nav:
           - basics/deploy.md
       - Your project:
           - guides/django.md
+          - guides/celery.md
           - guides/fastapi.md
           - guides/flask.md
           - guides/from-a-job-queue.md

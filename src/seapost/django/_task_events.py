@@ -13,6 +13,8 @@ from seapost.contracts.events import Event
 from seapost.contracts.examination import INTEGER_MAX
 from seapost.model.task_names import TYPE_PREFIX
 
+CELERY_PREFIX: Final = "celery:"
+"""Begins the path of one of Celery's tasks, whose message is in `kwargs`."""
 _TEXT: Final = "$json"
 _ORDER: Final = "$order"
 _UNSTORABLE: Final = re.compile(r"[\x00\ud800-\udfff]")
@@ -48,7 +50,7 @@ def queue_event(queue: str) -> type[TaskCall]:
 @cache
 def _task_event(queue: str, task: str) -> type[TaskCall]:
     event = cast("type[TaskCall]", type("QueuedCall", (queue_event(queue),), {"__module__": __name__}))
-    event.aggregate_kind = name_of(task.replace(":", "."))
+    event.aggregate_kind = name_of(task.removeprefix(CELERY_PREFIX).replace(":", "."))
     return event
 
 

@@ -14,7 +14,7 @@ from typing import Final
 from django.utils.log import AdminEmailHandler
 
 from seapost.inbox.failures import task_failure_level
-from seapost.inbox.metadata import Received
+from seapost.inbox.metadata import Received, is_first_failure
 from seapost.model.errors import Reject
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.forwarding import handlers_of, is_console
@@ -27,11 +27,26 @@ _FAILURES: Final = frozenset(
 _failure: Final = ContextVar[tuple[BaseException, Received]]("seapost_task_failure")
 _reported: Final = deque[tuple[str, int]](maxlen=2 * RECORDS_MAX)
 """The latest attempts that Django has mailed or Seapost has logged, by event ID and number."""
+_by_celery: Final = deque[tuple[str, int]](maxlen=RECORDS_MAX)
 
 
 def watch_failures() -> None:
     """Call before an attempt, because `dictConfig` disables a logger that exists when the settings load."""
     logging.getLogger("seapost.inbox").addFilter(_mail_once)
+
+
+def logged_by_celery(received: Received) -> None:
+    """Celery has logged the attempt as an error, so log handlers get Seapost's records of it as warnings."""
+    _by_celery.append((str(received.event_id), received.attempt_number))
+    for name in ("seapost.inbox", "seapost.dispatcher"):
+        logging.getLogger(name).addFilter(_lower)
+
+
+def _lower(record: logging.LogRecord) -> bool:
+    fields = getattr(record, "seapost", {})
+    if (fields.get("event_id"), fields.get("attempt")) in _by_celery:
+        record.levelno, record.levelname = logging.WARNING, "WARNING"
+    return True
 
 
 @contextmanager
@@ -51,7 +66,7 @@ def _adjust(record: logging.LogRecord) -> bool:
         return True
     (error, received), logger = failure, logging.getLogger(record.name)
     is_last, attempt = received.is_last_attempt, (str(received.event_id), received.attempt_number)
-    level = task_failure_level(error, is_first=not received._has_failed, is_last=is_last)  # noqa: SLF001
+    level = task_failure_level(error, is_first=is_first_failure(received), is_last=is_last)
     record.levelno, record.levelname = level, logging.getLevelName(level)
     record.msg = f"{record.msg} ({'last attempt' if is_last or isinstance(error, Reject) else 'will be retried'})"
     if prints_details(level) and attempt not in _reported:  # after a timeout, Seapost prints nothing more

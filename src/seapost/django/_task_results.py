@@ -6,14 +6,15 @@ from __future__ import annotations
 
 import json
 import time
+from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime
-from itertools import count
+from functools import partial
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
 from django.conf import settings
-from django.db import Error, connections
+from django.db import Error, InterfaceError, InternalError, OperationalError, connections
 from django.utils import timezone
 
 from seapost.adapters._django.routing import project_alias
@@ -28,6 +29,7 @@ from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
 VALUE_BYTES_MAX: Final = 2**20
+OUTAGES: Final = (InterfaceError, InternalError, OperationalError)  # the second is that of a read-only database
 _STATUSES: Final = {"pending": "READY", "leased": "RUNNING", "acknowledged": "SUCCESSFUL"}
 
 
@@ -62,22 +64,30 @@ def changed(result: TaskResult, status: str, returned: object = None, **fields: 
 
 def store(task: Task, received: Received, returned: object) -> None:
     """Store the value or why it is missing, in the task's transaction if it has one. Otherwise wait out an outage."""
-    connection = connections[project_alias()]
-    is_atomic = connection.in_atomic_block
+    is_atomic = connections[project_alias()].in_atomic_block
     if returned is None and (is_atomic or received.attempt_number == 1):  # no earlier attempt has left a value
         return
     statement = "select seapost.task_return_v1(%s, %s, %s, %s)", received.event_id, received.consumer
     encoded = (None, None) if returned is None else _encoded(task, returned)
-    for failures in count():
+    reconnecting(partial(_row, *statement, *encoded), waits=True)
+
+
+def reconnecting(write: Callable[[], object], *, waits: bool) -> object:
+    """Outside a transaction, repeat a failed write on a new connection: once, or with `waits` until an outage ends."""
+    connection = connections[project_alias()]
+    is_open = connection.in_atomic_block or (connection.connection is not None and not connection.autocommit)
+    failures = 0
+    while True:
         try:
-            _row(*statement, *encoded)
-            return
+            return write()
         except Error as error:
-            if is_atomic:
+            if is_open or (failures and not (waits and isinstance(error, OUTAGES))):
                 raise
-            get_logger("seapost.inbox").warning(LogEvent.INBOX_UNAVAILABLE, consumer=received.consumer, exc_info=error)
+            if failures.bit_count() == 1:  # ever less often
+                get_logger("seapost.inbox").warning(LogEvent.INBOX_UNAVAILABLE, exc_info=error)
         connection.close()  # it may be broken, or stay read-only
         time.sleep(min(failures / 10, RECORD_AGAIN_SECONDS))
+        failures += 1
 
 
 def _encoded(task: Task, returned: object) -> tuple[str | None, str | None]:

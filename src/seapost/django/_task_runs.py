@@ -10,6 +10,7 @@ import socket
 from collections.abc import Awaitable
 from contextlib import suppress
 from functools import partial
+from importlib.util import find_spec
 from pkgutil import resolve_name
 from traceback import format_exc
 from typing import Any, Final
@@ -18,7 +19,7 @@ from asgiref.sync import async_to_sync
 from django.db import transaction
 from django.utils import timezone
 
-from seapost.django._task_events import TaskCall
+from seapost.django._task_events import CELERY_PREFIX, TaskCall
 from seapost.django._task_logs import logging_failure, watch_failures
 from seapost.django._task_packages import Task, package_of
 from seapost.django._task_results import changed, ready, store
@@ -50,6 +51,10 @@ def declared(path: str) -> Task:
 def run(alias: str, queue: str, connection: Any, call: TaskCall, received: Received) -> None:  # noqa: ANN401 - Django's
     """Call the task. `connection` has the receipt's transaction, or is None in an effect."""
     watch_failures()
+    if call.task.startswith(CELERY_PREFIX) and find_spec("celery"):
+        from seapost.django import _celery_runs  # noqa: PLC0415 - Celery is optional
+
+        return _celery_runs.run(queue, call, received, is_atomic=connection is not None)
     task, now = declared(call.task).using(backend=alias, queue_name=queue), timezone.now()
     package, sender = package_of(task), type(task.get_backend())
     result = changed(
@@ -74,7 +79,7 @@ def run(alias: str, queue: str, connection: Any, call: TaskCall, received: Recei
         context = [package.base.TaskContext(task_result=result)] if task.takes_context else []
         returned = _finished(task, task.call(*context, *result.args, **result.kwargs))
         if connection is None and (caller := CALLER.get(None)):
-            caller.has_returned = True
+            caller.must_finish = True
         store(task, received, returned)
     except BaseException as error:  # Django's own receiver logs the exception that is being handled
         path = f"{type(error).__module__}.{type(error).__qualname__}"
@@ -82,10 +87,7 @@ def run(alias: str, queue: str, connection: Any, call: TaskCall, received: Recei
             finish("FAILED", errors=[package.base.TaskError(exception_class_path=path, traceback=format_exc())])
         raise
     succeed = partial(finish, "SUCCESSFUL", returned=returned)
-    if connection is None:
-        succeed()
-    else:
-        transaction.on_commit(succeed, using=connection.alias)
+    return succeed() if connection is None else transaction.on_commit(succeed, using=connection.alias)
 
 
 def _finished(task: Task, returned: object) -> object:

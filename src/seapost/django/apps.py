@@ -4,7 +4,10 @@
 
 from __future__ import annotations
 
+from importlib import import_module
+
 from django.apps import AppConfig
+from django.conf import settings
 from django.core.checks import Tags, register
 from django.db import connections
 from django.db.models.signals import post_migrate, pre_migrate
@@ -25,6 +28,8 @@ class SeapostConfig(AppConfig):
     def ready(self) -> None:
         """Import the routes in every process, because they name the producer of appended events."""
         project.discover()
+        if getattr(settings, "CELERY_BROKER_URL", None) == project.CELERY_URL:  # for an app that reads only this
+            import_module("kombu.transport").TRANSPORT_ALIASES["seapost"] = "seapost.django.celery:Transport"
         CLEAN_UPS.add(between_calls)
         self.database_name = connections.settings[project.options().database]["NAME"]  # pyright: ignore[reportIndexIssue]
         register(checks.check_project, "seapost")

@@ -109,7 +109,7 @@ def outcome_of(
     `failure` is what the caller knows. A `Reject` is never in doubt, and an overloaded database is the consumer's.
     """
     if isinstance(error, HandlerMissing):
-        return replace(UNHANDLED, message=_message(error))
+        return replace(UNHANDLED, message=stored_message(error))
     trace = _traceback(error) if with_traceback else None
     outcome = _classified(error, reference)
     if isinstance(error, Reject):
@@ -118,7 +118,7 @@ def outcome_of(
         failure = replace(failure, blame=Blame.CONSUMER)
     elif failure == Failure(Blame.CONSUMER) and isinstance(outcome, Retryable) and _lacked_connection(error):
         outcome = replace(outcome, counted=False)
-    return replace(outcome, failure=failure, message=_message(error), traceback=trace)
+    return replace(outcome, failure=failure, message=stored_message(error), traceback=trace)
 
 
 def _lacked_connection(error: BaseException) -> bool:
@@ -126,7 +126,7 @@ def _lacked_connection(error: BaseException) -> bool:
     return isinstance(error, PoolTimeout | TimeoutError) or (isinstance(error, NotOpened) and is_limit_reached(error))
 
 
-def _message(error: BaseException) -> str | None:
+def stored_message(error: BaseException) -> str | None:
     """The reason of a `Retry` or `Reject`, or else as in `KeyError at shop.py:3` or `KeyError: 7 at shop.py:3`."""
     if isinstance(error, Retry | Reject):
         return None if (reason := message_of(error)) in _NO_REASON else reason

@@ -56,3 +56,8 @@ class Received:
             consumer=consumer,
             is_last_attempt=is_last_attempt,
         )
+
+
+def is_first_failure(received: Received) -> bool:
+    """Whether a failure now would be the first, apart from attempts whose worker ended. Known only in process."""
+    return not received._has_failed  # noqa: SLF001  # pyright: ignore[reportPrivateUsage] - not public

@@ -31,8 +31,8 @@ class Caller:
     waited_seconds: float = 0.0
     is_waiting: bool = False
     is_overdue: bool = False
-    has_returned: bool = False
-    """A task's own function has returned, so no timeout may repeat it."""
+    must_finish: bool = False
+    """No timeout may repeat the call, as when a task's own function has returned."""
 
     @contextmanager
     def waiting(self) -> Generator[None]:

@@ -16,7 +16,7 @@ from types import FrameType, TracebackType
 from typing import Final
 
 _DRIVERS: Final = {"anyio", "asgiref", "asyncpg", "django", "greenlet", "psycopg", "psycopg_pool", "sqlalchemy"}
-_LIBRARIES: Final = sys.stdlib_module_names | _DRIVERS | {"django_tasks", "seapost"}
+_LIBRARIES: Final = sys.stdlib_module_names | _DRIVERS | {"billiard", "celery", "django_tasks", "kombu", "seapost"}
 """What calls a handler, or fails without one."""
 _BLOCKS: Final[list[bool]] = []  # one entry for each open `showing_details` block, in any thread
 

@@ -11,6 +11,7 @@ from typing import Annotated, Final
 import typer
 from pydantic.alias_generators import to_camel
 
+from seapost.database.advice import as_typed
 from seapost.model.causes import advice_for, cause_of
 from seapost.model.deliveries import ALL_STATES, STATES, DeliveryFilter, DeliveryGroup, DeliverySummary, MessageGroup
 from seapost.model.task_names import task_name
@@ -147,7 +148,7 @@ def show(
         advice = advice_for(delivery.last_error_code, cause)
         if is_untried:
             advice = "An attempt was released before it started. That is no failure."
-        fields |= {"cause": cause, "advice": advice}
+        fields |= {"cause": cause, "advice": as_typed(advice)}
         steps = ["", f"payload: seapost event show {event_id} --payload"]
         if delivery.status in _RETRIES and not is_waiting:
             steps.append(f"retry:   seapost {_RETRIES[delivery.status].format(destination)} --event {event_id}")

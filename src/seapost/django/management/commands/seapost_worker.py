@@ -53,11 +53,23 @@ class Command(BaseCommand):
                 settings = replace(settings, log=log.model_copy(update={"error_details": True}))
             is_text = django_settings.DEBUG and settings.log.error_details and "output" not in log.model_fields_set
             logging.configure(log.level, readable=is_text)
+            _start_celery()
             adopt_library_logs()
             report = runtime.Worker(*found.applications, *inboxes, settings=settings, destinations=chosen).run()
         if not report["drained"]:
             raise CommandError(report["summary"], returncode=ExitCode.NOT_DRAINED)
         return str(report["summary"])
+
+
+def _start_celery() -> None:
+    """Import Celery's tasks now, if the project sends them through Seapost."""
+    transports = [getattr(django_settings, one, None) for one in ("CELERY_BROKER_TRANSPORT", "CELERY_BROKER_URL")]
+    if celery := sys.modules.get("celery"):
+        transports.append(celery.current_app.conf.broker_transport)
+    if any(one == project.CELERY_URL or "seapost.django.celery" in str(one) for one in transports):
+        from seapost.django._celery_start import start  # noqa: PLC0415 - Celery is optional
+
+        start()
 
 
 def _reload(destinations: list[str], config: Path | None, *, skip_checks: bool) -> None:

@@ -1,0 +1,106 @@
+"""Stores one of Celery's messages as a call in a task queue."""
+# pyright: basic
+# Celery and Django have no types of their own.
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from celery import current_app, signals
+from celery.backends.rpc import RPCBackend
+from celery.utils.time import maybe_iso8601, maybe_make_aware
+from django.core.exceptions import ImproperlyConfigured
+from django.db import connections, transaction
+from kombu.utils.json import dumps
+
+from seapost.adapters._django.routing import project_alias
+from seapost.adapters.django import append_many
+from seapost.contracts.envelope import PreparedEvent
+from seapost.django import project
+from seapost.django._task_events import CELERY_PREFIX, call_of
+from seapost.django._task_queues import stored_name
+from seapost.django._task_results import reconnecting
+from seapost.outbox.append import prepare
+
+IS_ATOMIC: Final = (
+    "The queue {!r} is in ATOMIC_QUEUES, where Celery's tasks cannot run, because Celery catches their exceptions. "
+    "Route the task to another queue, or make it a @task."
+)
+
+
+@dataclass(slots=True)
+class Sender:
+    """A running task, or beat. Neither may lose a message in an outage.
+
+    Attributes:
+        headers: of the running task.
+        successors: its retry or replacement. They are stored afterwards, because Celery then raises an exception,
+            which would roll them back with the task's `atomic` block.
+    """
+
+    headers: dict[str, Any] = field(default_factory=dict)
+    successors: list[PreparedEvent] = field(default_factory=list)
+
+    def is_succeeded_by(self, headers: dict[str, Any]) -> bool:
+        """Whether the message is the task's retry, or a part of its replacement."""
+        depth, own = (one.get("replaced_task_nesting") or 0 for one in (headers, self.headers))
+        return bool(self.headers) and (headers["id"] == self.headers["id"] or depth > own)
+
+
+SENDER: Final = ContextVar[Sender | None]("seapost_celery_sender", default=None)
+signals.beat_init.connect(lambda **_: SENDER.set(Sender()), weak=False)
+
+
+def task_entry() -> tuple[str, dict[str, Any]]:
+    """The entry of `TASKS` that has Celery's tasks, with its alias. Raises `ImproperlyConfigured`."""
+    if isinstance(current_app.backend, RPCBackend):
+        raise ImproperlyConfigured(
+            "CELERY_RESULT_BACKEND: rpc:// needs a broker. Use another result backend, such as django-db, or none."
+        )
+    if not (entries := dict(project.task_entries())):
+        raise ImproperlyConfigured(
+            "CELERY_BROKER_TRANSPORT: Seapost's transport needs SeapostBackend in TASKS. In tests without PostgreSQL, "
+            "set CELERY_TASK_ALWAYS_EAGER, or set the transport to None."
+        )
+    alias = "default" if "default" in entries else next(iter(entries))
+    return alias, entries[alias]
+
+
+def send(name: str, message: dict[str, Any]) -> None:
+    """Store the message in the queue of this name, or else in `default`."""
+    (alias, entry), headers, sender = task_entry(), message["headers"], SENDER.get()
+    queues = entry.get("QUEUES", ["default"])
+    if (queue := name if name in queues else "default") not in queues:
+        raise ImproperlyConfigured(f"TASKS[{alias!r}]['QUEUES']: must list {name!r} or 'default' for Celery's tasks.")
+    if queue in entry.get("OPTIONS", {}).get("ATOMIC_QUEUES", ()):
+        raise ImproperlyConfigured(IS_ATOMIC.format(queue))
+    call = call_of(stored_name(alias, queue), CELERY_PREFIX + headers["task"], [], json.loads(dumps(message)))
+    event = prepare(call, not_before=maybe_make_aware(maybe_iso8601(eta)) if (eta := headers.get("eta")) else None)
+    if sender and sender.is_succeeded_by(headers):
+        return sender.successors.append(event)
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        pass
+    else:  # Django refuses a query here, and async code has no transaction
+        with ThreadPoolExecutor(1) as thread:
+            stored = thread.submit(store, [event], waits=sender is not None)
+            thread.submit(connections.close_all)
+        return stored.result()
+    return store([event], waits=sender is not None)
+
+
+def store(events: Sequence[PreparedEvent], *, waits: bool) -> None:
+    """Append the events. They keep their IDs, so a commit whose answer was lost stores nothing twice."""
+
+    def write() -> None:
+        with transaction.atomic(using=project_alias(), savepoint=False):  # pyright: ignore[reportGeneralTypeIssues]
+            append_many(events, using=project_alias())
+
+    reconnecting(write, waits=waits)

@@ -1,0 +1,119 @@
+"""One attempt at one of Celery's tasks. Celery's `Request` does the work, and this translates its outcome."""
+# pyright: basic
+# Celery has no types of its own.
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from contextvars import ContextVar
+from functools import partial
+from threading import Lock
+from time import monotonic
+from typing import Any, Final
+
+from billiard.einfo import ExceptionInfo
+from celery import current_app, exceptions, signals
+from celery.app import trace
+from celery.concurrency.base import BasePool
+from celery.utils.imports import symbol_by_name
+from kombu import Connection
+from kombu.serialization import prepare_accept_content
+from kombu.utils.json import loads
+
+from seapost.django._celery_messages import IS_ATOMIC, SENDER, Sender, store
+from seapost.django._celery_start import HOSTNAME, import_tasks, warn_of_options
+from seapost.django._task_events import CELERY_PREFIX, TaskCall
+from seapost.django._task_logs import logged_by_celery
+from seapost.django._task_results import OUTAGES, reconnecting
+from seapost.django.celery import Transport
+from seapost.inbox.failures import HandlerMissing, stored_message
+from seapost.inbox.metadata import Received
+from seapost.inbox.permits import CALLER, Caller
+from seapost.model.errors import Reject, Retry
+
+_CHANNEL: Final = Connection(transport=Transport).channel()
+_PREPARING: Final = Lock()
+_raised: Final = ContextVar[BaseException | None]("seapost_celery_error", default=None)
+"""The task's own exception. Celery passes on a copy without a traceback, which may be of a base class."""
+signals.task_failure.connect(lambda **_: _raised.set(sys.exception()), weak=False)
+
+
+class _Attempt(BasePool):
+    """Runs one request in the calling thread, and keeps what Celery decides."""
+
+    error: BaseException | None = None
+    is_logged = is_requeued = False
+
+    def on_apply(self, target: Callable[..., Any], args: tuple[object, ...], _: object, **calls: Any) -> None:
+        calls["accept_callback"](os.getpid(), monotonic())
+        try:
+            has_failed, info, _ = outcome = target(*args)
+        except BaseException as error:  # noqa: BLE001 - such as SystemExit, which would end Celery's own process
+            self.error = error
+            calls["error_callback"](ExceptionInfo())
+            return
+        if has_failed:
+            self.is_logged = not info.internal and not issubclass(info.type, exceptions.TaskPredicate)
+            self.error = (self.is_logged and _raised.get()) or getattr(info.exception, "exc", info.exception)
+            if issubclass(info.type, exceptions.Retry | exceptions.Ignore):
+                self.error = None
+        calls["callback"](outcome)
+
+    def on_reject(self, _logger: object, _errors: object, requeue: bool) -> None:  # noqa: FBT001 - Celery's call
+        self.is_requeued = requeue
+
+
+def run(queue: str, call: TaskCall, received: Received, *, is_atomic: bool) -> None:
+    """Run the task. Only a requeue raises an exception that Seapost retries."""
+    name, app, attempt = call.task.removeprefix(CELERY_PREFIX), current_app, _Attempt()
+    if is_atomic:
+        raise Reject(IS_ATOMIC.format(queue))
+    with _PREPARING:
+        import_tasks()
+        if (task := app.tasks.get(name)) is None:
+            raise HandlerMissing(f"Celery has no task {name}")
+        task.__trace__ = trace.build_tracer(name, task, app.loader, HOSTNAME, app=app)  # anew, as tests patch `run`
+        if "store_result" not in vars(task.backend):
+            task.backend.store_result = partial(_store_result, task.backend.store_result)
+    CALLER.get(Caller()).must_finish = True
+    message = _CHANNEL.message_to_python(loads(json.dumps(call.arguments()[1])))
+    message.accept = prepare_accept_content(app.conf.accept_content)
+    message.delivery_info["redelivered"] = received.attempt_number > 1
+    SENDER.set(sender := Sender(message.headers))
+    try:
+        request_class = symbol_by_name(task.Request)
+        request = request_class(message, on_reject=attempt.on_reject, hostname=HOSTNAME, app=app, task=task)
+        warn_of_options(request)
+        signals.task_received.send(sender=None, request=request)
+        with suppress(exceptions.TaskRevokedError):  # it has expired
+            request.execute_using_pool(attempt)
+    except BaseException as error:  # noqa: BLE001 - Celery would not try again
+        attempt.error = attempt.error or error
+    if sender.successors or isinstance(attempt.error, OUTAGES):  # keep the place, or the next task would fail too
+        store(sender.successors, waits=True)
+    if sender.successors:
+        return
+    if attempt.is_requeued:
+        raise Retry("The task has requeued itself.")
+    if attempt.error is not None and not isinstance(attempt.error, task.throws or ()):
+        if attempt.is_logged:
+            logged_by_celery(received)
+        raise _final(attempt.error)
+
+
+def _store_result(write: Callable[..., object], *arguments: object, **options: object) -> object:
+    """A backend in Django's database waits for an outage to end, which would otherwise replace the task's outcome."""
+    return reconnecting(partial(write, *arguments, **options), waits=SENDER.get() is not None)
+
+
+def _final(error: BaseException) -> Reject:
+    """A `Reject` with the exception's name and traceback, which is what `status`, the log and the admin show."""
+    kind = type(error)
+    named = type(kind.__name__, (Reject,), {"__module__": kind.__module__, "__qualname__": kind.__qualname__})
+    final = named(stored_message(error) or kind.__name__).with_traceback(error.__traceback__)
+    final.__cause__ = error.__cause__ or error.__context__
+    return final

@@ -1,0 +1,105 @@
+"""Imports a project's Celery tasks, and warns of what it sets in vain."""
+# pyright: basic
+# Celery and Django have no types of their own.
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterator, Mapping
+from functools import cache
+from typing import Any, Final
+from weakref import ref
+
+from celery import current_app, signals
+from celery.app import trace
+from django.core.exceptions import ImproperlyConfigured
+
+from seapost.django._celery_messages import task_entry
+from seapost.django.celery import Transport
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
+
+HOSTNAME: Final = f"celery@{socket.gethostname()}"
+_NO_LIMIT: Final = "A thread cannot be interrupted, so give the task's own calls a timeout."
+_NO_RATE: Final = "Route the task to a queue of its own, and set that destination's rate_per_second."
+_NO_PRIORITY: Final = "Route urgent tasks to a queue of their own."
+_OPTIONS: Final = {  # of a task, with the setting that is their default
+    "time_limit": ("task_time_limit", _NO_LIMIT),
+    "soft_time_limit": ("task_soft_time_limit", _NO_LIMIT),
+    "rate_limit": ("task_default_rate_limit", _NO_RATE),
+    "priority": ("task_default_priority", _NO_PRIORITY),
+}
+_SETTINGS: Final = {
+    **dict(_OPTIONS.values()),
+    "task_queue_max_priority": _NO_PRIORITY,
+    "worker_concurrency": "Set CONCURRENCY in the OPTIONS of TASKS.",
+    **dict.fromkeys(("worker_max_tasks_per_child", "worker_max_memory_per_child"), "Tasks run in threads."),
+    **dict.fromkeys(("worker_send_task_events", "task_send_sent_event"), "Use Django's admin in place of Flower."),
+}
+_SIGNALS: Final = (
+    "worker_",
+    "celeryd_",
+    "heartbeat_",
+    "setup_logging",
+    "after_setup_",
+    "task_unknown",
+    "task_rejected",
+)
+
+
+@cache
+def import_tasks() -> None:
+    """Do what Celery's worker does before its first task, except for its signals."""
+    current_app.set_default()  # for the other threads
+    current_app.loader.init_worker()
+    trace.setup_worker_optimizations(current_app, HOSTNAME)
+
+
+def start() -> None:
+    """Prepare a worker. Raises `ImproperlyConfigured`."""
+    with current_app.connection_for_write() as connection:
+        if not issubclass(connection.get_transport_cls(), Transport):
+            raise ImproperlyConfigured(
+                f"CELERY_BROKER_TRANSPORT is not in effect for the Celery app {current_app.main!r}. Import your app in "
+                "the project's __init__.py. If it reads only the broker's URL, set CELERY_BROKER_URL = 'seapost://'."
+            )
+    queues = task_entry()[1].get("QUEUES", ["default"])
+    import_tasks()
+    conf, tasks = current_app.conf, current_app.tasks
+    for name in filter(conf.get, _SETTINGS):
+        _warn(name, _SETTINGS[name])
+    for name, (default, advice) in _OPTIONS.items():
+        if setting := [one.name for one in tasks.values() if getattr(one, name) not in (None, conf.get(default))]:
+            _warn(f"{name} of {', '.join(sorted(setting))}", advice)
+    for name in sorted({*_routed_queues(), conf.task_default_queue} - {*queues, None, "celery"}):
+        _warn(f"the route to the queue {name}", "Its tasks use the queue default, unless you add it to QUEUES.")
+    for name in (one for one in dir(signals) if one.startswith(_SIGNALS)):
+        for _, receiver in getattr(signals, name).receivers:
+            module = getattr(receiver() if isinstance(receiver, ref) else receiver, "__module__", "celery")
+            if module.partition(".")[0] not in {"celery", "sentry_sdk"}:
+                _warn(f"the receiver of {name} in {module}", "If it is still needed, call it in AppConfig.ready.")
+
+
+def warn_of_options(request: Any) -> None:  # noqa: ANN401 - Celery's
+    """Warn of the options that only a call of the task has."""
+    given = dict(zip(_OPTIONS, request.time_limits, strict=False), priority=request.delivery_info["priority"])
+    for name, value in given.items():
+        if value and not getattr(request.task, name):
+            _warn(f"{name} of {request.task.name}", _OPTIONS[name][1])
+
+
+def _routed_queues() -> Iterator[str | None]:
+    """Those that the settings and tasks name. A router function cannot be asked."""
+    conf = current_app.conf
+    routes = [getattr(one, "queue", None) for one in current_app.tasks.values()]
+    routes += [one.get("options") for one in conf.beat_schedule.values()]
+    for table in conf.task_routes if isinstance(conf.task_routes, list | tuple) else [conf.task_routes]:
+        routes += dict(table).values() if isinstance(table, Mapping | list) else ()
+    for route in [*routes, *(conf.task_queues or ())]:
+        queue = route.get("queue") if isinstance(route, Mapping) else route
+        yield getattr(queue, "name", queue)
+
+
+@cache
+def _warn(setting: str, advice: str) -> None:
+    get_logger("seapost.celery").warning(LogEvent.CELERY_IGNORED, ignored=setting, advice=advice)
