@@ -18,7 +18,7 @@ def migrate_command(*, with_routes: bool = False) -> str:
 
 def as_typed(text: str) -> str:
     """The text with its commands as they are typed where this command was."""
-    return re.sub(r"(`|see: )(?=seapost )", r"\1manage.py ", text) if sys.argv[0].endswith("manage.py") else text
+    return re.sub(r"(`|: +)(?=seapost )", r"\1manage.py ", text) if sys.argv[0].endswith("manage.py") else text
 
 
 def schema_missing() -> str:

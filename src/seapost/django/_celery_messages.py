@@ -28,6 +28,7 @@ from seapost.django._task_queues import stored_name
 from seapost.django._task_results import reconnecting
 from seapost.outbox.append import prepare
 
+APP: Final[Any] = current_app  # a proxy
 IS_ATOMIC: Final = (
     "The queue {!r} is in ATOMIC_QUEUES, where Celery's tasks cannot run, because Celery catches their exceptions. "
     "Route the task to another queue, or make it a @task."
@@ -59,7 +60,7 @@ signals.beat_init.connect(lambda **_: SENDER.set(Sender()), weak=False)
 
 def task_entry() -> tuple[str, dict[str, Any]]:
     """The entry of `TASKS` that has Celery's tasks, with its alias. Raises `ImproperlyConfigured`."""
-    if isinstance(current_app.backend, RPCBackend):
+    if isinstance(APP.backend, RPCBackend):
         raise ImproperlyConfigured(
             "CELERY_RESULT_BACKEND: rpc:// needs a broker. Use another result backend, such as django-db, or none."
         )
@@ -81,7 +82,8 @@ def send(name: str, message: dict[str, Any]) -> None:
     if queue in entry.get("OPTIONS", {}).get("ATOMIC_QUEUES", ()):
         raise ImproperlyConfigured(IS_ATOMIC.format(queue))
     call = call_of(stored_name(alias, queue), CELERY_PREFIX + headers["task"], [], json.loads(dumps(message)))
-    event = prepare(call, not_before=maybe_make_aware(maybe_iso8601(eta)) if (eta := headers.get("eta")) else None)
+    due = maybe_iso8601(headers.get("eta"))
+    event = prepare(call, not_before=due and maybe_make_aware(due))
     if sender and sender.is_succeeded_by(headers):
         return sender.successors.append(event)
     try:

@@ -16,15 +16,15 @@ from time import monotonic
 from typing import Any, Final
 
 from billiard.einfo import ExceptionInfo
-from celery import current_app, exceptions, signals
+from celery import exceptions, signals
 from celery.app import trace
 from celery.concurrency.base import BasePool
 from celery.utils.imports import symbol_by_name
-from kombu import Connection
+from kombu.connection import Connection
 from kombu.serialization import prepare_accept_content
 from kombu.utils.json import loads
 
-from seapost.django._celery_messages import IS_ATOMIC, SENDER, Sender, store
+from seapost.django._celery_messages import APP, IS_ATOMIC, SENDER, Sender, store
 from seapost.django._celery_start import HOSTNAME, import_tasks, warn_of_options
 from seapost.django._task_events import CELERY_PREFIX, TaskCall
 from seapost.django._task_logs import logged_by_celery
@@ -69,7 +69,7 @@ class _Attempt(BasePool):
 
 def run(queue: str, call: TaskCall, received: Received, *, is_atomic: bool) -> None:
     """Run the task. Only a requeue raises an exception that Seapost retries."""
-    name, app, attempt = call.task.removeprefix(CELERY_PREFIX), current_app, _Attempt()
+    name, app, attempt = call.task.removeprefix(CELERY_PREFIX), APP, _Attempt()
     if is_atomic:
         raise Reject(IS_ATOMIC.format(queue))
     with _PREPARING:
@@ -85,7 +85,7 @@ def run(queue: str, call: TaskCall, received: Received, *, is_atomic: bool) -> N
     message.delivery_info["redelivered"] = received.attempt_number > 1
     SENDER.set(sender := Sender(message.headers))
     try:
-        request_class = symbol_by_name(task.Request)
+        request_class: Any = symbol_by_name(task.Request)
         request = request_class(message, on_reject=attempt.on_reject, hostname=HOSTNAME, app=app, task=task)
         warn_of_options(request)
         signals.task_received.send(sender=None, request=request)

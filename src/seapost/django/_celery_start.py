@@ -10,11 +10,11 @@ from functools import cache
 from typing import Any, Final
 from weakref import ref
 
-from celery import current_app, signals
+from celery import signals
 from celery.app import trace
 from django.core.exceptions import ImproperlyConfigured
 
-from seapost.django._celery_messages import task_entry
+from seapost.django._celery_messages import APP, task_entry
 from seapost.django.celery import Transport
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -50,22 +50,22 @@ _SIGNALS: Final = (
 @cache
 def import_tasks() -> None:
     """Do what Celery's worker does before its first task, except for its signals."""
-    current_app.set_default()  # for the other threads
-    current_app.loader.init_worker()
-    trace.setup_worker_optimizations(current_app, HOSTNAME)
+    APP.set_default()  # for the other threads
+    APP.loader.init_worker()
+    trace.setup_worker_optimizations(APP, HOSTNAME)
 
 
 def start() -> None:
     """Prepare a worker. Raises `ImproperlyConfigured`."""
-    with current_app.connection_for_write() as connection:
+    with APP.connection_for_write() as connection:
         if not issubclass(connection.get_transport_cls(), Transport):
             raise ImproperlyConfigured(
-                f"CELERY_BROKER_TRANSPORT is not in effect for the Celery app {current_app.main!r}. Import your app in "
+                f"CELERY_BROKER_TRANSPORT is not in effect for the Celery app {APP.main!r}. Import your app in "
                 "the project's __init__.py. If it reads only the broker's URL, set CELERY_BROKER_URL = 'seapost://'."
             )
     queues = task_entry()[1].get("QUEUES", ["default"])
     import_tasks()
-    conf, tasks = current_app.conf, current_app.tasks
+    conf, tasks = APP.conf, APP.tasks
     for name in filter(conf.get, _SETTINGS):
         _warn(name, _SETTINGS[name])
     for name, (default, advice) in _OPTIONS.items():
@@ -90,8 +90,8 @@ def warn_of_options(request: Any) -> None:  # noqa: ANN401 - Celery's
 
 def _routed_queues() -> Iterator[str | None]:
     """Those that the settings and tasks name. A router function cannot be asked."""
-    conf = current_app.conf
-    routes = [getattr(one, "queue", None) for one in current_app.tasks.values()]
+    conf = APP.conf
+    routes = [getattr(one, "queue", None) for one in APP.tasks.values()]
     routes += [one.get("options") for one in conf.beat_schedule.values()]
     for table in conf.task_routes if isinstance(conf.task_routes, list | tuple) else [conf.task_routes]:
         routes += dict(table).values() if isinstance(table, Mapping | list) else ()

@@ -6,10 +6,9 @@ from __future__ import annotations
 
 from typing import Any, Final, NoReturn
 
-from celery import current_app
 from kombu.transport import virtual
 
-from seapost.django._celery_messages import send
+from seapost.django._celery_messages import APP, send
 
 __all__ = ["Transport"]
 
@@ -44,9 +43,9 @@ class _Channel(virtual.Channel):
 
     def _bound_queues(self, exchange: str, routing_key: str) -> set[str]:
         """A broker would know the bindings from the workers, which declare all of the app's queues."""
-        for queue in [*current_app.amqp.queues.values()]:
+        for queue in [*APP.amqp.queues.values()]:
             queue(self).declare()
-        kind = self.typeof(exchange)
+        kind: Any = self.typeof(exchange)
         is_routing = exchange in self.get_exchanges() and kind.type != "fanout"
         if is_routing and (queues := kind.lookup(self.get_table(exchange), exchange, routing_key, None)):
             return queues

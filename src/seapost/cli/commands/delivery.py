@@ -149,9 +149,10 @@ def show(
         if is_untried:
             advice = "An attempt was released before it started. That is no failure."
         fields |= {"cause": cause, "advice": as_typed(advice)}
-        steps = ["", f"payload: seapost event show {event_id} --payload"]
+        steps = ["", as_typed(f"payload: seapost event show {event_id} --payload")]
         if delivery.status in _RETRIES and not is_waiting:
-            steps.append(f"retry:   seapost {_RETRIES[delivery.status].format(destination)} --event {event_id}")
+            retry = _RETRIES[delivery.status].format(destination)
+            steps.append(as_typed(f"retry:   seapost {retry} --event {event_id}"))
     Output(as_json=as_json).emit(
         {
             **{to_camel(name): value for name, value in fields.items()},
