@@ -93,7 +93,6 @@ nav:
       - Tutorials:
           - tutorials/first-delivery.md
           - tutorials/two-services.md
-          - tutorials/first-consumer-over-http.md
           - tutorials/first-projection.md
           - tutorials/bill-llm-usage.md
   - Guides:

@@ -24,8 +24,8 @@ DOCUMENTS: Final = ROOT / "docs"
 # These run in test_basics.py and test_two_services.py.
 ELSEWHERE: Final = {*BASICS, DOCUMENTS / "guides" / "testing.md", DOCUMENTS / "tutorials" / "two-services.md"}
 RUNNABLE: Final = set(pages_with_code()) - ELSEWHERE
-ORBIT: Final = DOCUMENTS / "orbit" / "overview.md"
-TUTORIALS: Final = sorted(page for page in RUNNABLE if page.is_relative_to(DOCUMENTS / "tutorials") or page == ORBIT)
+WITH_TUTORIAL: Final = {DOCUMENTS / "orbit" / "overview.md", DOCUMENTS / "reference" / "http.md"}
+TUTORIALS: Final = sorted(WITH_TUTORIAL | {page for page in RUNNABLE if page.is_relative_to(DOCUMENTS / "tutorials")})
 BACKUP: Final = DOCUMENTS / "operations" / "backup.md"
 PAGES: Final = sorted(RUNNABLE - {*TUTORIALS, BACKUP})
 
