@@ -33,7 +33,6 @@ from seapost.outbox.application import Application
 if TYPE_CHECKING:
     from seapost.runtime.settings import Settings
 
-CELERY_URL: Final = "seapost://"
 ENTRY_KEYS: Final = ("BACKEND", "QUEUES", "OPTIONS")
 """What is read from an entry of `TASKS`."""
 

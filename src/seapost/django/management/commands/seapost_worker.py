@@ -63,10 +63,10 @@ class Command(BaseCommand):
 
 def _start_celery() -> None:
     """Import Celery's tasks now, if the project sends them through Seapost."""
-    transports = [getattr(django_settings, one, None) for one in ("CELERY_BROKER_TRANSPORT", "CELERY_BROKER_URL")]
+    transports = [getattr(django_settings, "CELERY_BROKER_TRANSPORT", None)]
     if celery := sys.modules.get("celery"):
-        transports.append(celery.current_app.conf.broker_transport)
-    if any(one == project.CELERY_URL or "seapost.django.celery" in str(one) for one in transports):
+        transports += celery.current_app.conf.broker_transport, celery.current_app.conf.broker_url
+    if any(one == "seapost://" or "seapost.django.celery" in str(one) for one in transports):
         from seapost.django._celery_start import start  # noqa: PLC0415 - Celery is optional
 
         start()
