@@ -7,10 +7,10 @@ from __future__ import annotations
 import inspect
 import os
 import socket
+import sys
 from collections.abc import Awaitable
 from contextlib import suppress
 from functools import partial
-from importlib.util import find_spec
 from pkgutil import resolve_name
 from traceback import format_exc
 from typing import Any, Final
@@ -51,7 +51,7 @@ def declared(path: str) -> Task:
 def run(alias: str, queue: str, connection: Any, call: TaskCall, received: Received) -> None:  # noqa: ANN401 - Django's
     """Call the task. `connection` has the receipt's transaction, or is None in an effect."""
     watch_failures()
-    if call.task.startswith(CELERY_PREFIX) and find_spec("celery"):
+    if call.task.startswith(CELERY_PREFIX) and "celery" in sys.modules:
         from seapost.django import _celery_runs  # noqa: PLC0415 - Celery is optional
 
         return _celery_runs.run(queue, call, received, is_atomic=connection is not None)

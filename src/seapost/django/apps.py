@@ -4,8 +4,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from importlib import import_module
-from importlib.util import find_spec
 
 from django.apps import AppConfig
 from django.core.checks import Tags, register
@@ -28,7 +28,7 @@ class SeapostConfig(AppConfig):
     def ready(self) -> None:
         """Import the routes in every process, because they name the producer of appended events."""
         project.discover()
-        if find_spec("kombu"):  # the URL seapost://, for a Celery app that reads no other setting
+        with suppress(ImportError):  # the URL seapost://, for a Celery app that reads no other setting
             import_module("kombu.transport").TRANSPORT_ALIASES["seapost"] = "seapost.django.celery:Transport"
         CLEAN_UPS.add(between_calls)
         self.database_name = connections.settings[project.options().database]["NAME"]  # pyright: ignore[reportIndexIssue]
