@@ -16,6 +16,7 @@ from tests.kit.tree import ROOT
 
 PRIVATE = re.compile(r"_(?!_.*__$)\w+")
 DOCUMENTED = {"_asdict", "_fields", "_make", "_replace", "_exit", "_current_frames"}  # named tuples, os and sys
+LISTED = {"_max_overflow"}  # under "Undocumented interfaces" in ARCHITECTURE.md; without it, a pool has no limit
 FORKS = """
 import os, seapost
 seapost.new_event_id()
@@ -77,7 +78,7 @@ def _internals(tree, defined_anywhere):
                 yield from _inherited_internals(node, imported)
             case ast.Attribute(owner, name) | ast.Call(
                 ast.Name("getattr" | "setattr" | "hasattr"), [owner, ast.Constant(str(name)), *_]
-            ) if PRIVATE.fullmatch(name) and name not in DOCUMENTED:
+            ) if PRIVATE.fullmatch(name) and name not in DOCUMENTED | LISTED:
                 if name not in (defined_anywhere if ast.unparse(owner) in {"self", "cls", "super()"} else defined_here):
                     yield name
 

@@ -23,7 +23,8 @@ from seapost.database.statement_monitor import Scope
 from seapost.inbox.drivers import AsyncTransactions, Known
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link, begun
-from seapost.model.errors import AppendOutsideTransaction
+from seapost.inbox.scheduling.pool_share import POOLS
+from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
 from seapost.outbox import route_check
 from seapost.outbox.append import EventOptions, Key, Revision, batches_of, prepare
 from seapost.outbox.cancel import Cancellation, Replacement, ReplaceOptions, cancellation_of, replacement_of
@@ -112,6 +113,8 @@ async def _compare_routes(connection: AsyncpgConnection) -> None:
 
 
 def _require_transaction(connection: AsyncpgConnection) -> None:
+    if not hasattr(connection, "is_in_transaction"):
+        raise InvalidSetting(f"This call takes an asyncpg connection, not {type(connection).__name__}.")
     if not connection.is_in_transaction():
         raise AppendOutsideTransaction(
             "Append and cancel need an open transaction: use `async with connection.transaction():` "
@@ -169,6 +172,7 @@ class AsyncpgTransactions(AsyncTransactions):
     def __init__(self, pool: Pool) -> None:
         self._pool = pool
         self._loop = _running_loop()
+        POOLS[self] = lambda _: (pool, pool.get_max_size())
 
     def needs_another_loop(self) -> bool:
         """For the testing kit: whether the pool is known to belong to an event loop other than the running one."""

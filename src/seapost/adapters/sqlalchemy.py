@@ -39,6 +39,7 @@ from seapost.contracts.events import Event
 from seapost.inbox.drivers import CONCURRENCY, AsyncTransactions, Known, Transactions
 from seapost.inbox.handler import is_async
 from seapost.inbox.link import Link, begun
+from seapost.inbox.scheduling.pool_share import POOLS
 from seapost.model.errors import InvalidSetting
 from seapost.outbox.append import EventOptions, Key, Revision, batches_of, prepare
 from seapost.outbox.cancel import Cancellation, Replacement, ReplaceOptions, cancellation_of
@@ -249,7 +250,8 @@ class SessionTransactions(Transactions):
     Args:
         sessions: a Session factory, such as a `sessionmaker`, for a psycopg engine. A scoped session, such as
             Flask-SQLAlchemy's `db.session`, stands for the handler's Session while the handler runs.
-        threads: maximum number of concurrent transactions. The engine's pool should be at least this large.
+        threads: maximum number of concurrent transactions. By default 16, and the inboxes of one engine together leave
+            a third of its pool free.
         context: returns a context manager to enter around each call of a handler, effect or `prepare` function, such
             as Flask's `app.app_context`. Each call of a handler then has its own transaction. An application factory
             can set the attribute `context` instead, before the worker starts.
@@ -259,16 +261,18 @@ class SessionTransactions(Transactions):
         self,
         sessions: Callable[[], Session],
         *,
-        threads: int = THREADS,
+        threads: int | None = None,
         context: Callable[[], AbstractContextManager[object]] = nullcontext,
     ) -> None:
         if not callable(context):
             raise InvalidSetting("context: must be a function, such as app.app_context without parentheses.")
-        if threads < 1:
+        if threads is not None and threads < 1:
             raise InvalidSetting(f"threads: must be at least 1, not {threads}.")
         self.sessions = sessions
         self.context = context
-        self._threads = threads
+        self._threads = threads or THREADS
+        if threads is None:
+            POOLS[self] = SessionTransactions._pool
 
     @property
     @override
@@ -320,6 +324,10 @@ class SessionTransactions(Transactions):
 
         return wraps(function)(call_async if is_async(function) else call)
 
+    def _pool(self) -> tuple[object, int]:
+        with self.context():
+            return _pool_of(self._session())
+
     def _session(self) -> Session:
         try:
             return self.sessions()
@@ -348,6 +356,7 @@ class AsyncSessionTransactions(AsyncTransactions):
 
     def __init__(self, sessions: Callable[[], AsyncSession]) -> None:
         self.sessions = sessions
+        POOLS[self] = lambda own: _pool_of(own.sessions().sync_session)
 
     @override
     def open(self) -> AbstractAsyncContextManager[AsyncSessionTransaction]:
@@ -384,6 +393,13 @@ class AsyncSessionTransactions(AsyncTransactions):
                 yield AsyncSessionTransaction(session, watch.link, watch)
             with watch.committing():
                 await session.commit()
+
+
+def _pool_of(session: Session) -> tuple[object, int]:
+    """The session's engine, and the limit of its pool. No public attribute has the overflow."""
+    engine = session.get_bind().engine
+    overflow = getattr(engine.pool, "_max_overflow", -1)
+    return engine, engine.pool.size() + overflow if isinstance(engine.pool, QueuePool) and overflow >= 0 else 0
 
 
 def _database_names(session: Session) -> set[str]:

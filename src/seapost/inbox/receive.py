@@ -293,3 +293,8 @@ def needs_sync_pool(inbox: Inbox) -> bool:
     return inbox.transactions is None and any(
         not handler.is_async and handler.effect is None for handler in inbox.handlers.values()
     )
+
+
+def share_pool(receiving: Receiving) -> None:
+    """For an inbox without an explicit concurrency; see `Scheduler.share_pool`."""
+    receiving._scheduler.share_pool()  # noqa: SLF001  # pyright: ignore[reportPrivateUsage] - not a public method

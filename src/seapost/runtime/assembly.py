@@ -26,7 +26,7 @@ from seapost.dispatcher.settings import DestinationSettings
 from seapost.inbox.database_check import DatabaseCheck
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.permits import PERMITS
-from seapost.inbox.receive import Receiving, needs_sync_pool
+from seapost.inbox.receive import Receiving, needs_sync_pool, share_pool
 from seapost.inbox.versions import by_place
 from seapost.model.errors import AddressRefused, InvalidSetting, SchemaMissing
 from seapost.outbox.application import Application
@@ -138,6 +138,8 @@ async def opened_inboxes(
             most = None if inbox.transactions is None else concurrency
             receiving = Receiving(inbox, pool, threads, concurrency=most, check=check, owner_pool=shared)
             receivings.append(receiving)
+            if not database.pool_size:
+                share_pool(receiving)
         stack.push_async_callback(_close_together, receivings)
         follower_pool = partial(open_sync_pool, dsn, part="follow", size_max=1, **session)
         await stack.enter_async_context(following(inboxes, follower_pool))

@@ -39,6 +39,7 @@ from seapost.inbox.scheduling.pacing import (
     BatchPace,
     Pace,
 )
+from seapost.inbox.scheduling.pool_share import PoolShare, share_of
 from seapost.inbox.scheduling.precedence import NEXT_CLAIM_SECONDS, NEXT_PROBE_SECONDS, Precedence
 from seapost.inbox.scheduling.running import Running
 from seapost.inbox.scheduling.workers import Ended, Workers, error_of
@@ -77,7 +78,18 @@ class Scheduler:
         self._open_failures = 0
         self._timer: asyncio.TimerHandle | None = None
         self._is_closed = False
+        self._share: PoolShare | None = None
         self.on_progress: Callable[[], None] = lambda: None  # `is_behind` may have ended
+
+    def share_pool(self) -> None:
+        """Together with the other inboxes on the adapter's pool, leave a part of it free."""
+        if share := share_of(self._inbox.transactions):
+            self._share, share.inboxes[self._pump] = share, self._running
+
+    @property
+    def _places(self) -> int:
+        """The most transactions at this moment."""
+        return min(self._limit, len(self._running) + self._share.free) if self._share else self._limit
 
     @property
     def is_busy(self) -> bool:
@@ -93,14 +105,14 @@ class Scheduler:
     def is_saturated(self) -> bool:
         """Whether handlers are running on every connection there is."""
         transactions = [running.transaction for running in self._running]
-        is_full = len(transactions) >= self._limit or any(one.is_waiting for one in transactions)
+        is_full = len(transactions) >= self._places or any(one.is_waiting for one in transactions)
         return is_full and any(one.position is not None for one in transactions)
 
     def occupancy(self, handler: Handler) -> Occupancy:
         """A handler's places are the connections that no other handler holds."""
         pace = self._paces[handler.event]
         own = sum(one.pace is pace for one in self._running)
-        return Occupancy(self._limit - len(self._running) + own, own, pace.seconds)
+        return Occupancy(max(self._places, 1) - len(self._running) + own, own, pace.seconds)
 
     def running(self, call: Call) -> dict[UUID, float]:
         """When the present step of its transaction began, for each event of the call that has a connection."""
@@ -196,13 +208,17 @@ class Scheduler:
         for running in self._running:
             self._abort(running)
         await asyncio.gather(*self._aborting)
+        if share := self._share:
+            self._share = None
+            share.offer(self._pump)
+            del share.inboxes[self._pump]
         if self._probe is not None:
             self._workers.abandon(self._probe, None)
         await self._workers.aclose()
 
     def _pump(self) -> None:
         """Start transactions while there are events, and more concurrency would help."""
-        while self._backlog and len(self._running) < self._limit and not self._is_closed:
+        while self._backlog and len(self._running) < self._places and not self._is_closed:
             busy = self._busy_partitions() | self._yielding()
             first = self._backlog.first(busy)
             if first is None:
@@ -239,7 +255,7 @@ class Scheduler:
         return transaction, self._workers.start(partial(transaction.run, self._opens[is_async]), is_async=is_async)
 
     def _yielding(self) -> set[Pace]:
-        is_last = 0 < len(self._running) == self._limit - 1
+        is_last = 0 < len(self._running) == self._places - 1
         return self._precedence.yielding((one.pace for one in self._running), monotonic()) if is_last else set()
 
     def _busy_partitions(self) -> set[Hashable]:
@@ -266,7 +282,13 @@ class Scheduler:
             for event in running.events:
                 if not event.is_answered:
                     event.answer(self._answers.failed(event.item.delivery, defect, label=NO_RESULTS))
-        self._pump()
+        self._released()
+
+    def _released(self) -> None:
+        if self._share:
+            self._share.offer(self._pump)
+        else:
+            self._pump()
 
     def _settle(self, running: Running, error: BaseException | None) -> None:
         self._open_failures, self._settled_at = 0, monotonic()
@@ -316,7 +338,7 @@ class Scheduler:
             if running.must_roll_back(now, timeout_seconds=self._inbox.handler_timeout_seconds):
                 self._abort(running)
         connected = [running for running in watched if not running.transaction.is_waiting]
-        is_starved = len(connected) < len(watched) or (bool(self._backlog) and len(connected) >= self._limit)
+        is_starved = len(connected) < len(watched) or (bool(self._backlog) and len(connected) >= self._places)
         self._idleness.observe(connected, is_starved=is_starved)
         self._pump()
 
@@ -351,7 +373,7 @@ class Scheduler:
             self._backlog.put_back(running.events)
         elif not self._is_closed:
             self._settle(running, HandlerTimedOut())
-        self._pump()
+        self._released()
 
 
 def _connections(

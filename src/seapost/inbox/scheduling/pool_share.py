@@ -1,0 +1,53 @@
+"""The part of an application's connection pool that the transactions of all its inboxes may hold (DLV-24).
+
+The rest is for the application, and for handlers that open a second connection.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sized
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any, Final
+from weakref import WeakKeyDictionary, WeakValueDictionary
+
+POOLS: Final = WeakKeyDictionary[object, Callable[[Any], tuple[object, int]]]()
+"""For each adapter without an explicit concurrency: finds its pool and that pool's limit, which is 0 for none."""
+
+
+@dataclass(eq=False)
+class PoolShare:
+    """Two thirds of a pool.
+
+    Attributes:
+        inboxes: for each, what starts its next transactions, and those that are running.
+    """
+
+    pool: object
+    size: int
+    inboxes: dict[Callable[[], None], Sized] = field(default_factory=dict[Callable[[], None], Sized])
+
+    @property
+    def free(self) -> int:
+        """How many more transactions may start."""
+        return self.size - sum(map(len, self.inboxes.values()))
+
+    def offer(self, released_by: Callable[[], None]) -> None:
+        """Give a free connection to the inbox that has the fewest. Equals take turns."""
+        self.inboxes[released_by] = self.inboxes.pop(released_by)
+        for start in sorted(self.inboxes, key=lambda one: len(self.inboxes[one])):
+            start()
+
+
+_SHARES: Final = WeakValueDictionary[tuple[int, int], PoolShare]()
+
+
+def share_of(adapter: object) -> PoolShare | None:
+    """The share of the adapter's pool in this event loop, if that pool has a limit."""
+    with suppress(Exception):  # another kind of adapter, or a session factory that chooses its engine for each query
+        pool, limit = POOLS[adapter](adapter)
+        if limit > 0:
+            key = id(asyncio.get_running_loop()), id(pool)
+            return _SHARES.setdefault(key, PoolShare(pool, max(1, 2 * limit // 3)))
+    return None
