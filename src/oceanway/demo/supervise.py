@@ -22,7 +22,7 @@ from psycopg import sql
 from oceanway.billing.finalization.gate import open_gate
 from oceanway.installation.databases import named_dsn
 from oceanway.installation.layout import PROCESSES, SERVED, Database, Kind
-from seapost.database import EmbeddedServer
+from seapost.database import EmbeddedServer, check_dsn
 from seapost.harness import DemoFailed, Supervisor, free_ports, inherited_environment, scratch_folder
 
 if TYPE_CHECKING:
@@ -112,7 +112,7 @@ def open_platform(
             _ = stack.callback(server.stop, immediate=True)  # the data is deleted, so no checkpoint is needed
             server_dsn = server.dsn()
         else:
-            _ = stack.callback(_drop_databases, server_dsn, prefix)
+            _ = stack.callback(_drop_databases, check_dsn(server_dsn), prefix)
         yield _prepare(folder / PRIVATE, server_dsn, prefix, linger)
 
 

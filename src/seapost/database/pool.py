@@ -7,7 +7,9 @@ than the one that opened it raises an error.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
+from contextlib import suppress
 from types import MappingProxyType
 from typing import Final, TypedDict
 
@@ -56,6 +58,7 @@ CONNECTING_MAX: Final = 8
 RECONNECT_SECONDS: Final = 5.0
 """The length of one round of connection attempts, about 1 and then 2 seconds apart. Rounds repeat indefinitely."""
 SECRET_PARAMETERS: Final = frozenset({"password", "sslpassword", "passfile", "oauth_client_secret", "scram_client_key"})
+_SPLIT_PASSWORD: Final = re.compile(r"\w+://[^/?]*:(/[^?]*@|[^/?]*/[^?]*@[^?]*[/:])")
 PART_BYTES_MAX: Final = 40
 
 
@@ -78,23 +81,29 @@ def part_dsn(dsn: str, part: str, *, program: str = "seapost") -> str:
 def redact_dsn(dsn: str) -> str:
     """The connection string without its secrets, for logs and messages; never the input itself."""
     try:
-        parameters = conninfo.conninfo_to_dict(to_libpq(dsn))
-    except psycopg.Error:
+        parameters = conninfo.conninfo_to_dict(check_dsn(dsn))
+    except InvalidSetting:
         return "(unreadable connection string)"
-    shown = {name: value for name, value in parameters.items() if name not in SECRET_PARAMETERS}
+    hidden = {*SECRET_PARAMETERS}
+    if "@" in str(parameters.get("dbname")):  # `login:123/word@host` is also a valid host, port and database
+        hidden |= {"host", "port", "dbname"}
+    shown = {name: value for name, value in parameters.items() if name not in hidden}
     return conninfo.make_conninfo("", **shown)
 
 
 def check_dsn(dsn: str) -> str:
     """Return `dsn` in libpq form; raise InvalidSetting, without quoting it, if it cannot be parsed."""
     dsn = to_libpq(dsn)
-    try:
-        conninfo.conninfo_to_dict(dsn)
-    except psycopg.Error:
-        raise InvalidSetting(
-            "The connection string is invalid; use postgresql://user@host:port/database or name=value pairs."
-        ) from None
-    return dsn
+    with suppress(psycopg.Error, UnicodeError):
+        parts = conninfo.conninfo_to_dict(dsn)
+        host, port = str(parts.get("host", "")), str(parts.get("port", ""))
+        # After an unencoded / or @, libpq reads the rest of a password as these, and its errors quote them.
+        if not (_SPLIT_PASSWORD.match(dsn) or re.match(r"[^/]*@", host) or port.strip("0123456789,+ ")):
+            return dsn
+    raise InvalidSetting(
+        "The connection string is invalid; use postgresql://user:password@host:port/database or name=value pairs. "
+        "In a URL, percent-encode the user and password: %2F for /, %40 for @ and %25 for %."
+    ) from None
 
 
 def refuse_pooler(startup_process_id: int, actual_process_id: int) -> None:

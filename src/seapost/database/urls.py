@@ -18,7 +18,7 @@ FALLBACK_VARIABLE: Final = "DATABASE_URL"
 UNREADABLE_FALLBACK: Final = "DATABASE_URL is set but cannot be used: it must start with postgresql://, without quotes."
 
 _URL: Final = re.compile(
-    r"\s*(?P<scheme>(?:postgres|postgresql|postgis|pgsql)(?:\+\w+)?)://(?P<rest>.*?)\s*", re.DOTALL
+    r"\s*(?P<scheme>(?:postgres|postgresql|postgis|pgsql)(?:\+\w+)?)://(?P<login>[^@/]*@|)(?P<place>.*?)\s*", re.DOTALL
 )
 _DRIVER_OPTIONS: Final = frozenset({"async_fallback", "prepared_statement_cache_size", "statement_cache_size"})
 _SSL_MODES: Final = {"true": "require", "false": "disable"}
@@ -40,7 +40,7 @@ def to_libpq(dsn: str) -> str:
         return dsn
     if match["scheme"] in {"postgres", "postgresql"}:
         return dsn.strip()
-    address, _, query = match["rest"].partition("?")
+    address, _, query = match["place"].partition("?")
     pairs: list[str] = []
     for pair in filter(None, query.split("&")):
         name, _, value = pair.partition("=")
@@ -48,7 +48,7 @@ def to_libpq(dsn: str) -> str:
             pairs.append(f"sslmode={_SSL_MODES.get(value.lower(), value)}")
         elif name not in _DRIVER_OPTIONS:
             pairs.append(pair.replace("+", "%20"))  # libpq reads a plus sign literally
-    return f"postgresql://{address}" + (f"?{'&'.join(pairs)}" if pairs else "")
+    return f"postgresql://{match['login']}{address}" + (f"?{'&'.join(pairs)}" if pairs else "")
 
 
 def to_url(dsn: str, scheme: str = "postgresql") -> str:

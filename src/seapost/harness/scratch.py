@@ -17,6 +17,7 @@ import psycopg
 from psycopg import conninfo, sql
 
 from seapost.database.embedded import EmbeddedServer
+from seapost.database.pool import check_dsn
 from seapost.model.errors import InvalidSetting
 
 __all__ = ["free_port", "free_ports", "scratch_database", "scratch_folder", "scratch_server"]
@@ -64,7 +65,7 @@ def scratch_folder(prefix: str) -> Generator[Path]:
 def scratch_server(dsn: str | None, settings: Mapping[str, str], *, prefix: str) -> Generator[str]:
     """Yield `dsn` if given, or else the superuser DSN of a temporary server with durable settings."""
     if dsn is not None:
-        yield dsn
+        yield check_dsn(dsn)
         return
     with scratch_folder(prefix) as folder, EmbeddedServer(folder / "data", settings=settings) as server:
         yield server.dsn()

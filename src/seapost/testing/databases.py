@@ -26,6 +26,7 @@ from psycopg import AsyncConnection, Connection, conninfo, sql
 from seapost.database.embedded import EmbeddedServer
 from seapost.database.installer import GuardLevel, migrate
 from seapost.database.installer.ownership import usable_role
+from seapost.database.pool import check_dsn
 from seapost.database.urls import to_url
 from seapost.outbox import routes
 from seapost.store import status
@@ -167,7 +168,7 @@ class DatabaseServer:
 
     def dsn(self, database: str = "postgres") -> str:
         """Connection string of one database, as a superuser."""
-        parameters = conninfo.conninfo_to_dict(self._dsn)
+        parameters = conninfo.conninfo_to_dict(check_dsn(self._dsn))
         parameters["dbname"] = database
         return conninfo.make_conninfo("", **parameters)
 

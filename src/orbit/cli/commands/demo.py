@@ -11,6 +11,7 @@ from rich.console import Console
 from orbit.cli.commands.history import verdict_document
 from orbit.cli.exit_codes import ExitCode
 from orbit.cli.options import JsonOption
+from seapost.database import check_dsn
 from seapost.runtime.cli import Output, require_extras
 
 
@@ -47,7 +48,7 @@ def demo(
     require_extras("`orbit demo`", "server")
     from orbit.demo.run import DemoSettings, run_demo  # noqa: PLC0415 - needs the extra `server`
 
-    settings = DemoSettings(flights=flights, seed=seed, kills=kills, server_dsn=dsn)
+    settings = DemoSettings(flights=flights, seed=seed, kills=kills, server_dsn=dsn and check_dsn(dsn))
     outcome = run_demo(settings, Console(stderr=True))
     document = {
         "holds": outcome.holds,
