@@ -81,7 +81,13 @@ def replace(target: Target, event: Event, options: ReplaceOptions) -> Replacemen
 def resolved(target: AsyncSession | async_scoped_session[Any] | AsyncConnection) -> AsyncSession | AsyncConnection:
     """The current session of a scoped one, and any other target itself."""
     uncommitted.note_await()
-    return target() if isinstance(target, async_scoped_session) else target
+    found = target() if isinstance(target, async_scoped_session) else target
+    if not hasattr(found, "run_sync"):
+        raise InvalidSetting(
+            f"This call takes SQLAlchemy's AsyncSession or AsyncConnection, not {type(found).__name__}. "
+            "With a Session or Connection, use the call without _async, such as append."
+        )
+    return found
 
 
 def run(target: Target, statement: Call) -> Any:  # noqa: ANN401 - a value of the driver
@@ -125,6 +131,11 @@ def _connection(target: Target) -> Connection:
 
 
 def _flushed(session: Session) -> Connection:
+    if not hasattr(session, "autobegin"):
+        raise InvalidSetting(
+            f"This call takes SQLAlchemy's Session or Connection, not {type(session).__name__}. "
+            "With an AsyncSession or AsyncConnection, await the call that ends in _async, such as append_async."
+        )
     if not session.autobegin and not session.in_transaction():
         raise AppendOutsideTransaction(
             "Append and cancel need an open transaction: this Session has autobegin disabled; "

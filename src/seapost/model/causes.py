@@ -113,6 +113,8 @@ _LABELS: Final = {
     "http-404": "The endpoint does not know the path (HTTP 404); check the destination's `url`.",
     "http-410": "The event or the endpoint is gone (HTTP 410). If it is the endpoint, change its `url` or retire it.",
     "http-429": "The endpoint limits the rate of requests (HTTP 429).",
+    "http-503": "The endpoint is unavailable (HTTP 503); see its log. A `Receiver` answers so if it is busy, cannot "
+    "reach its database, or is mounted without its lifespan.",
     "inbox_unavailable": "The consumer cannot reach its database.",
     "lookup": "The application's endpoint lookup failed with `{}`; the dispatcher's log has the location.",
     "lookup_waiting": "The event was not looked up, because other lookups for its tenant or key do not return.",

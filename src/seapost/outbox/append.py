@@ -13,6 +13,7 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias, TypedDict, Unpack
 from uuid import UUID
 
+import psycopg
 from psycopg.pq import TransactionStatus
 
 from seapost.contracts.envelope import (
@@ -45,8 +46,6 @@ from seapost.telemetry.tracing import current_traceparent
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
-
-    import psycopg
 
 EVENTS_PER_CALL_MAX: Final = 10_000
 KEY_BITS_MAX: Final = 512
@@ -251,7 +250,7 @@ async def append_many_async(connection: psycopg.AsyncConnection[Any], events: It
     stored = 0
     for batch in batches_of(events):
         with appending(batch.envelopes):
-            require_transaction(connection)
+            require_transaction(connection, is_async=True)
             if batch.envelopes:
                 stored += await outbox.append_async(connection, batch)
                 await route_check.compare_if_due_async(connection)
@@ -319,13 +318,18 @@ def _validated(event: PreparedEvent) -> bytes:
     return opened.text
 
 
-def require_transaction(connection: psycopg.Connection[Any] | psycopg.AsyncConnection[Any]) -> None:
+def require_transaction(
+    connection: psycopg.Connection[Any] | psycopg.AsyncConnection[Any], *, is_async: bool = False
+) -> None:
     """Reject autocommit mode, where the event would commit separately from the change it describes."""
     if not hasattr(connection, "pgconn"):
         raise InvalidSetting(
             f"seapost.append takes a psycopg connection, not {type(connection).__qualname__}; "
             "seapost.adapters has the same call for SQLAlchemy, asyncpg and Django."
         )
+    if isinstance(connection, psycopg.Connection if is_async else psycopg.AsyncConnection):
+        other = "use the call without _async, such as append" if is_async else "await its twin, such as append_async"
+        raise InvalidSetting(f"This call does not take psycopg's {type(connection).__name__}; {other}.")
     if connection.autocommit and connection.info.transaction_status is TransactionStatus.IDLE:
         raise AppendOutsideTransaction(
             "Append and cancel need an open transaction: the connection is in autocommit mode; "

@@ -108,7 +108,7 @@ async def cancel_async(
 ) -> Cancellation:
     """The same as `cancel`, on an async connection."""
     statement = cancellation_of(event_id, name)
-    require_transaction(connection)
+    require_transaction(connection, is_async=True)
     return Cancellation(await outbox.run_async(connection, statement))
 
 
@@ -132,7 +132,7 @@ async def replace_async(
     """The same as `replace`, on an async connection."""
     with appending_one(event):
         event_id, statement = replacement_of(event, options)
-        require_transaction(connection)
+        require_transaction(connection, is_async=True)
         previous = await outbox.run_async(connection, statement)
         await route_check.compare_if_due_async(connection)
         return Replacement(event_id, Cancellation(previous))

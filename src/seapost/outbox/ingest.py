@@ -118,7 +118,7 @@ async def ingest_async(
     """The same as `ingest`, on an async connection."""
     with appending_one(event):
         arguments = ingestion_of(event, source, message_id, key, revision, options, compare_content=compare_content)
-        require_transaction(connection)
+        require_transaction(connection, is_async=True)
         event_id = await outbox.ingest_async(connection, arguments)
         await route_check.compare_if_due_async(connection)
         return event_id

@@ -13,6 +13,7 @@ from threading import Timer, current_thread, main_thread
 from time import thread_time
 from typing import Any, Final, TypeVar
 
+from seapost.model.errors import InvalidSetting
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.relay import RELAY
 from seapost.telemetry.sink import SINK
@@ -53,6 +54,12 @@ def run_worker(main: Coroutine[Any, Any, ResultT], loop: Loop) -> ResultT:
 
             return uvloop.run(bounded())
         return asyncio.run(bounded())
+    except ValueError as error:  # uvloop's; a patched program that gets past it is left alone
+        if "gevent.monkey" in sys.modules and "main thread" in str(error):
+            raise InvalidSetting(
+                "A worker cannot handle signals under gevent's monkey patching. Skip patch_all() in this process."
+            ) from error
+        raise
     finally:
         for timer in timers:
             timer.cancel()

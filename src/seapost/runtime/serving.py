@@ -61,6 +61,7 @@ class Receiver:
         self._stack = AsyncExitStack()
         self._app: ASGIApp | None = None
         self._drain = Drain()
+        self._warns = True  # once, and not after a start
 
     def run(self, *, loop: Loop | str = Loop.AUTO) -> dict[str, object]:
         """Listen on `receiver.host` and `receiver.port` until SIGTERM or SIGINT. Call it in the main thread.
@@ -93,6 +94,7 @@ class Receiver:
     async def __aenter__(self) -> Self:
         if self._app is not None:
             raise RuntimeError("This Receiver is already running.")
+        self._warns = False
         settings = resolve_settings(self._dsn, self._settings, "consumer")
         follow_log_output(settings.log.output)
         warn_of_remote_limits(self._inboxes)
@@ -126,6 +128,9 @@ class Receiver:
             await Router(lifespan=self.lifespan).lifespan(scope, receive, send)
         elif self._app is None:
             detail = "The receiver is not started; use its lifespan in the application that mounts it."
+            if self._warns:
+                self._warns = False
+                logging.get_logger("seapost.server").warning(LogEvent.REQUEST_REFUSED, status=503, advice=detail)
             refusal = problem(HTTPStatus.SERVICE_UNAVAILABLE, "not-ready", detail, headers={NOT_STARTED: "1"})
             await refusal(scope, receive, send)
         else:

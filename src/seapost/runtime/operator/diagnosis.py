@@ -41,7 +41,8 @@ _BROKER_CAUSES: Final = {
 _FOLLOW: Final = "Follow the note on that backlog."
 _OWN_ADVICE: Final[dict[DiagnosisCode, str]] = {  # for these, an earlier failure is not the cause
     "no_dispatcher": "Start `seapost dispatch`, a `Worker` in the application, or in Django `manage.py "
-    "seapost_worker`. If one runs, check that it serves this destination and reaches the database.",
+    "seapost_worker`. If one runs, check that it serves this destination and can write to the database; "
+    "`seapost doctor` shows whether that is read-only.",
     "dispatcher_stuck": "Check the dispatcher's log, its privileges and lock waits.",
     "endpoints_failing": "Their deliveries are retried until the destination's `retire_after_seconds`, if it is set. "
     "Tell the endpoints' owners; `seapost delivery list --groups` has the errors.",
@@ -134,7 +135,7 @@ def _dispatchers(seen: Evidence) -> Diagnosis | None:
         text = "Deliveries are leased by a dispatcher without a heartbeat, which has died or runs an older release"
         return _diagnosis("unknown", "warning", text, seen.failure)
     if not states and (has_work or queue.scheduled or seen.routed_types):
-        text = "No dispatcher is running for this destination, or none can reach the database"
+        text = "No dispatcher is running for this destination, or none can write to the database"
         return _diagnosis("no_dispatcher", "error" if has_work else "warning", text, seen.failure)
     causes: list[tuple[str, DiagnosisCode, str]] = [
         ("stuck", "dispatcher_stuck", "Claiming, sending or settling fails or hangs")
