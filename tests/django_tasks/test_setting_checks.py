@@ -103,7 +103,18 @@ if django.VERSION < (6,):
 def test_a_refused_key_is_led_to_its_place(site, change, place):
     """No release has started with these."""
     site.write(SETTINGS + change)
-    assert f"Did you mean {place}?" in site.manage("check", code=1)
+    output = site.manage("check", code=1)
+    assert f"Did you mean {place}?" in output
+    assert "valid dictionary" not in output
+
+
+def test_true_for_a_number_is_a_warning(site):
+    """Such a project starts."""
+    options = "ENTRY['OPTIONS'] = {'MAX_ATTEMPTS': True, 'CONCURRENCY': {'default': True}, 'TIMEOUT_SECONDS': 1}\n"
+    site.write(SETTINGS + options + "SEAPOST['SETTINGS'] = {'maintenance': {'delete_after_days': True}}")
+    output = site.manage("check")
+    assert sorted(re.findall(r"W009\) .*'(\w+)'\] must be", output)) == ["CONCURRENCY", "MAX_ATTEMPTS"]
+    assert "maintenance.delete_after_days: must be a number; True is read as 1" in output
 
 
 def test_the_worker_prints_the_warnings(site):

@@ -35,6 +35,10 @@ def ignored_settings(found: project.Discovered, settings: runtime.Settings) -> I
                 hint="Give them defaults, or schedule a task that passes them.",
                 id="seapost.W008",
             )
+        for key, value in entry.get("OPTIONS", {}).items():
+            if any(one is True for one in (value.values() if isinstance(value, dict) else [value])):
+                text = f"TASKS[{alias!r}]['OPTIONS'][{key!r}] must be a number; True is read as 1."
+                yield checks.Warning(text, id="seapost.W009")
 
 
 def _ignored_keys() -> Iterator[tuple[str, str]]:

@@ -65,7 +65,9 @@ def options() -> Options:
     except ValidationError as error:
         first = error.errors()[0]
         hint = meant(first["loc"][-1]) if first["type"] == "extra_forbidden" or first["loc"][1:] else ""
-        raise ImproperlyConfigured(f"SEAPOST{list(first['loc'][:1]) or ''}: {first['msg']}. {hint}".strip()) from None
+        is_loose = first["type"] == "dict_type" and first["loc"][1:]
+        rule = f"{first['loc'][-1]!r} must be a section, with a dictionary of settings" if is_loose else first["msg"]
+        raise ImproperlyConfigured(f"SEAPOST{list(first['loc'][:1]) or ''}: {rule}. {hint}".strip()) from None
     if found.database not in connections:
         raise ImproperlyConfigured(f"SEAPOST['DATABASE']: {found.database!r} is not in DATABASES.")
     return found

@@ -15,12 +15,27 @@ from seapost.runtime.settings.layers import Given, Layer
 
 def choose_databases(layer: Layer, variables: Mapping[str, str], dev_directory: Path) -> None:
     """Leave one database in each of the sections `database` and `consumer`, if there is any."""
+    _drop_empty(layer, variables)
     for place, given in layer.items():
         if place[-1].endswith("dsn"):
             layer[place] = replace(given, value=dsn_text(given.value))
     _refuse_two_databases(layer)
     _drop_foreign_direct_dsn(layer, fallback_dsn(variables))
     _default_databases(layer, variables, dev_directory)
+
+
+def _drop_empty(layer: Layer, variables: Mapping[str, str]) -> None:
+    """None is unset. So is an empty string beside a named database, unless libpq's variables give it a meaning."""
+    names = (given.value or given.overrides for place, given in layer.items() if place[-1] in {"dsn", "embedded"})
+    is_named = fallback_dsn(variables) or any(names)
+    keeps = not is_named or any(variables.get(f"PG{name}") for name in ("HOST", "HOSTADDR", "DATABASE", "SERVICE"))
+    for place in [one for one in layer if one[-1].endswith("dsn")]:
+        given = layer.pop(place)
+        empty = (None,) if keeps or place == ("database", "dsn") or given.source == "--dsn" else (None, "")
+        while given and dsn_text(given.value) in empty:
+            given = given.overrides
+        if given:
+            layer[place] = given
 
 
 def _default_databases(layer: Layer, variables: Mapping[str, str], dev_directory: Path) -> None:

@@ -49,9 +49,9 @@ def settings_in(
             raise InvalidSetting(f"{variable}: unknown setting; did you mean {meant}?")
 
 
-def hint(name: str, candidates: Iterable[str]) -> str:
+def hint(name: str, candidates: Iterable[str], similarity: float = 0.6) -> str:
     """The end of a message that suggests the closest candidate; empty if none is close."""
-    return "".join(f"; did you mean {close}?" for close in difflib.get_close_matches(name, candidates, n=1))
+    return "".join(f"; did you mean {close}?" for close in difflib.get_close_matches(name, candidates, 1, similarity))
 
 
 def _is_link(variable: str, text: str) -> bool:

@@ -5,16 +5,18 @@ Each value keeps its source, so that an error can name it. Errors never quote a 
 
 from __future__ import annotations
 
+import logging
 import tomllib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, Final, TypeVar, cast
 
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.settings.environment import hint, settings_in
+from seapost.runtime.settings.environment import MISSPELLING_SIMILARITY, hint, settings_in
 from seapost.runtime.settings.inline_files import file_with, is_pem
 from seapost.runtime.settings.layers import MANY, Given, Layer, Place, SettingField, Shape, fields_of
 
@@ -67,7 +69,7 @@ def read_layers(
         InvalidSetting: the file is unreadable, or a source has an unknown setting.
     """
     from_file = {} if file is None else file_layer(file, known)
-    from_file |= _document_layer(django or {}, known, "SEAPOST['SETTINGS']", Path())
+    from_file = merged(_document_layer(django or {}, known, "SEAPOST['SETTINGS']", Path()), from_file)
     from_values = _document_layer(values or {}, known, "values", Path())
     tables = {place[1] for place in (*from_file, *from_values) if place[2:]}
     from_flags = {
@@ -75,15 +77,15 @@ def read_layers(
         for place, value in (flags or {}).items()
         if value is not None
     }
-    configured = merged(from_values, environment_layer(environment, known, sorted({*tables, *names})), from_file)
-    return merged(
-        {place: replace(one, overrides=configured.get(place)) for place, one in from_flags.items()}, configured
-    )
+    return merged(from_flags, from_values, environment_layer(environment, known, sorted({*tables, *names})), from_file)
 
 
 def merged(*layers: Layer) -> Layer:
-    """The layers as one; the first that has a setting wins."""
-    return {place: given for layer in reversed(layers) for place, given in layer.items()}
+    """The layers as one; the first that has a setting wins, and keeps the value that it overrides."""
+    found: Layer = {}
+    for layer in reversed(layers):
+        found |= {place: replace(one, overrides=found.get(place, one.overrides)) for place, one in layer.items()}
+    return found
 
 
 def file_layer(path: Path, known: Sequence[SettingField]) -> Layer:
@@ -105,18 +107,30 @@ def _document_layer(document: Mapping[str, object], known: Sequence[SettingField
         for name, value in node.items():
             place = (*parent, name)
             here = (*pattern, MANY if (*pattern, MANY) in tables else name)
+            dotted = ".".join(place)
             if here in fields:
+                if isinstance(value, bool) and fields[here].kind in {"integer", "number"}:
+                    message = "%s: must be a number; %s is read as %d (%s)"
+                    logging.getLogger("seapost").warning(message, dotted, value, value, source)
                 yield place, Given(_under(folder, _keyword(value, fields[here]), fields[here].shape), source)
             elif here not in tables:
-                dotted = ".".join(place)
-                close = hint(dotted, [".".join(field.named(place[:2][-1]).place) for field in known])
-                raise InvalidSetting(f"{dotted}: unknown setting{close} ({source})")
+                raise InvalidSetting(f"{dotted}: unknown setting{_meant(place, known)} ({source})")
             elif isinstance(value, Mapping):
                 yield from walk(cast("Mapping[str, object]", value), place, here)
             else:
-                raise InvalidSetting(f"{'.'.join(place)}: must be a TOML table ({source})")
+                raise InvalidSetting(f"{dotted}: must be a table of settings{_meant(place, known)} ({source})")
 
     return dict(walk(document, (), ()))
+
+
+def _meant(place: Place, known: Sequence[SettingField]) -> str:
+    """A hint that prefers the setting or section of a similar name, wherever that belongs."""
+    paths = {".".join(field.named(place[1] if place[2:] else "NAME").place): field.place[-1] for field in known}
+    paths |= {field.place[0]: field.place[0] for field in known}
+    paths.pop(dotted := ".".join(place), None)
+    names = get_close_matches(place[-1].lower(), set(paths.values()), 1, MISSPELLING_SIMILARITY)
+    similar = [path for path, name in paths.items() if name in names]
+    return hint(dotted.lower(), similar, 0) or hint(dotted.lower(), paths)
 
 
 def environment_layer(environment: Mapping[str, str], known: Sequence[SettingField], names: Sequence[str]) -> Layer:
