@@ -13,6 +13,11 @@ from psycopg import conninfo
 
 from seapost.testing import TestDatabase
 
+REPORT = """
+select seapost.dispatcher_report_v1(min(destination), 'one', 'host', 1, 1, 'stopped', 0, 0, '{}', null)
+from seapost.delivery_set_member having count(*) > 0"""
+"""A dispatcher's last report, which stores its transaction ID."""
+
 
 @contextmanager
 def owned_databases(server, count=1, attributes=""):
@@ -40,3 +45,9 @@ def restore(source, target, *options):
     # The bundled programs set a parameter that servers before version 17 lack.
     errors = [line for line in done.stderr.splitlines() if b"error:" in line and b"transaction_timeout" not in line]
     assert not errors
+
+
+def use_transaction_ids(dsn):
+    """Use more of them than any test's restore does on a new server."""
+    with psycopg.connect(dsn, autocommit=True) as connection:
+        connection.execute("do $$ begin for n in 1..30000 loop perform pg_current_xact_id(); commit; end loop; end $$")

@@ -50,7 +50,7 @@ def test_sequences_behind_their_tables_come_with_a_repair(database, lean_kernel,
 
 
 def test_damaged_rows_are_named(database, capsys):
-    """A missing initial row, a dangling reference, OID and transaction ID, and a projection without checksums."""
+    """A missing initial row, a dangling reference and OID, and a projection without checksums."""
     accounts.prepare_database(database, "1")
     connection = database.connect(autocommit=True)
     [(table,)] = connection.execute("select schema_name || '.' || table_name from seapost.projection_tables")
@@ -59,13 +59,11 @@ def test_damaged_rows_are_named(database, capsys):
         set session_replication_role = replica;
         delete from seapost.source_floor where source_kind = 'event';
         update seapost.projection_pointer set projection_version = 'absent';
-        insert into seapost.receipt_release values ('billing', '999999999999');
         insert into seapost.backpressure_limit values ('billing', 1, 'refuse', 0, 4000000000::oid, now())""")
     assert {subject.partition(", constraint")[0] for subject in _problems(seapost, capsys, "--dsn", database.dsn)} == {
         f"projection table {table}",
         "table source_floor",
         "table projection_pointer",
-        "table receipt_release, column transaction_id",
         "table backpressure_limit, column gate",
     }
 

@@ -37,18 +37,14 @@ join col as c on c.relnamespace = s.relnamespace and (
     or (c.atttypid = 'bigint'::regtype and s.relname::text in (c.attname::text, c.attname || '_seq')))
 group by s.oid, s.relname"""
 
+# Transaction IDs are not checked: those of another server are normal after a restore, and their readers allow for that.
 _IDENTIFIERS: Final = """
-select format('table %%s, column %%s', c.relname, c.attname), format(k.query, c.relation, c.attname)
-from col as c
-join (values
-    ('xid8'::regtype, $$select 'holds a transaction ID that this server has not reached' from %%s as t
-                        where t.%%I >= pg_snapshot_xmax(pg_current_snapshot())
-                          and t.%%2$I is distinct from pg_current_xact_id_if_assigned() limit 1$$),
-    ('regclass', $$select 'holds the OID ' || t.%%2$I::oid || ', which is not a relation of this schema' from %%1$s as t
-                   where t.%%2$I is not null and not exists (
-                       select from pg_class as r join pg_class as own using (relnamespace)
-                       where r.oid = t.%%2$I and own.oid = t.tableoid) limit 1$$)
-) as k (type, query) on k.type = c.atttypid"""
+select format('table %%s, column %%s', c.relname, c.attname), format(
+    $$select 'holds the OID ' || t.%%2$I::oid || ', which is not a relation of this schema' from %%1$s as t
+      where t.%%2$I is not null and not exists (
+          select from pg_class as r join pg_class as own using (relnamespace)
+          where r.oid = t.%%2$I and own.oid = t.tableoid) limit 1$$, c.relation, c.attname)
+from col as c where c.atttypid = 'regclass'::regtype"""
 
 _INITIAL_ROWS: Final = """
 select distinct 'table ' || c.relname, format(
