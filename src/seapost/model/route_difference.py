@@ -28,8 +28,11 @@ _WORDS: Final[dict[DifferenceKind, tuple[str, str]]] = {
     "unrouted": ("A process is ready for {0} at {1}, but no route sends them there", f"Add the route and {_APPLY}"),
     "unhandled": ("The database routes {0} to {1}, but a process has no handler", f"{_UNLESS}, deploy one"),
     "removed": (
-        "The route of {0} to {1} was removed while a process still declared it, so {1} did not get {2} of them",
-        "This note ends after a week. If those events still need that job, keep its handler running",
+        "The route of {0} to {1} was removed while a process still declared it, so {1} has missed {2} of them",
+        (
+            "This note ends after a week. Its count and its replay can include newer code's events. "
+            "If the missed events still need that job, keep its handler running"
+        ),
     ),
 }
 
@@ -67,7 +70,8 @@ class RouteDifference:
     def message(self) -> str:
         """What differs, in one sentence."""
         events = f"{self.event_type} events" if self.event_type else "events"
-        return _WORDS[self.kind][0].format(events, self.destination, self.events or "some") + "."
+        count = f"at most {self.events}" if self.events and self.kind == "removed" else self.events or "some"
+        return _WORDS[self.kind][0].format(events, self.destination, count) + "."
 
     @property
     def replay(self) -> str | None:

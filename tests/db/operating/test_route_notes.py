@@ -19,6 +19,7 @@ from tests.kit import old_events
 from tests.kit.clock import Clock
 from tests.kit.console import TOKEN, client
 from tests.kit.consumer import Ordered
+from tests.kit.hosting import restore
 from tests.kit.kernel import Kernel
 from tests.kit.redelivery import Jobs
 
@@ -49,6 +50,8 @@ async def test_the_events_of_a_site_that_still_has_a_removed_route_are_noted_for
     clock.set(later + timedelta(days=6))
     [note] = await notes(database)
     assert (note.kind, note.events) == ("removed", 3)
+    assert "has missed at most 3 of them" in note.message
+    assert "its replay can include newer code's events" in note.advice
     shown = (await run(database, tmp_path, "status --destination billing")).stdout
     assert (shown.startswith("Healthy"), note.replay in shown) == (True, True)
     async with client(create_console(database.dsn, access=Access(token=TOKEN))) as browser:
@@ -133,3 +136,40 @@ async def test_the_new_codes_events_are_not_missed_unless_the_route_returns(data
     assert "2 deliveries queued" in (await run(database, tmp_path, f"{note.replay} --yes")).stdout
     apply(database, NEW)
     assert (await notice(database)).events == 6
+
+
+@pytest.mark.parametrize(
+    ("releases", "is_marked"),
+    [
+        (["stock depot"], False),
+        (["stock depot", "stock depot mail"], False),
+        (["stock"], True),
+        (["stock", "stock depot"], True),
+        (["stock depot", "stock billing depot", "stock depot"], True),
+    ],
+    ids=["renamed", "renamed and another added", "removed", "removed and another added", "restored and removed"],
+)
+def test_appends_are_marked_only_for_a_route_that_can_miss_events(database, releases, is_marked):
+    """These releases follow one that routes to `stock` and `billing`."""
+    apply(database, shop("stock", "billing"))
+    append(database, 1)
+    for destinations in releases:
+        apply(database, shop(*destinations.split()))
+    append(database, 3)
+    marks = "select count(*) from seapost.route_difference where reporter < 0"
+    assert Kernel(database.connect(autocommit=True)).value(marks) == (3 if is_marked else 0)
+
+
+async def test_a_restore_hides_no_missed_event(database, empty_database, tmp_path):
+    """In the copy, the new code's marks and the old code's events have one transaction ID."""
+    apply(database, shop("stock", "billing"))
+    append(database, 1)
+    apply(database, OLD)
+    append(database, 2)
+    shop("stock")
+    append(database, 1)
+    assert [one.events for one in await notes(database) if one.kind == "removed"] == [2]
+    restore(database.dsn, empty_database.dsn, "--single-transaction")
+    [note] = [one for one in await notes(empty_database) if one.kind == "removed"]
+    assert note.events == 3
+    assert "3 deliveries queued" in (await run(empty_database, tmp_path, f"{note.replay} --yes")).stdout

@@ -1,7 +1,8 @@
 -- Purpose: delivery_set_expect_v1, and a mark on this transaction for each removed route that the caller's code lacks
 -- and another process has declared in the last 15 minutes. Marked events have not missed that route. The answer then
 -- ends with ["", "", "", false], which asks for a call after the next append too. A mark has a negative `reporter`; a
--- route gets 5,000 after an activation, and none under SERIALIZABLE (SET-40).
+-- route gets 5,000 after an activation, and none under SERIALIZABLE. A route that was replaced since it was last active
+-- gets none either, because it misses nothing (SET-40).
 -- Locks: none that another transaction waits for.
 -- Errors: none.
 create or replace function seapost.delivery_set_expect_v2(p_routes text)
@@ -25,6 +26,13 @@ begin
               except table own) as g
         where (select bool_and(m.status = 'retired') from seapost.delivery_set_members as m
                where m.mandatory and (m.destination, m.event_type, m.schema_version) = row(g.*))
+          and not exists (
+            select from seapost.replaced_routes as r
+            where (r.former_destination, r.event_type, r.schema_version) = row(g.*) and r.replaced_at >= (
+                select max(v.activated_at) from seapost.delivery_set_member as m
+                join seapost.delivery_set_version as v on v.definition_id = m.definition_id
+                where m.mandatory and (m.destination, m.event_type, m.schema_version) = row(g.*))
+            offset 0)  -- so that the view is computed for this type only
           and (select count(*) < 5000 from seapost.route_difference as k
                join seapost.delivery_set_version as v on v.status = 'active' and v.activated_at <= k.seen_at
                where k.kind = 'undeclared' and (k.destination, k.event_type, k.schema_version) = row(g.*))

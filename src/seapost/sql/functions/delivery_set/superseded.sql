@@ -1,6 +1,7 @@
 -- Purpose: among the newest `p_limit` events of a period (null: all), returns those that did not need their removed
 -- route to a destination. Either delivery_set_expect_v2 has marked their transaction and the route is still absent, or
--- that transaction also appended a type which the removing activation first routed there (SET-40).
+-- that transaction also appended a type which the removing activation first routed there (SET-40). Events from before a
+-- restore are never returned, because loading a dump gives them all one `xmin`.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.delivery_set_superseded(
@@ -31,6 +32,7 @@ as $$
         where (exists (table moved) or exists (table mark))
           and e.event_id >= seapost.retention_border(greatest(p_from - interval '1 minute', 'epoch'))
           and e.event_id < seapost.retention_border(coalesce(p_to + interval '1 minute', '9999-1-1'))
+          and e.event_id >= all (array(select g.high from seapost.incarnation_gaps() as g))
         order by e.event_id desc limit p_limit
     )
     select unnest(array_remove(array_agg(u.event_id), null))  -- grouped, because a join could be planned as a loop
