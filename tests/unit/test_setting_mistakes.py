@@ -55,3 +55,10 @@ def test_true_for_a_number_is_a_warning(caplog):
     found = load_settings(values | {"destinations": {"mail": {"lease_seconds": 90}}}, environment={})
     assert found.maintenance.delete_after_days == 1
     assert caplog.messages == ["maintenance.delete_after_days: must be a number; True is read as 1 (values)"]
+
+
+def test_databases_that_messages_hide_are_still_told_apart():
+    """The configured `direct_dsn` must not lead back from the database of `--dsn`."""
+    values = {"database": {"dsn": "dbname=ada@shop", "direct_dsn": "host=direct dbname=ada@shop"}}
+    found = load_settings(values, flags={("database", "dsn"): "dbname=bob@shop"}, environment={})
+    assert found.database.direct_dsn is None

@@ -7,7 +7,9 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from seapost.database.pool import redact_dsn
+from psycopg.conninfo import conninfo_to_dict
+
+from seapost.database.pool import SECRET_PARAMETERS, check_dsn
 from seapost.database.urls import FALLBACK_VARIABLE, UNREADABLE_FALLBACK, dsn_text, fallback_dsn
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.settings.layers import Given, Layer
@@ -67,12 +69,19 @@ def _drop_foreign_direct_dsn(layer: Layer, fallback: str | None) -> None:
         if direct is None or direct.value == dsn.value:
             continue
         if replaced:
-            is_foreign = sorted(redact_dsn(str(dsn.value)).split()) != sorted(redact_dsn(replaced).split())
+            is_foreign = _without_secrets(str(dsn.value)) != _without_secrets(replaced)
         else:  # behind a pooler, a lone `direct_dsn` complements `--dsn`
             pooler = layer.get((section, "behind_pooler"))
             is_foreign = pooler is None or str(pooler.value).lower() in {"0", "f", "false", "n", "no", "off"}
         if is_foreign:
             layer.pop((section, "direct_dsn"), None)
+
+
+def _without_secrets(dsn: str) -> dict[str, object] | None:
+    try:
+        return {name: one for name, one in conninfo_to_dict(check_dsn(dsn)).items() if name not in SECRET_PARAMETERS}
+    except InvalidSetting:
+        return None
 
 
 def _refuse_two_databases(layer: Layer) -> None:
