@@ -16,6 +16,7 @@ from seapost.database.embedded import EmbeddedServer
 from seapost.testing import FakeConsumer, run_until_idle
 from tests.kit.database import TestDatabase, open_directory
 from tests.kit.documents import BASICS, ROOT, PageRun, pages_with_code
+from tests.kit.hosting import REPORT, use_transaction_ids
 from tests.kit.kernel import Kernel
 
 ORDERS: Final = "create table public.orders (id text primary key, total numeric not null)"
@@ -68,7 +69,7 @@ class Placed(seapost.Event, type="order.placed@1", producer="shop"):
 
 
 def test_the_backup_guide_keeps_every_delivery(folder, database, monkeypatch):
-    """After following the guide onto a server without Seapost's roles, pending events are delivered once."""
+    """After following the guide from a long-used server onto a new one, pending events are delivered once."""
     shop, billing = seapost.Application("shop"), FakeConsumer("billing")
     shop.route(Placed, "billing")
     database.route(shop)
@@ -77,6 +78,8 @@ def test_the_backup_guide_keeps_every_delivery(folder, database, monkeypatch):
             seapost.append(connection, Placed(cents=cents), key="order-1", revision=cents)
         if cents == 1:
             run_until_idle(database, billing)
+    use_transaction_ids(database.dsn)
+    database.connect(autocommit=True).execute(REPORT)
 
     with EmbeddedServer(folder / "new") as server:
         with psycopg.connect(server.dsn()) as connection:
