@@ -135,6 +135,14 @@ def migrations():
     }
 
 
+def django_migrations():
+    """Django's migrations, and one SHA-256 for all the SQL that `manage.py migrate` installs."""
+    package = Path(seapost.__file__).parent
+    sql = "".join(path.read_text(encoding="utf-8") for path in sorted(package.glob("sql/**/*.sql")))
+    names = sorted(path.stem for path in package.glob("django/migrations/0*.py"))
+    return {"migrations": names, "sql": [hashlib.sha256(sql.encode()).hexdigest()]}
+
+
 async def routes():
     """Paths with their methods; the two health endpoints have no routing table, so they are probed."""
     orbit = orbit_app(MagicMock())

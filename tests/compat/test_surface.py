@@ -10,7 +10,7 @@ from tests.compat.python_names import describe, incompatibility, resolve
 
 def _lines(release, name):
     lines = (Path(__file__).with_name("surface") / release / f"{name}.txt").read_text(encoding="utf-8").splitlines()
-    assert len(lines) > 10
+    assert len(lines) > (2 if name == "django" else 10)
     return [line for line in lines if not line.startswith("#")]
 
 
@@ -61,6 +61,13 @@ def test_released_sql_objects_remain(database_server):
 def test_released_migrations_are_unchanged():
     """An installed database refuses a migration whose checksum differs. Undo the edit and add a new migration."""
     assert _breaks("migrations", interfaces.migrations()) == []
+
+
+def test_a_release_that_changes_sql_adds_a_django_migration():
+    """Otherwise `migrate --check` misses the upgrade. Add an empty one to `src/seapost/django/migrations`."""
+    released, current = _entries(list(RELEASES)[-1], "django"), interfaces.django_migrations()
+    assert set(current["migrations"]) >= set(released["migrations"])
+    assert current["sql"] == released["sql"] or current["migrations"] != released["migrations"]
 
 
 async def _asynchronous(a, b=1, *, c=2):

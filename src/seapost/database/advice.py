@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 import sys
 
+from seapost.model.task_names import TYPE_PREFIX
+
 
 def migrate_command(*, with_routes: bool = False) -> str:
     """The command that installs the schema."""
@@ -24,3 +26,13 @@ def as_typed(text: str) -> str:
 def schema_missing() -> str:
     """The message of `SchemaMissing`."""
     return f"The database has no Seapost schema, or an older one; run {migrate_command()}."
+
+
+def not_routed(message: str, *, has_routes: bool) -> str:
+    """The database's refusal of an append, with the remedy. A user of tasks declares queues, and no routes."""
+    command = migrate_command(with_routes=True)
+    if queue := re.match(rf"event {re.escape(TYPE_PREFIX)}([^@ ]+)", message):
+        return f"the task queue {queue[1]!r} is not stored in this database yet; run {command}"
+    if not has_routes and sys.modules.keys() & {"seapost.django.tasks", "seapost.django.celery"}:
+        return f"no task queue is stored in this database yet; run {command}"
+    return f"{message}; call application.route(Event, inbox), then run {command}"

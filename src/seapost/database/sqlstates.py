@@ -13,7 +13,7 @@ from typing import Final
 
 import psycopg
 
-from seapost.database.advice import migrate_command, schema_missing
+from seapost.database.advice import not_routed, schema_missing
 from seapost.model.errors import EventNotRoutable, NoActiveDeliverySet, SchemaMissing, SeapostError
 
 SQLSTATE_LENGTH: Final = 5
@@ -66,7 +66,7 @@ def error_of(sqlstate: str | None, message: str | None, detail: str | None) -> S
     """The Seapost error with this SQLSTATE, for any driver; None if the code is not Seapost's."""
     kind = REGISTRY.get(sqlstate or "")
     if kind in {EventNotRoutable, NoActiveDeliverySet}:
-        message = f"{message}; call application.route(Event, inbox), then run {migrate_command(with_routes=True)}"
+        message = not_routed(message or "", has_routes=kind is EventNotRoutable)
     return None if kind is None else kind(message, detail=detail)
 
 

@@ -108,6 +108,7 @@ def main(folder):
         "settings": interfaces.settings(),
         "metrics": interfaces.metrics(),
         "migrations": interfaces.migrations(),
+        "django": interfaces.django_migrations(),
         "routes": asyncio.run(interfaces.routes()),
         "sql": _public_sql(),
     }.items():

@@ -1,1 +1,1 @@
-"""Django migrations. Later releases upgrade the schema in `pre_migrate` and need no new file here."""
+"""Django migrations. `pre_migrate` upgrades the schema, so a release that changes SQL adds an empty one."""
