@@ -172,7 +172,7 @@ class AsyncpgTransactions(AsyncTransactions):
     def __init__(self, pool: Pool) -> None:
         self._pool = pool
         self._loop = _running_loop()
-        POOLS[self] = lambda _: (pool, pool.get_max_size())
+        POOLS[self] = lambda _: (pool, getattr(pool, "get_max_size", int)())  # a wrapper may lack it
 
     def needs_another_loop(self) -> bool:
         """For the testing kit: whether the pool is known to belong to an event loop other than the running one."""

@@ -32,6 +32,7 @@ from sqlalchemy.pool import QueuePool
 from typing_extensions import override
 
 from seapost.adapters import sqlalchemy_calls as calls
+from seapost.adapters._engines import databases_of, pool_of
 from seapost.adapters._other_sessions import reporting_lost_writes
 from seapost.adapters.session_watch import SessionWatch, watched
 from seapost.contracts.envelope import PreparedEvent
@@ -292,7 +293,7 @@ class SessionTransactions(Transactions):
     def database_names(self) -> set[str]:
         """The databases in the URLs of the sessions' engines, without connecting."""
         with self.context():
-            return _database_names(self._session())
+            return databases_of(self._session())
 
     @override
     def needs_transaction_per_event(self) -> bool:
@@ -326,7 +327,7 @@ class SessionTransactions(Transactions):
 
     def _pool(self) -> tuple[object, int]:
         with self.context():
-            return _pool_of(self._session())
+            return pool_of(self._session())
 
     def _session(self) -> Session:
         try:
@@ -356,7 +357,7 @@ class AsyncSessionTransactions(AsyncTransactions):
 
     def __init__(self, sessions: Callable[[], AsyncSession]) -> None:
         self.sessions = sessions
-        POOLS[self] = lambda own: _pool_of(own.sessions().sync_session)
+        POOLS[self] = lambda own: pool_of(own.sessions().sync_session)
 
     @override
     def open(self) -> AbstractAsyncContextManager[AsyncSessionTransaction]:
@@ -365,7 +366,7 @@ class AsyncSessionTransactions(AsyncTransactions):
 
     def database_names(self) -> set[str]:
         """The databases in the URLs of the sessions' engines, without connecting."""
-        return _database_names(self.sessions().sync_session)
+        return databases_of(self.sessions().sync_session)
 
     @asynccontextmanager
     async def own_connections(self) -> AsyncGenerator[None]:
@@ -393,15 +394,3 @@ class AsyncSessionTransactions(AsyncTransactions):
                 yield AsyncSessionTransaction(session, watch.link, watch)
             with watch.committing():
                 await session.commit()
-
-
-def _pool_of(session: Session) -> tuple[object, int]:
-    """The session's engine, and the limit of its pool. No public attribute has the overflow."""
-    engine = session.get_bind().engine
-    overflow = getattr(engine.pool, "_max_overflow", -1)
-    return engine, engine.pool.size() + overflow if isinstance(engine.pool, QueuePool) and overflow >= 0 else 0
-
-
-def _database_names(session: Session) -> set[str]:
-    binds = [session.get_bind(), *getattr(session, "binds", {}).values()]  # public since SQLAlchemy 2.1
-    return {name for one in binds if one.dialect.name == "postgresql" and (name := one.engine.url.database)}

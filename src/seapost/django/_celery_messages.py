@@ -22,9 +22,8 @@ from kombu.utils.json import dumps
 from seapost.adapters._django.routing import project_alias
 from seapost.adapters.django import append_many
 from seapost.contracts.envelope import PreparedEvent
-from seapost.django import project
-from seapost.django._task_events import CELERY_PREFIX, call_of
-from seapost.django._task_queues import stored_name
+from seapost.django._task_entries import task_entries
+from seapost.django._task_events import CELERY_PREFIX, call_of, stored_name
 from seapost.django._task_results import reconnecting
 from seapost.outbox.append import prepare
 
@@ -64,7 +63,7 @@ def task_entry() -> tuple[str, dict[str, Any]]:
         raise ImproperlyConfigured(
             "CELERY_RESULT_BACKEND: rpc:// needs a broker. Use another result backend, such as django-db, or none."
         )
-    if not (entries := dict(project.task_entries())):
+    if not (entries := dict(task_entries())):
         raise ImproperlyConfigured(
             "CELERY_BROKER_TRANSPORT: Seapost's transport needs SeapostBackend in TASKS. In tests without PostgreSQL, "
             "set CELERY_TASK_ALWAYS_EAGER, or set the transport to None."

@@ -13,6 +13,7 @@ from django.core import checks
 
 from seapost import runtime
 from seapost.django import project
+from seapost.django._task_entries import task_entries
 
 
 def ignored_settings(found: project.Discovered, settings: runtime.Settings) -> Iterator[checks.CheckMessage]:
@@ -28,7 +29,7 @@ def ignored_settings(found: project.Discovered, settings: runtime.Settings) -> I
                 hint=f"This project's destinations are: {', '.join(sorted(local)) or 'none'}.",
                 id="seapost.W007",
             )
-    for alias, entry in project.task_entries():
+    for alias, entry in task_entries():
         for path in filter(_needs_arguments, entry.get("OPTIONS", {}).get("SCHEDULES", ())):
             yield checks.Warning(
                 f"TASKS[{alias!r}]['OPTIONS']['SCHEDULES'] calls {path} without the arguments that it needs.",
@@ -44,7 +45,7 @@ def ignored_settings(found: project.Discovered, settings: runtime.Settings) -> I
 def _ignored_keys() -> Iterator[tuple[str, str]]:
     from seapost.runtime.settings import known_fields  # noqa: PLC0415 - a web process does not need it
 
-    for alias, entry in project.task_entries():
+    for alias, entry in task_entries():
         for key in (one for one in entry if one not in project.ENTRY_KEYS):
             if key != "ENQUEUE_ON_COMMIT":
                 yield f"TASKS[{alias!r}][{key!r}]", project.meant(key, alias) or "Remove it."

@@ -37,6 +37,11 @@ def name_of(text: str) -> str:
     return re.sub(r"^(?![a-z])", "x", re.sub(r"[^a-z0-9_.-]", "_", text.lower()))
 
 
+def stored_name(alias: str, queue: str) -> str:
+    """What stands for a queue in its event type and destination."""
+    return name_of(queue if alias == "default" else f"{alias}-{queue}")
+
+
 @cache
 def queue_event(queue: str) -> type[TaskCall]:
     """The event class that is routed for a queue."""

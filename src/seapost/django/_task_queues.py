@@ -14,7 +14,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from seapost.adapters._django.routing import project_alias
 from seapost.adapters.django import DjangoTransactions
 from seapost.contracts.identifiers import NAME_LENGTH_MAX
-from seapost.django._task_events import call_of, name_of, queue_event
+from seapost.django._task_events import call_of, name_of, queue_event, stored_name
 from seapost.django._task_runs import declared, path_of, run
 from seapost.inbox.inbox import EFFECT_CONCURRENCY_MAX, HANDLER_TIMEOUT_SECONDS, TIMEOUT_SECONDS_MAX, Inbox
 from seapost.model.errors import InvalidSetting, SeapostError
@@ -39,11 +39,6 @@ class _Options(BaseModel):
     concurrency: _Count | dict[str, _Count] = {}
     timeout_seconds: _Seconds | dict[str, _Seconds] = {}
     schedules: dict[str, str] = {}
-
-
-def stored_name(alias: str, queue: str) -> str:
-    """What stands for a queue in its event type and destination."""
-    return name_of(queue if alias == "default" else f"{alias}-{queue}")
 
 
 def parts_of(alias: str) -> tuple[Application | Inbox, ...]:

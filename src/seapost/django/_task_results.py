@@ -20,7 +20,6 @@ from django.utils import timezone
 from seapost.adapters._django.routing import project_alias
 from seapost.database.sqlstates import translated_cause
 from seapost.django._task_packages import Missing, Task, TaskResult, package_of
-from seapost.inbox.effects import RECORD_AGAIN_SECONDS
 from seapost.inbox.metadata import Received
 from seapost.model.causes import advice_for, cause_of
 from seapost.model.error_text import bounded_message
@@ -29,6 +28,7 @@ from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
 VALUE_BYTES_MAX: Final = 2**20
+PAUSE_SECONDS_MAX: Final = 1.0
 OUTAGES: Final = (InterfaceError, InternalError, OperationalError)  # the second is that of a read-only database
 _STATUSES: Final = {"pending": "READY", "leased": "RUNNING", "acknowledged": "SUCCESSFUL"}
 
@@ -86,7 +86,7 @@ def reconnecting(write: Callable[[], object], *, waits: bool) -> object:
             if failures.bit_count() == 1:  # ever less often
                 get_logger("seapost.inbox").warning(LogEvent.INBOX_UNAVAILABLE, exc_info=error)
         connection.close()  # it may be broken, or stay read-only
-        time.sleep(min(failures / 10, RECORD_AGAIN_SECONDS))
+        time.sleep(min(failures / 10, PAUSE_SECONDS_MAX))
         failures += 1
 
 

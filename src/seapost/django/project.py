@@ -13,7 +13,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 from difflib import get_close_matches
 from importlib import import_module
-from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -22,11 +21,12 @@ from django.conf import settings as django_settings
 from django.core import mail
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connections
-from django.utils.module_loading import import_string, module_has_submodule
+from django.utils.module_loading import module_has_submodule
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from seapost.adapters._django.routing import project_alias
 from seapost.database.borrowed import dsn_from_parameters
+from seapost.django._task_entries import task_entries
 from seapost.inbox.inbox import Inbox
 from seapost.outbox.application import Application
 
@@ -122,19 +122,6 @@ def _task_queues() -> Iterator[Application | Inbox]:
             if key not in map(str.upper, _Options.model_fields) and (hint := meant(key, alias)):
                 raise ImproperlyConfigured(f"TASKS[{alias!r}]['OPTIONS'][{key!r}]: unknown option. {hint}")
         yield from parts_of(alias)
-
-
-def task_entries() -> Iterator[tuple[str, dict[str, Any]]]:
-    """The entries of `TASKS` that have Seapost's backend, with their aliases."""
-    if not (find_spec("django.tasks") or find_spec("django_tasks")):
-        return
-    for alias, entry in getattr(django_settings, "TASKS", {}).items():
-        try:
-            backend = import_string(entry["BACKEND"])
-        except ImportError:  # Django's own check reports it
-            continue
-        if (module := sys.modules.get("seapost.django.tasks")) and issubclass(backend, module.SeapostBackend):
-            yield alias, entry
 
 
 def config_file() -> Path | None:

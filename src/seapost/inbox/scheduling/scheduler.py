@@ -21,15 +21,14 @@ from seapost.database.sqlstates import DatabaseReadOnly
 from seapost.inbox.batch_transaction import BatchTransaction
 from seapost.inbox.deciding import TRANSACTION_EVENTS_MAX, DecidingInbox
 from seapost.inbox.deciding_transaction import DecidingTransaction, arrived
-from seapost.inbox.drivers import CONCURRENCY, Transactions
 from seapost.inbox.examine import Accepted
 from seapost.inbox.failures import UNREACHABLE, HandlerTimedOut, NotOpened, is_lock_conflict, is_serialization_failure
 from seapost.inbox.guard import DatabaseTraits
 from seapost.inbox.handler import Handler
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.link import open_transaction, open_transaction_async
 from seapost.inbox.scheduling.answers import Answers, startable
 from seapost.inbox.scheduling.backlog import Backlog, Call, Pending, State
+from seapost.inbox.scheduling.connections import connections_of
 from seapost.inbox.scheduling.idleness import Idleness
 from seapost.inbox.scheduling.pacing import (
     DECIDING_TRANSACTION_SECONDS,
@@ -43,7 +42,7 @@ from seapost.inbox.scheduling.pool_share import PoolShare, share_of
 from seapost.inbox.scheduling.precedence import NEXT_CLAIM_SECONDS, NEXT_PROBE_SECONDS, Precedence
 from seapost.inbox.scheduling.running import Running
 from seapost.inbox.scheduling.workers import Ended, Workers, error_of
-from seapost.inbox.transaction import HandlerTransaction, Open
+from seapost.inbox.transaction import HandlerTransaction
 from seapost.model.causes import NO_RESULTS
 from seapost.model.errors import SeapostError
 from seapost.model.outcome import Outcome
@@ -61,7 +60,7 @@ class Scheduler:
 
     def __init__(self, inbox: Inbox, pool: AsyncPool, sync_pool: SyncPool | None, concurrency: int | None) -> None:
         self._inbox = inbox
-        self._opens, self._concurrency = _connections(inbox, pool, sync_pool, concurrency)
+        self._opens, self._concurrency = connections_of(inbox, pool, sync_pool, concurrency)
         self._workers = Workers(inbox)
         self._traits = DatabaseTraits()
         self._kind = DecidingTransaction if isinstance(inbox, DecidingInbox) else HandlerTransaction
@@ -374,23 +373,6 @@ class Scheduler:
         elif not self._is_closed:
             self._settle(running, HandlerTimedOut())
         self._released()
-
-
-def _connections(
-    inbox: Inbox, pool: AsyncPool, sync_pool: SyncPool | None, concurrency: int | None
-) -> tuple[dict[bool, Open], int]:
-    """How to open a transaction, by whether its handlers are asynchronous, and the most transactions at a time."""
-    adapter = inbox.transactions
-    if isinstance(adapter, Transactions):
-        return {False: adapter.open}, min(adapter.threads, concurrency or adapter.threads)
-    if adapter is not None:
-        return {True: adapter.open}, concurrency or CONCURRENCY
-    opens: dict[bool, Open] = {}
-    if sync_pool is not None:  # a round reads after it locks, which needs read committed
-        is_plain = not isinstance(inbox, DecidingInbox)
-        opens[False] = partial(open_transaction, sync_pool, inherit_isolation=is_plain, is_guarded=is_plain)
-    opens[True] = partial(open_transaction_async, pool, is_guarded=True)
-    return opens, concurrency or (sync_pool or pool).max_size
 
 
 def _new_pace(inbox: Inbox, handler: Handler) -> Pace:

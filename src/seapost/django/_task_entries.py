@@ -1,0 +1,26 @@
+"""Finds Seapost's entries in the setting `TASKS`."""
+# pyright: basic
+# Django has no types of its own.
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from importlib.util import find_spec
+from typing import Any
+
+from django.conf import settings
+from django.utils.module_loading import import_string
+
+
+def task_entries() -> Iterator[tuple[str, dict[str, Any]]]:
+    """The entries of `TASKS` that have Seapost's backend, with their aliases."""
+    if not (find_spec("django.tasks") or find_spec("django_tasks")):
+        return
+    for alias, entry in getattr(settings, "TASKS", {}).items():
+        try:
+            backend = import_string(entry["BACKEND"])
+        except ImportError:  # Django's own check reports it
+            continue
+        if (module := sys.modules.get("seapost.django.tasks")) and issubclass(backend, module.SeapostBackend):
+            yield alias, entry

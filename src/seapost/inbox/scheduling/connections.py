@@ -1,0 +1,29 @@
+"""Where the transactions of an inbox get their connections."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from seapost.database.pool import AsyncPool, SyncPool
+from seapost.inbox.deciding import DecidingInbox
+from seapost.inbox.drivers import CONCURRENCY, Transactions
+from seapost.inbox.inbox import Inbox
+from seapost.inbox.link import open_transaction, open_transaction_async
+from seapost.inbox.transaction import Open
+
+
+def connections_of(
+    inbox: Inbox, pool: AsyncPool, sync_pool: SyncPool | None, concurrency: int | None
+) -> tuple[dict[bool, Open], int]:
+    """How to open a transaction, by whether its handlers are asynchronous, and the most transactions at a time."""
+    adapter = inbox.transactions
+    if isinstance(adapter, Transactions):
+        return {False: adapter.open}, min(adapter.threads, concurrency or adapter.threads)
+    if adapter is not None:
+        return {True: adapter.open}, concurrency or CONCURRENCY
+    opens: dict[bool, Open] = {}
+    if sync_pool is not None:  # a round reads after it locks, which needs read committed
+        is_plain = not isinstance(inbox, DecidingInbox)
+        opens[False] = partial(open_transaction, sync_pool, inherit_isolation=is_plain, is_guarded=is_plain)
+    opens[True] = partial(open_transaction_async, pool, is_guarded=True)
+    return opens, concurrency or (sync_pool or pool).max_size
