@@ -6,11 +6,11 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from seapost.dispatcher.settings import DestinationSettings
 from seapost.inbox.inbox import Inbox
 from seapost.model.task_names import BACKOFF_MAX_SECONDS
 
 if TYPE_CHECKING:
+    from seapost.dispatcher.settings import DestinationSettings
     from seapost.runtime.settings import DestinationEntry
 
 
@@ -22,7 +22,7 @@ def with_retries(entry: DestinationEntry, inboxes: Iterable[Inbox]) -> Destinati
     """The destination's settings, which go before those of its inboxes."""
     own = [one for one in inboxes if one.destination == entry.worker.name]
     worker, declared = entry.worker, max((one.max_attempts for one in own if one.max_attempts), default=None)
-    is_default = worker.backoff_max_seconds == DestinationSettings(name=worker.name).backoff_max_seconds
+    is_default = worker.backoff_max_seconds == type(worker)(name=worker.name).backoff_max_seconds
     # An entry that was built in code has no `sets_backoff`, so its value has to tell.
     if is_default and not entry.sets_backoff and any(isinstance(one, TaskQueue) for one in own):
         worker = replace(worker, backoff_max_seconds=BACKOFF_MAX_SECONDS)
