@@ -1,4 +1,4 @@
-"""Calls that could not be billed. One that was served keeps its hold until an operator bills or waives it."""
+"""Calls that could not be billed. A served one keeps its hold until a decision, or a broken stream until its expiry."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def open_review(session: Session, run_id: str, new: NewReview) -> Run:
     """Close a call as expired, and store why."""
     runs.read_run(session, run_id)  # raises for an unknown run
     usage = json.dumps(new.usage, default=float) if new.usage else None
-    session.call("review_open_v1", session.stored(run_id), new.cause, new.detail, usage)
+    session.call("review_open_v2", session.stored(run_id), new.cause, new.detail, usage, new.broken)
     return runs.read_run(session, run_id)
 
 

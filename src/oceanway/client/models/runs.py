@@ -81,6 +81,9 @@ class NewReview(RequestBody):
     cause: Cause = Field(description="`unanswered`: the caller received nothing, so the hold is released.")
     detail: str = Field(max_length=1_000, pattern=r"^[ -~]*$")
     usage: dict[str, Any] | None = Field(default=None, description="The provider's usage object, if it sent one.")
+    broken: bool = Field(
+        default=False, strict=True, description="The provider broke the stream, so the hold ends at the call's expiry."
+    )
 
 
 class Decision(RequestBody):

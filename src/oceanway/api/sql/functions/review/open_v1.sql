@@ -1,30 +1,11 @@
--- Purpose: closes a call as expired, but keeps its hold until a record bills or waives it. If the call has already
---   expired, its hold is taken again. The cause `unanswered` keeps no hold. A repetition changes nothing.
--- Locks: the call, then the account.
--- Errors: OW001 as run_close_v1; OW003 the ID names a whole run.
+-- Purpose: as review_open_v2, for a call that is not a broken stream.
+-- Locks: as review_open_v2.
+-- Errors: as review_open_v2.
 create or replace function api.review_open_v1(p_call text, p_cause text, p_detail text, p_usage text)
 returns void
-language plpgsql
+language sql
 security definer
 set search_path = pg_catalog, pg_temp
 as $$
-declare
-    v_call api.call;
-    v_held numeric;
-begin
-    select * into v_call from api.call as c where c.call_id = p_call for no key update;
-    if not found then
-        raise exception using errcode = 'OW003', message = 'review: a run with own_run cannot keep its hold';
-    end if;
-    v_held := case p_cause when 'unanswered' then 0 else v_call.reserved end;
-    if not exists (select from api.record as r where r.record_id = p_call || '/expired') then
-        insert into api.review as v (call_id, account, cause, detail, usage, held)
-        values (p_call, v_call.account, p_cause, p_detail, p_usage, v_held)
-        on conflict (call_id) do update set cause = p_cause, detail = p_detail, usage = p_usage, held = v_held
-        where v.cause = 'expired' and v.run_id is null;
-        if found then  -- before the close, which would let the credit behind the hold expire
-            perform billing.account_hold(v_call.account, v_held, false);
-        end if;
-    end if;
-    perform api.run_close_v1(p_call, 'expired');
-end $$;
+    select api.review_open_v2(p_call, p_cause, p_detail, p_usage, false)
+$$;
