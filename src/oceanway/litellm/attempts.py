@@ -25,7 +25,10 @@ _WITHOUT_OUTPUT: Final = (
     *(f"response.{one}" for one in ("created", "queued", "in_progress", "output_item.added", "content_part.added")),
 )
 _NOT_CONNECTED: Final = frozenset({"ConnectError", "ConnectTimeout", "PoolTimeout", "ClientConnectorError"})
-_PROMPT_COUNTS: Final = ("prompt_tokens", "input_tokens", "cache_read_input_tokens", "cache_creation_input_tokens")
+_PROMPT_COUNTS: Final = (
+    *("prompt_tokens", "input_tokens", "promptTokenCount"),
+    *("cache_read_input_tokens", "cache_creation_input_tokens"),
+)
 _SENT_COUNTS: Final = {  # the JSON members and headers in which providers send them
     "prompt": re.compile(rb'(?i)["-]((input|prompt|total)[\w-]*(tokens?|count)|token_count)"\s*:\s*"?\d'),
     "reasoning": re.compile(rb'(?i)"(reasoning|thinking|thoughts)_?token\w*"\s*:\s*\d'),
@@ -43,6 +46,9 @@ class Attempt:
         is_sent: whether LiteLLM began a request to the provider.
         has_answered: whether any of its output went on to the caller.
         has_failed: whether its stream ended in an error.
+        is_whole: whether the provider answered in one piece, be it for a stream that LiteLLM simulates.
+        awaits_count: whether Gemini has sent output that it has not counted yet.
+        grounding: what Gemini's events say about its searches.
         streams: LiteLLM's wrappers of the provider's chat stream.
         has_own_events: whether the provider's events are seen before LiteLLM translates them.
         sent_counts: the kinds of count in the provider's own answer, or None if only LiteLLM's version was seen.
@@ -57,18 +63,37 @@ class Attempt:
     has_answered: bool = False
     is_finished: bool = False
     has_failed: bool = False
+    is_whole: bool = False
+    awaits_count: bool = False
+    grounding: list[object] = field(default_factory=list[object])
+    service_tier: object = None
     streams: list[Any] = field(default_factory=list[Any])
     has_own_events: bool = False
     sent_counts: set[str] | None = None
     _response: object = None
     _events: list[object] = field(default_factory=list[object])
     _line: bytes = b""
+    _gemini_answer: bytes = b""
     _candidates: dict[object, bool] = field(default_factory=dict[object, bool])  # whether each has finished
 
     @property
     def is_cut_short(self) -> bool:
         """Whether Gemini has left a candidate unfinished."""
         return not all(self._candidates.values())
+
+    @property
+    def has_candidates(self) -> bool:
+        """Whether the stream is Gemini's."""
+        return bool(self._candidates)
+
+    @property
+    def is_broken(self) -> bool:
+        """Whether the stream failed, or lacks the closing event that its API always has."""
+        events = self.final_events()
+        if events and isinstance(events, list):  # LiteLLM can stop reading before `message_stop`
+            kinds = [member(one, "type") for one in cast("list[object]", events)]
+            return self.has_failed or "message_delta" not in kinds
+        return self.has_failed or self.is_cut_short or (self.has_own_events and not events)
 
     def finish(self) -> None:
         """Report the call, once."""
@@ -80,6 +105,8 @@ class Attempt:
     def see_answer(self, headers: Mapping[str, str], body: bytes) -> None:
         """Note which counts a provider has sent. LiteLLM fills in the others with its own tokenizer."""
         text = json.dumps({name: value for name, value in headers.items() if name.endswith("count")}).encode() + body
+        self._gemini_answer = body if self.sent_counts is None and b'"usageMetadata"' in body else b""
+        self.service_tier = headers.get("x-gemini-service-tier")
         self.sent_counts = {
             *(self.sent_counts or ()),
             *(kind for kind, one in _SENT_COUNTS.items() if one.search(text)),
@@ -93,12 +120,24 @@ class Attempt:
             self._response = deepcopy(event.get("response"))
             self.has_failed = event["type"] == "response.failed"
 
+    def see_chat_event(self, event: Mapping[str, Any]) -> None:
+        """Keep the service tier, which LiteLLM drops from the chunks of OpenRouter and others."""
+        self.service_tier = member(event, "service_tier") or self.service_tier
+
     def see_gemini_event(self, event: Mapping[str, Any]) -> None:
-        """Note which candidates Gemini has finished. LiteLLM gives every chunk the finish reason `stop`."""
+        """Note what Gemini has finished and counted. LiteLLM gives every chunk the finish reason `stop`."""
+        is_blocked = bool(member(event.get("promptFeedback"), "blockReason"))
+        if is_blocked or not (self._candidates or event.get("candidates")):
+            self._candidates = {0: is_blocked}
         for one in items(event, "candidates"):
             index, parts = member(one, "index") or 0, items(member(one, "content"), "parts")
             was_finished = self._candidates.get(index) and not any(member(part, "text") for part in parts)
             self._candidates[index] = bool(member(one, "finishReason") or was_finished)
+            self.awaits_count |= any(member(part, "text") != "" and not member(part, "thought") for part in parts)
+            self.grounding += filter(None, [member(one, "groundingMetadata")])
+            is_blocked |= member(one, "finishReason") not in (None, "STOP", "MAX_TOKENS")
+        if member(event.get("usageMetadata"), "promptTokenCount" if is_blocked else "candidatesTokenCount"):
+            self.awaits_count = False  # Gemini need not count output that it has blocked
 
     def see_message_event(self, event: Mapping[str, Any]) -> None:
         """Keep the events with usage that a provider's Messages API sends. Translation drops the service tier."""
@@ -131,6 +170,14 @@ class Attempt:
     def final_events(self) -> object:
         """The provider's own response or message events, if it sent any. Translated ones can hold a guess."""
         return self._response if self.has_own_events or self.streams else self._events
+
+    def read_whole(self, response: object) -> None:
+        """Take the usage from a whole answer. Of one that Gemini has blocked, LiteLLM drops the cache and thoughts."""
+        self.is_whole = self.has_answered = True
+        reasons = [member(one, "finish_reason") for one in items(response, "choices")]
+        if self._gemini_answer and "content_filter" in reasons:
+            response = json.loads(self._gemini_answer) | {"service_tier": self.service_tier}
+        self.read(response)
 
     def read(self, response: object) -> None:
         """Take the usage from a response or from stream events. LiteLLM writes 0 where the provider sent no count."""
@@ -174,6 +221,7 @@ class Request:
     refusal: Refusal | None = None
     is_streaming: bool = False
     has_hung_up: bool = False
+    is_abandoned: bool = False  # the plug-in has stopped reading the stream
     hides_usage: bool = False  # only the plug-in has asked for the stream's count
 
 
@@ -185,6 +233,13 @@ def was_not_served(error: BaseException | None, attempt: Attempt) -> bool:
         if names & _NOT_CONNECTED or (names & {"APIStatusError", "HTTPStatusError"} and not is_mapped):
             return True
     return not attempt.is_sent
+
+
+def is_only_usage(chunk: Any) -> bool:  # noqa: ANN401 - LiteLLM's types are not available
+    """Whether a chat chunk has a count and nothing else."""
+    if not member(chunk, "usage"):
+        return False
+    return not any(one.finish_reason or any(one.delta.model_dump().values()) for one in chunk.choices)
 
 
 def _has_output(event: object) -> bool:

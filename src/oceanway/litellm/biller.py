@@ -202,10 +202,16 @@ class Biller:
     async def _list(self, call: Call, reason: str) -> None:
         detail = re.sub("[^ -~]", "?", f"{reason[:800]}; response {call.response_id or 'unknown'}"[:1_000])
         cause = "unanswered" if call.is_unanswered else call.cause
-        review = post(f"runs/{call.id}/review", Run, cause=cause, detail=detail, usage=call.usage)
+        broken = {"broken": True} if call.is_broken else {}
+        review = post(f"runs/{call.id}/review", Run, cause=cause, detail=detail, usage=call.usage, **broken)
         with suppress(Conflict):  # another worker has reported it, or it is purged
             try:
                 await self._send(review)
+            except InvalidRequest:
+                if not broken:
+                    raise
+                await self._list(call.model_copy(update={"is_broken": False}), reason)  # 0.7.0 rejects the member
+                return
             except NotFound:  # it was served without a hold
                 await self._hold(call, {"input_tokens": 0})
                 await self._send(review)

@@ -24,7 +24,7 @@ from fastapi import HTTPException
 from oceanway.client import AsyncClient
 from oceanway.contracts.providers.members import member
 from oceanway.litellm import requests, settings, watching
-from oceanway.litellm.attempts import Attempt, Request, was_not_served
+from oceanway.litellm.attempts import Attempt, Request, is_only_usage, was_not_served
 from oceanway.litellm.biller import Biller
 from oceanway.litellm.deployments import Deployment, bare
 from oceanway.litellm.requests import BILLED, GENERATING, ROUTES, Refusal
@@ -182,8 +182,7 @@ class Billing(CustomLogger):
             return
         is_shell = not attempt.is_sent and attempt is not request.attempts[-1]  # its inner calls are billed
         if not is_shell and (attempt.is_sent or not _is_cache_hit(request_data.get("litellm_logging_obj"))):
-            attempt.has_answered = True
-            attempt.read(response)
+            attempt.read_whole(response)
         attempt.finish()
 
     async def async_post_call_failure_deployment_hook(
@@ -224,15 +223,16 @@ class Billing(CustomLogger):
         reading = asyncio.ensure_future(_next(chunks, request))
         try:
             while (chunk := await asyncio.shield(reading)) is not _END:
-                if not (request.hides_usage and _is_only_usage(chunk)):
+                if not (request.hides_usage and is_only_usage(chunk)):
                     yield chunk
                 reading = asyncio.ensure_future(_next(chunks, request))
         except (asyncio.CancelledError, GeneratorExit):
             request.has_hung_up = True
-            with anyio.move_on_after(DRAIN_SECONDS_MAX, shield=True), suppress(Exception):
+            with anyio.move_on_after(DRAIN_SECONDS_MAX, shield=True) as drain, suppress(Exception):
                 chunk = await reading
                 while chunk is not _END:
                     chunk = await _next(chunks, request)
+            request.is_abandoned = drain.cancelled_caught
             raise
         finally:
             self._end(request, request_data.get("litellm_logging_obj"))
@@ -243,10 +243,10 @@ class Billing(CustomLogger):
             if attempt.is_finished:
                 continue
             is_last = attempt is request.attempts[-1]
-            if attempt.is_sent or (
-                is_last and not _is_cache_hit(logging) and (attempt.streams or attempt.final_events())
-            ):
+            has_stream = is_last and not _is_cache_hit(logging) and (attempt.streams or attempt.final_events())
+            if not attempt.is_whole and (attempt.is_sent or has_stream):
                 watching.read_stream(attempt)
+                attempt.call.is_broken = bool(attempt.call.review) and attempt.is_broken and not request.is_abandoned
             attempt.finish()
 
 
@@ -263,12 +263,6 @@ def _is_billed(request: Request, kind: str) -> bool:
 
 def _is_cache_hit(logging: object) -> bool:
     return bool(member(getattr(logging, "caching_details", None), "cache_hit"))
-
-
-def _is_only_usage(chunk: Any) -> bool:
-    if not member(chunk, "usage"):
-        return False
-    return not any(one.finish_reason or any(one.delta.model_dump().values()) for one in chunk.choices)
 
 
 def _is_side_call(request: Request, outer: Attempt | None, kwargs: Mapping[str, Any]) -> bool:

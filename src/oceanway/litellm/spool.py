@@ -26,6 +26,7 @@ class Call(BaseModel):
         is_held: whether OceanWay has confirmed the admission.
         review: why the call cannot be billed. With neither this nor `usage`, the provider did not serve it.
         is_unanswered: the provider sent no full count, and the caller received no output.
+        is_broken: the provider broke the stream, so the hold ends at its expiry.
     """
 
     id: str
@@ -39,6 +40,7 @@ class Call(BaseModel):
     review: str | None = None
     cause: Cause = "no_count"
     is_unanswered: bool = False
+    is_broken: bool = False
 
 
 class Spool:

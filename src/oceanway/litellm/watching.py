@@ -11,16 +11,16 @@ from importlib import import_module
 from inspect import iscoroutinefunction
 from typing import Any, Final
 
-from oceanway.contracts.providers.members import member
-from oceanway.litellm.attempts import Attempt, was_not_served
+from oceanway.contracts.providers.members import as_dict, member
+from oceanway.litellm.attempts import Attempt, is_only_usage, was_not_served
 
 litellm: Any = import_module("litellm")
 ChunkProcessor: Any = import_module("litellm.litellm_core_utils.streaming_chunk_builder_utils").ChunkProcessor
 ResponseStream: Any = import_module("litellm.responses.streaming_iterator").BaseResponsesAPIStreamingIterator
+SimulatedResponseStream: Any = import_module("litellm.responses.streaming_iterator").MockResponsesAPIStreamingIterator
+ChatStream: Any = import_module("litellm.llms.base_llm.base_model_iterator").BaseModelResponseIterator
 MessageStream: Any = import_module("litellm.llms.anthropic.chat.handler").ModelResponseIterator
-GeminiStream: Any = import_module(
-    "litellm.llms.vertex_ai.gemini.vertex_and_google_ai_studio_gemini"
-).ModelResponseIterator
+gemini: Any = import_module("litellm.llms.vertex_ai.gemini.vertex_and_google_ai_studio_gemini")
 HttpClient: Any = import_module("litellm.llms.custom_httpx.http_handler").AsyncHTTPHandler
 hidden_params: Any = import_module("litellm.litellm_core_utils.hidden_params").get_hidden_params
 
@@ -62,7 +62,7 @@ def _watch_opening(stream: Any, attempt: Attempt) -> None:
             if was_not_served(error, attempt):
                 attempt.finish()
             raise
-        if isinstance(opened, GeminiStream):
+        if isinstance(opened, gemini.ModelResponseIterator):
             _watch_events(opened, attempt.see_gemini_event)
         return opened
 
@@ -86,17 +86,31 @@ def _watch_errors() -> None:
     litellm.CustomStreamWrapper.__anext__ = watch_chunk
 
 
+def _see_simulated(whole: object) -> None:
+    """LiteLLM has fetched a whole answer to make a stream from it, whose chunks can lack parts of the count."""
+    if whole and (attempt := ATTEMPT.get()) and attempt.is_sent and not attempt.is_finished:
+        attempt.read_whole(whole)
+
+
 def watch_streams() -> None:
-    """Watch the three kinds of stream."""
+    """Watch the three kinds of stream, and those that LiteLLM simulates."""
     begin_chat, begin_response = litellm.CustomStreamWrapper.__init__, ResponseStream.__init__
-    begin_message = MessageStream.__init__
+    begin_message, begin_simulated = MessageStream.__init__, SimulatedResponseStream.__init__
 
     @wraps(begin_chat)
-    def watch_chat(stream: object, *arguments: Any, **options: Any) -> None:
+    def watch_chat(stream: Any, *arguments: Any, **options: Any) -> None:
         begin_chat(stream, *arguments, **options)
         if (attempt := ATTEMPT.get()) and type(stream) is litellm.CustomStreamWrapper:
             attempt.streams.append(stream)
             _watch_opening(stream, attempt)
+            _see_simulated(getattr(stream.completion_stream, "model_response", None))
+            if isinstance(stream.completion_stream, ChatStream):
+                _watch_events(stream.completion_stream, attempt.see_chat_event)
+
+    @wraps(begin_simulated)
+    def watch_simulated(stream: Any, *arguments: Any, **options: Any) -> None:
+        begin_simulated(stream, *arguments, **options)
+        _see_simulated(stream.completed_response.response)
 
     @wraps(begin_response)
     def watch_response(stream: Any, *arguments: Any, **options: Any) -> None:
@@ -117,7 +131,7 @@ def watch_streams() -> None:
             _watch_events(stream, attempt.see_message_event)
 
     litellm.CustomStreamWrapper.__init__, ResponseStream.__init__ = watch_chat, watch_response
-    MessageStream.__init__ = watch_message
+    MessageStream.__init__, SimulatedResponseStream.__init__ = watch_message, watch_simulated
     _watch_errors()
 
 
@@ -133,11 +147,20 @@ def read_stream(attempt: Attempt) -> None:
     stream = attempt.streams[0]
     counted = [chunk for chunk in stream.chunks if getattr(chunk, "usage", None)]
     attempt.call.response_id = stream.response_id
-    has_ended = stream.received_finish_reason or (stream.intermittent_finish_reason and not attempt.has_failed)
-    if attempt.is_cut_short or not counted or not has_ended:
+    last = stream.chunks[-1] if counted else None
+    is_count_last = last and is_only_usage(last) and (len(counted) == 1 or not last.choices)  # not a running count
+    is_over = stream.intermittent_finish_reason or attempt.has_candidates or is_count_last
+    has_ended = stream.received_finish_reason or (is_over and not attempt.has_failed)
+    if attempt.is_cut_short or attempt.awaits_count or not counted or not has_ended:
         attempt.break_off("the stream ended without the provider's final count", [one.usage for one in counted[-1:]])
         return
-    usage = ChunkProcessor(counted).calculate_usage(counted, stream.model, "", count_prompt_tokens=lambda: 0)
+    merged = ChunkProcessor(counted).calculate_usage(counted, stream.model, "", count_prompt_tokens=lambda: 0)
+    if attempt.grounding and not member(merged.prompt_tokens_details, "web_search_requests"):  # in an uncounted chunk
+        gemini.VertexGeminiConfig.set_grounding_usage_counters(merged, attempt.grounding)
+    final = as_dict(counted[-1].usage) or {}  # the merge drops the provider's total, and the fields it does not know
+    usage = final | (as_dict(merged) or {}) | {"total_tokens": max(merged.total_tokens, final.get("total_tokens", 0))}
     tier = next((named for chunk in reversed(stream.chunks) if (named := getattr(chunk, "service_tier", None))), None)
     models = (member(hidden_params(chunk), "provider_response_model") for chunk in reversed(stream.chunks))
-    attempt.read({"usage": usage, "service_tier": tier, "model": next(filter(None, models), None)})
+    attempt.read(
+        {"usage": usage, "service_tier": tier or attempt.service_tier, "model": next(filter(None, models), None)}
+    )

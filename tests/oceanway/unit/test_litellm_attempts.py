@@ -15,6 +15,8 @@ from tests.kit.documents import ROOT
 START = {"type": "message_start", "message": {"id": "msg_1", "usage": {"input_tokens": 90, "output_tokens": 1}}}
 TEXT = {"type": "content_block_delta", "delta": {"type": "text_delta", "text": "a"}}
 WORD, STOP = {"content": {"parts": [{"text": "a"}]}}, {"finishReason": "STOP"}
+PROMPT, BLOCKED = {"usageMetadata": {"promptTokenCount": 9}}, {"promptFeedback": {"blockReason": "OTHER"}}
+COUNT = {"usageMetadata": {"promptTokenCount": 9, "candidatesTokenCount": 2}}
 
 
 @pytest.fixture
@@ -75,6 +77,26 @@ def test_gemini_must_finish_each_candidate(attempt, candidates, is_broken):
     for one in candidates:
         attempt.see_gemini_event({"candidates": [one]})
     assert attempt.is_cut_short is is_broken
+
+
+@pytest.mark.req("REF-59")
+@pytest.mark.parametrize(
+    ("events", "is_complete", "is_broken"),
+    [
+        ([PROMPT], False, True),
+        ([{"candidates": [WORD | STOP]} | PROMPT], False, False),
+        ([{"candidates": [WORD | STOP]} | PROMPT, COUNT], True, False),
+        ([{"candidates": [WORD]} | COUNT, {"candidates": [WORD | STOP]}], False, False),
+        ([{"candidates": [WORD]} | PROMPT, BLOCKED | PROMPT], True, False),
+        ([{"candidates": [WORD]} | PROMPT, BLOCKED], False, False),
+        ([{"candidates": [WORD]}, {"candidates": [{"finishReason": "SAFETY"}]} | PROMPT], True, False),
+    ],
+)
+def test_geminis_count_must_cover_its_output(attempt, events, is_complete, is_broken):
+    """Its early chunks count only the prompt. A finished stream without the final count is not broken."""
+    for event in events:
+        attempt.see_gemini_event(event)
+    assert (not attempt.is_cut_short and not attempt.awaits_count, attempt.is_broken) == (is_complete, is_broken)
 
 
 @pytest.mark.req("REF-59")
