@@ -16,7 +16,7 @@ from pathlib import Path
 import httpx
 import openai
 
-from tests.gateway import breaks, calls, processes
+from tests.gateway import breaks, calls, parity, processes
 from tests.gateway.check import HOLD_SECONDS, Check, client_of, say
 from tests.oceanway.kit.stripe_events import event, signed
 
@@ -258,6 +258,22 @@ async def tutorial(check):
     proxy.stop()
 
 
+async def prove(check):
+    """`oceanway prove` passes once nothing is in flight."""
+    deadline = time.monotonic() + 60
+    while (result := await check.command("prove"))[0] and time.monotonic() < deadline:  # noqa: ASYNC110
+        await asyncio.sleep(1)
+    check.expect(f"oceanway prove\n{result[1]}", result[0], 0)
+    say(f"oceanway prove exits with {result[0]}")
+
+
+async def streams(check):
+    """Only the comparison of streams with whole answers."""
+    await check.set_up()
+    await parity.compare(check)
+    await prove(check)
+
+
 async def run(check, count):
     """All steps."""
     await check.set_up()
@@ -277,7 +293,9 @@ async def run(check, count):
     await reviews(check)
     await dispute(check, client, billed)
     proxy.stop()
+    await parity.compare(check)
     await asyncio.gather(misconfigured(check), tutorial(check))
+    await prove(check)
     await latency(check)
 
 
@@ -286,12 +304,13 @@ def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--calls", type=int, default=1000)
+    parser.add_argument("--streams", action="store_true", help="only compare streams with whole answers")
     options = parser.parse_args()
     say(f"seed {options.seed}; " + ", ".join(f"{one} {version(one)}" for one in ("litellm", "openai", "stripe")))
     check = Check(Path(tempfile.mkdtemp(prefix="gateway-")), options.seed)
     check.directory.chmod(0o755)  # as root, the embedded server runs as another user
     try:
-        asyncio.run(run(check, options.calls))
+        asyncio.run(streams(check) if options.streams else run(check, options.calls))
     finally:
         for proxy in check.proxies:
             proxy.stop()

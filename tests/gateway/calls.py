@@ -14,12 +14,13 @@ REVIEWED = {*BROKEN, "uncounted", "unpriced", "unfinished", "slow", "substituted
 
 
 class Kind(NamedTuple):
-    """An endpoint, a model, and what the provider or the caller does."""
+    """An endpoint, a model, and what the provider or the caller does, and an option of the request or the answer."""
 
     api: str
     model: str
     fate: str
     stream: bool = False
+    option: str = ""
 
 
 _PAIRS = [(api, model) for api in ("chat", "responses", "messages") for model in ("gpt", "claude", "llama")]
@@ -64,6 +65,34 @@ _EXTRAS = {
         "metadata": {"user_api_key_team_id": "bystander", "user_api_key_alias": "0", "model_group": "embed"},
     },
 }
+_OBJECT = {"type": "object", "properties": {"x": {"type": "integer"}}, "required": ["x"], "additionalProperties": False}
+
+
+def _tools(*names):
+    return {
+        "chat": {"tools": [{"type": "function", "function": {"name": one, "parameters": _OBJECT}} for one in names]},
+        "responses": {"tools": [{"type": "function", "name": one, "parameters": _OBJECT} for one in names]},
+        "messages": {"tools": [{"name": one, "input_schema": _OBJECT} for one in names]},
+    }
+
+
+_OPTIONS = {
+    "reasoning": {
+        "chat": {"reasoning_effort": "low", "max_tokens": 2000},
+        "responses": {"reasoning": {"effort": "low"}, "max_output_tokens": 2000},
+        "messages": {"thinking": {"type": "enabled", "budget_tokens": 1024}, "max_tokens": 2000},
+    },
+    "tools": _tools("look"),
+    "schema": {
+        "chat": {"response_format": {"type": "json_schema", "json_schema": {"name": "x", "schema": _OBJECT}}},
+        "responses": {"text": {"format": {"type": "json_schema", "name": "x", "schema": _OBJECT}}},
+        "messages": {"output_format": {"type": "json_schema", "schema": _OBJECT}},
+    },
+    "search": _tools("look", "litellm_web_search"),
+    "code": {api: {"tools": [{"type": "code_interpreter"}]} for api in ("chat", "responses")},
+    "advisor": {"messages": {"tools": [{"type": "advisor_20260301", "name": "advisor", "model": "claude"}]}},
+    "mcp": {"messages": {"tools": [{"type": "mcp", "server_url": "litellm_proxy", "require_approval": "never"}]}},
+}
 
 
 async def make(client, key, number, kind, heard):
@@ -79,7 +108,7 @@ async def make(client, key, number, kind, heard):
 
 
 async def _send(client, prompt, kind, heard):
-    options = {"model": kind.model, "extra_body": _EXTRAS.get(kind.fate)}
+    options = {"model": kind.model, "extra_body": _EXTRAS.get(kind.fate) or _OPTIONS.get(kind.option, {}).get(kind.api)}
     messages = [{"role": "user", "content": prompt}]
     if kind.api == "embeddings":
         answer = await client.embeddings.create(input=[prompt], encoding_format="float", **options)

@@ -16,6 +16,22 @@ PRICES = {  # per million fresh input, cached input and output tokens
     "shadow": ("1", "1", "1"),
     "embed": ("0.02",),
 }
+FULL = {  # each kind of count, its unit, and the price of a million; the service tier flex costs half
+    "fresh": ("input_tokens", 2),
+    "cached": ("cached_input_tokens", Decimal("0.2")),
+    "written": ("cache_write_tokens", 3),
+    "kept": ("cache_write_1h_tokens", 5),
+    "output": ("output_tokens", 11),
+    "reasoning": ("reasoning_tokens", 13),
+    "unnamed": ("unitemized_tokens", 17),
+    "searches": ("web_search_requests", 7000),
+}
+
+
+def full_cost(served):
+    """The price of one answer in the price book `full`."""
+    total = sum(Decimal(price) * getattr(served, count) for count, (_, price) in FULL.items()) / 10**6
+    return total / 2 if served.option == "flex" else total
 
 
 def cost(served):

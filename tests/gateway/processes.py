@@ -85,16 +85,17 @@ def oceanway(directory):
     return Process(directory, "up", ["oceanway", "up"], "/v1/accounts", environment)
 
 
-def proxy(directory, name, provider, settings, *, workers=1, has_keys=True, text=None):
+def deployment(provider, public, model, more):
+    """An entry of `model_list`."""
+    path = "" if model.startswith(("anthropic/", "azure/", "bedrock/")) else "/v1"
+    base = {"model": model, "api_key": "none", "api_base": provider.url + path}
+    return {"model_name": public, "litellm_params": base | more}
+
+
+def proxy(directory, name, provider, settings, *, workers=1, has_keys=True, text=None, sections=None):
     """A proxy without a database, and without the plug-in if `settings` is None. It can reach only the fake."""
-
-    def base(model):
-        path = "" if model.startswith(("anthropic/", "azure/", "bedrock/")) else "/v1"
-        return {"model": model, "api_key": "none", "api_base": provider.url + path}
-
-    models = [{"model_name": public, "litellm_params": base(model) | more} for public, model, more in MODELS]
     configuration = {
-        "model_list": models,
+        "model_list": [deployment(provider, *one) for one in MODELS],
         "guardrails": [{"guardrail_name": "safe", "litellm_params": JUDGE}],
         "router_settings": {"num_retries": 1, "fallbacks": [{"flaky": ["spare"]}]},
         "litellm_settings": {
@@ -107,7 +108,7 @@ def proxy(directory, name, provider, settings, *, workers=1, has_keys=True, text
         "general_settings": {"master_key": MASTER_KEY}
         | ({"custom_auth": "tests.gateway.keys.authenticate"} if has_keys else {}),
     }
-    (directory / f"{name}.yaml").write_text(text or json.dumps(configuration))
+    (directory / f"{name}.yaml").write_text(text or json.dumps(configuration | (sections or {})))
     local = ("MODEL_COST_MAP", "ANTHROPIC_BETA_HEADERS", "BLOG_POSTS", "AUTOROUTER_PRESETS", "POLICY_TEMPLATES")
     environment = {f"LITELLM_LOCAL_{one}": "True" for one in local} | {
         "PYTHONPATH": os.pathsep.join(filter(None, [os.environ.get("PYTHONPATH"), str(ROOT)])),
