@@ -34,19 +34,20 @@ def test_a_hint_names_the_place_of_the_setting(values, meant):
 @pytest.mark.parametrize(
     ("empty", "variables", "direct", "consumer"),
     [
-        ("", {"DATABASE_URL": "host=a"}, None, "host=a"),
+        ("", {"DATABASE_URL": "host=a"}, "", ""),
         (None, {"DATABASE_URL": "host=a"}, None, "host=a"),
-        ("", {"SEAPOST_DATABASE_DIRECT_DSN": "host=b", "SEAPOST_CONSUMER_DSN": "host=c"}, "host=b", "host=c"),
+        (None, {"SEAPOST_DATABASE_DIRECT_DSN": "host=b", "SEAPOST_CONSUMER_DSN": "host=c"}, "host=b", "host=c"),
         ("", {"DATABASE_URL": "host=a", "PGHOST": "b"}, "", ""),
         (None, {"DATABASE_URL": "host=a", "PGHOST": "b"}, None, "host=a"),
         ("", {}, "", ""),
     ],
 )
-def test_an_empty_connection_string_is_unset_unless_libpq_is_meant(empty, variables, direct, consumer):
-    """The next source then applies."""
+def test_none_is_unset_and_an_empty_connection_string_is_a_warning(caplog, empty, variables, direct, consumer):
+    """After None, the next source applies. The empty string keeps its meaning for libpq."""
     found = load_settings({"database": {"direct_dsn": empty}, "consumer": {"dsn": empty}}, environment=variables)
     secrets = (found.database.direct_dsn, found.consumer.dsn)
     assert [None if one is None else one.get_secret_value() for one in secrets] == [direct, consumer]
+    assert sum("is empty" in one for one in caplog.messages) == 2 * (empty == "")
 
 
 def test_true_for_a_number_is_a_warning(caplog):

@@ -17,7 +17,7 @@ from seapost.runtime.settings.layers import Given, Layer
 
 def choose_databases(layer: Layer, variables: Mapping[str, str], dev_directory: Path) -> None:
     """Leave one database in each of the sections `database` and `consumer`, if there is any."""
-    _drop_empty(layer, variables)
+    _check_empty(layer)
     for place, given in layer.items():
         if place[-1].endswith("dsn"):
             layer[place] = replace(given, value=dsn_text(given.value))
@@ -26,18 +26,17 @@ def choose_databases(layer: Layer, variables: Mapping[str, str], dev_directory: 
     _default_databases(layer, variables, dev_directory)
 
 
-def _drop_empty(layer: Layer, variables: Mapping[str, str]) -> None:
-    """None is unset. So is an empty string beside a named database, unless libpq's variables give it a meaning."""
-    names = (given.value or given.overrides for place, given in layer.items() if place[-1] in {"dsn", "embedded"})
-    is_named = fallback_dsn(variables) or any(names)
-    keeps = not is_named or any(variables.get(f"PG{name}") for name in ("HOST", "HOSTADDR", "DATABASE", "SERVICE"))
+def _check_empty(layer: Layer) -> None:
+    """None is unset. An empty string means libpq's defaults, which a secondary connection seldom wants."""
     for place in [one for one in layer if one[-1].endswith("dsn")]:
         given = layer.pop(place)
-        empty = (None,) if keeps or place == ("database", "dsn") or given.source == "--dsn" else (None, "")
-        while given and dsn_text(given.value) in empty:
+        while given and given.value is None:
             given = given.overrides
         if given:
             layer[place] = given
+            if dsn_text(given.value) == "" and place != ("database", "dsn") and given.source != "--dsn":
+                message = "%s: is empty, which means libpq's defaults; leave it out, or use None, to unset it (%s)"
+                logging.getLogger("seapost").warning(message, ".".join(place), given.source)
 
 
 def _default_databases(layer: Layer, variables: Mapping[str, str], dev_directory: Path) -> None:
