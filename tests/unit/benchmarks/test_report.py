@@ -135,6 +135,7 @@ def test_celerys_figures_are_published_alone(tmp_path):
 
     def run(rates, name="full"):
         workloads = {against_celery.DRAIN: _rounds(rates, 100), against_celery.DELAY: _rounds([25] * 4, 100)}
+        workloads = {workload: replace(one, failures={}) for workload, one in workloads.items()}
         write(replace(_results(name), celery=against_celery.Comparison("with Python 3.2.", workloads)), built)
         publish_celery(built, tmp_path)
 
