@@ -203,8 +203,11 @@ async def _recover(check, client):
     deadline = time.monotonic() + HOLD_SECONDS + 40
     while (await check.books.account("overloaded")).reserved and time.monotonic() < deadline:  # noqa: ASYNC110
         await asyncio.sleep(0.5)
-    for account, status in (("overloaded", 200), ("uncounted", 402)):
-        _, found = await _call(check, client, Kind("chat", "claude", "ok"), SMALL, account)
+    kept = [run.reserved for run in await check.runs(account="uncounted", state="expired")]
+    check.expect("held for answers without a count", (await check.books.account("uncounted")).reserved, sum(kept))
+    refused = [kind for account, kind in check.made.values() if account == "uncounted"][-1]  # a shorter one may fit
+    for account, kind, status in (("overloaded", Kind("chat", "claude", "ok"), 200), ("uncounted", refused, 402)):
+        _, found = await _call(check, client, kind, SMALL, account)
         check.expect(f"a call of {account} after hold_seconds", found, status)
     listed = await check.runs(account="overloaded", state="expired")
     broken = [kind for account, kind in check.made.values() if account == "overloaded" and kind.fate == "failed"]

@@ -120,6 +120,7 @@ def proxy(directory, name, provider, settings, *, workers=1, has_keys=True, text
         "NO_PROXY": "127.0.0.1",
         "INITIAL_RETRY_DELAY": "0.01",
         "JITTER": "0",
+        "PYTHONFAULTHANDLER": "1",
         "TIMEOUT_WORKER_HEALTHCHECK": "240",  # on a busy machine, a worker's imports outlast the default
     }
     command = ["litellm", "--config", f"{name}.yaml", "--host", "127.0.0.1", "--num_workers", str(workers)]
