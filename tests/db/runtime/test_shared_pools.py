@@ -118,7 +118,7 @@ async def test_a_busy_inbox_gets_what_idle_ones_leave_and_gives_way(database):
             assert gate.inside["busy"] == 10
             with admin.transaction():
                 seapost.append(admin, Idle())
-            await eventually_async(lambda: gate.inside["other0"] or leave.release())  # one handler after another ends
+            await eventually_async(lambda: "other0" in gate.inside or leave.release())  # one handler after another ends
         finally:
             leave.release(2_001)
     engine.dispose()
