@@ -97,7 +97,7 @@ def test_a_new_task_needs_no_route_and_waits_for_a_worker_that_has_it(site):
         old.finish()
     listed = json.loads(site.manage("seapost", "status", "--json"))["tasks"]
     assert {one["task"]: one["count"] for one in listed} == {"jobs.tasks.count": 1, "jobs.tasks.mail": 1}
-    assert "see: manage.py seapost delivery show " in site.manage("shell", "-c", STATUS)
+    assert "`manage.py seapost doctor`" in site.manage("shell", "-c", STATUS)
     assert "jobs.tasks.mail" in site.manage("seapost", "delivery", "list")
     with site.worker():
         eventually_row(connection, ACKNOWLEDGED, [2], deadline_seconds=60)
