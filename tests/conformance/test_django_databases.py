@@ -4,12 +4,13 @@ import asyncio
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from contextvars import Context, copy_context
+from contextvars import Context, ContextVar, copy_context
 from types import SimpleNamespace
 
 import pytest
 from asgiref.sync import async_to_sync, sync_to_async
 from django.db import OperationalError, transaction
+from django.db.backends.signals import connection_created
 from psycopg import sql
 
 from seapost import Inbox
@@ -274,3 +275,29 @@ def test_a_closed_broken_or_forgotten_connection_frees_its_place(lender, databas
             _run(lender.alias, "select 1")
         wrapper.settings_dict["NAME"] = database.name
         assert lender.elsewhere() == 1
+
+
+def test_a_call_sets_up_its_connection_again_only_after_another_call_has_used_it(lender):
+    """A receiver of `connection_created` may set what differs between calls, such as the tenant."""
+    tenant, set_up = ContextVar("tenant", default="other"), []
+
+    def receiver(connection, **_):
+        set_up.append(tenant.get())
+        _run(connection.alias, f"set app.tenant = '{tenant.get()}'")
+
+    def call():
+        tenant.set("own")
+        with lender.lending():
+            assert {_run(lender.alias, "show app.tenant") for _ in range(20)} == {"own"}
+            with atomic(lender.alias):
+                _run(lender.alias, "select 1")
+            assert set_up == ["own"]
+            assert lender.elsewhere("show app.tenant") == "other"
+            assert {_run(lender.alias, "show app.tenant") for _ in range(20)} == {"own"}
+
+    connection_created.connect(receiver)
+    try:
+        copy_context().run(call)
+    finally:
+        connection_created.disconnect(receiver)
+    assert set_up == ["own", "other", "own"]

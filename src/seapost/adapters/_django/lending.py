@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections import defaultdict, deque
+from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Generator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
@@ -26,11 +26,15 @@ from seapost.inbox.permits import CALLER, LOOK_SECONDS, Caller, Permits
 
 
 class Lender:
-    """Only threads with a permit hold connections, so each database gets at most that many."""
+    """Only threads with a permit hold connections, so each database gets at most that many.
+
+    Attributes:
+        free: the connections that no thread holds, by alias and by the call that has set them up; the oldest first.
+    """
 
     def __init__(self, size: int) -> None:
         self.permits = Permits(size)
-        self.free: defaultdict[str, deque[Any]] = defaultdict(deque)
+        self.free: defaultdict[str, OrderedDict[_Borrower, Any]] = defaultdict(OrderedDict)
 
     @contextmanager
     def lending(self) -> Generator[None]:
@@ -46,9 +50,9 @@ class Lender:
     def close_free(self) -> None:
         """Close the connections that no thread holds."""
         for free in list(self.free.values()):
-            with suppress(IndexError):
+            with suppress(KeyError):
                 while True:
-                    free.pop().close()
+                    free.popitem()[1].close()
 
 
 class _Borrower:
@@ -98,12 +102,16 @@ class _Borrower:
         return hook(method, *args, **kwargs) if os.getpid() == self._process else method(*args, **kwargs)
 
     def _connect(self, connect: Callable[[], None]) -> None:
+        """Take back this call's connection as it left it. Any other is set up again, because that can vary by call."""
         if not self._holders:
             self._lender.permits.acquire(self._caller)
         self._holders.add(self)
         self._is_connecting = True
         try:
-            connect()
+            if (own := self._free.pop(self, None)) is None:
+                connect()
+            else:
+                self._wrapper.connection = own
         except BaseException:
             self._discard()
             raise
@@ -116,8 +124,8 @@ class _Borrower:
     def _reuse(self, open_new: Callable[..., object], *arguments: object) -> object:
         """Django then prepares the connection, as it does one from its own pool. At the server's limit, wait."""
         while True:
-            with suppress(IndexError):
-                return self._free.pop()
+            with suppress(KeyError):
+                return self._free.popitem(last=False)[1]  # the least likely to be wanted back
             try:
                 return open_new(*arguments)
             except Exception as error:
@@ -167,7 +175,7 @@ class _Borrower:
             elif driver.info.transaction_status == TransactionStatus.IDLE:
                 self._observing.close()
                 wrapper.connection = None
-                self._free.append(driver)
+                self._free[self] = driver
                 self._leave()
 
     def _discard(self) -> None:
