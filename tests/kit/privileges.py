@@ -187,6 +187,7 @@ EXECUTE: dict[str, set[str]] = {
         "inbox_hold_v1",
         "inbox_owners_v1",
         "inbox_inspect_v1",
+        "inbox_meet_and_record_v1",
         "inbox_meet_v1",
         "inbox_read_v1",
         "inbox_receive_v1",

@@ -23,7 +23,7 @@ from seapost.inbox.drivers import Transactions
 from seapost.inbox.failures import HandlerTimedOut
 from seapost.inbox.handler import DefaultSeconds
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.link import require_committed
+from seapost.inbox.link import one_statement
 from seapost.inbox.ownership import Ownership
 from seapost.inbox.permits import CALLER, LOOK_SECONDS, Caller
 from seapost.inbox.scheduling.answers import DEFERRED, Answers
@@ -153,7 +153,7 @@ class Effects:
             with span(self._inbox, item):
                 if handler.is_async:
                     call = handler.call_async(None, item.take_event(), item)
-                    run.result = await queue.starvation.stepped(call, usage)
+                    run.result = await queue.starvation.timed(call, usage)
                 else:
                     caller.thread = get_ident()
                     CALLER.set(caller)
@@ -246,12 +246,5 @@ class Effects:
     ) -> tuple[dict[UUID, KnownReceipt], datetime]:
         """Read the receipts of these events, and write those of `receipts` that are missing."""
         key, digests = self._inbox.key, [(event.item.event_id, event.item.delivery.digest) for event in events]
-        async with self._pool.connection() as connection:
-            async with connection.transaction() as block:
-                known, committed_at, _ = await store.begin(
-                    connection, consumer=key, events=digests, lock_timeout=None, parameters=()
-                )
-                missing = [receipt for receipt in receipts if receipt.event_id not in known]
-                await store.finish(connection, consumer=key, receipts=missing, parameters=())
-            require_committed(block)
-        return known, committed_at
+        async with one_statement(self._pool) as connection:
+            return await store.meet_and_record(connection, consumer=key, events=digests, receipts=receipts)

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import inspect
-import types
-from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from contextvars import copy_context
 from copy import deepcopy
 from dataclasses import dataclass
@@ -144,21 +143,6 @@ class Handler:
         if self.wants_received:
             return self.function(transaction, event, item.received)
         return self.function(transaction, event)
-
-
-@types.coroutine
-def in_own_context(call: Coroutine[Any, Any, object]) -> Generator[Any, Any, object]:
-    """Await it in this task, but with a copy of the context variables."""
-    context, resume, value = copy_context(), call.send, cast("Any", None)
-    while True:
-        try:
-            awaited = context.run(resume, value)
-        except StopIteration as stop:
-            return stop.value
-        try:
-            resume, value = call.send, (yield awaited)
-        except BaseException as error:  # noqa: BLE001 - passed on
-            resume, value = call.throw, error
 
 
 def _copied(prepared: object) -> object:

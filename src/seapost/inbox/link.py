@@ -18,7 +18,7 @@ from seapost.database.checkout import has_input
 from seapost.database.durability import confirmed_commit
 from seapost.database.exchange import Exchange
 from seapost.database.pool import AsyncPool, SyncPool
-from seapost.database.sessions import SessionState
+from seapost.database.sessions import SessionState, with_parameters
 from seapost.database.statement_monitor import Scope, StatementMonitor
 from seapost.inbox.failures import TransactionLost
 from seapost.store.handler_transaction import AnyConnection
@@ -234,6 +234,24 @@ async def open_transaction_async(pool: AsyncPool, *, is_guarded: bool = False) -
         require_committed(block)
     finally:
         await put_back()
+
+
+@asynccontextmanager
+async def one_statement(pool: AsyncPool) -> AsyncGenerator[AsyncConnection[Any]]:
+    """A pooled connection for a statement that is its own transaction; raises unless the commit is certain."""
+    async with pool.connection() as connection:
+        autocommit = connection.autocommit
+        await connection.set_autocommit(True)
+        try:
+            async with with_parameters(connection) as block:
+                yield connection
+            if isinstance(block, psycopg.AsyncTransaction):
+                require_committed(block)
+        finally:
+            try:
+                await connection.set_autocommit(autocommit)
+            except psycopg.Error:  # it is broken or busy
+                await connection.close()
 
 
 @contextmanager

@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext
+from contextvars import copy_context
 from datetime import datetime
 from inspect import isawaitable
 from time import monotonic
@@ -30,10 +31,10 @@ from seapost.inbox.failures import (
     TransactionLost,
 )
 from seapost.inbox.guard import LOCK_TIMEOUT_MILLISECONDS, DatabaseTraits, Guard
-from seapost.inbox.handler import in_own_context
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import Link
 from seapost.inbox.scheduling.pacing import CHANGED_PARAMETER, SLOW_SECONDS
+from seapost.inbox.stepping import stepped
 from seapost.model.outcome import Acknowledged
 from seapost.store.handler_transaction import mark_idle
 from seapost.store.inbox import KnownReceipt, NewReceipt
@@ -166,7 +167,8 @@ class HandlerTransaction:
         for position in await self._begin(guard, short_locks=is_shared):
             try:
                 handling = self._handle(position)
-                await (in_own_context(handling) if is_shared and self.items[position].handler.is_async else handling)
+                shares_task = is_shared and self.items[position].handler.is_async
+                await (stepped(handling, copy_context().run) if shares_task else handling)
             except HandlerFailed as failure:
                 if self._monitor.scope is not _UNUSED or not isinstance(failure.__cause__, Exception):
                     raise

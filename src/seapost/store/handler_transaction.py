@@ -34,6 +34,10 @@ _COMMIT: Final = (  # the target list is evaluated in order
     f"select {_VALUES}, pg_catalog.set_config('synchronous_commit', %b, true),"
     " seapost.inbox_finish_v1(%b, %b, %b, %b, %b)"
 )
+_MEET_AND_RECORD: Final = (
+    f"select pg_catalog.now(), {_IS_READ_ONLY}, r.* from (values (1)) as one (n)"  # noqa: S608 - constants
+    " left join seapost.inbox_meet_and_record_v1(%b, %b, %b, %b, %b) as r on true"
+)
 _READ: Final = f"select {_VALUES}"
 _RESTORE: Final = f"""{OWN_STATEMENT}
 select p.name, pg_catalog.set_config(p.name, case when not p.is_local then p.wanted end, false),
@@ -68,6 +72,18 @@ async def begin(
     if rows[0][2]:
         raise DatabaseReadOnly("the inbox's database is read-only")
     return {row[3]: KnownReceipt(*row[3:]) for row in rows if row[3] is not None}, rows[0][0], rows[0][1]
+
+
+async def meet_and_record(
+    connection: AnyConnection, *, consumer: str, events: Sequence[tuple[UUID, bytes]], receipts: Sequence[NewReceipt]
+) -> tuple[dict[UUID, KnownReceipt], datetime]:
+    """`begin` and `finish` in one statement, without a guard. `receipts` is empty, or has one for each event."""
+    event_ids, digests = columns(events, 2)
+    texts = TextArray(one.receipt_ref for one in receipts), ByteaArray(one.candidate for one in receipts)
+    rows = await _fetch(connection, _MEET_AND_RECORD, consumer, UuidArray(event_ids), ByteaArray(digests), *texts)
+    if rows[0][1]:
+        raise DatabaseReadOnly("the inbox's database is read-only")
+    return {row[2]: KnownReceipt(*row[2:]) for row in rows if row[2] is not None}, rows[0][0]
 
 
 async def is_read_only(connection: AnyConnection) -> bool:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine, Generator
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from functools import partial
 from time import monotonic, process_time, thread_time
-from types import coroutine
 from typing import Any, Final
+
+from seapost.inbox.stepping import stepped
 
 HELD_SECONDS_MIN: Final = 0.01
 LAG_SECONDS: Final = 0.02
@@ -35,27 +37,22 @@ class Starvation:
     def __init__(self) -> None:
         self._seconds = self._paused_until = 0.0
 
-    @coroutine
-    def stepped(self, call: Coroutine[Any, Any, object], usage: Usage) -> Generator[Any, None, object]:
+    def timed(self, call: Coroutine[Any, Any, object], usage: Usage) -> Awaitable[object]:
         """Await a call and time its steps. After a long step, all calls pause, so that they cannot block in a row."""
-        awaited: tuple[object, ...] = ()
-        while True:
-            error = None
-            try:
-                yield from awaited
-                while (pause := self._paused_until - monotonic()) > 0:
-                    yield from asyncio.sleep(pause).__await__()
-            except BaseException as thrown:  # noqa: BLE001 - such as a cancellation, which the call must receive
-                error = thrown
-            began = monotonic()
-            try:
-                awaited = (call.send(None) if error is None else call.throw(error),)
-            except StopIteration as stop:
-                return stop.value
-            finally:
-                usage.blocked_seconds += (seconds := monotonic() - began)
-                if seconds > 2 * PAUSE_SECONDS:
-                    self._paused_until = monotonic() + PAUSE_SECONDS
+        return stepped(call, partial(self._step, usage), self._pause)
+
+    def _pause(self) -> Iterator[object]:
+        while (seconds := self._paused_until - monotonic()) > 0:
+            yield from asyncio.sleep(seconds).__await__()
+
+    def _step(self, usage: Usage, resume: Callable[[object], object], value: object) -> object:
+        began = monotonic()
+        try:
+            return resume(value)
+        finally:
+            usage.blocked_seconds += (seconds := monotonic() - began)
+            if seconds > 2 * PAUSE_SECONDS:
+                self._paused_until = monotonic() + PAUSE_SECONDS
 
     def observe(self, usage: Usage, calls: int, now: float, *, is_throttled: bool) -> bool:
         """One of `calls` concurrent calls has ended. Returns whether the function starves the loop.

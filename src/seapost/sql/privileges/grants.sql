@@ -32,7 +32,7 @@ grant select on seapost.delivery_set_versions, seapost.delivery_set_members, sea
 
 grant execute on function seapost.inbox_receive_v1, seapost.inbox_meet_v1, seapost.inbox_record_v1,
     seapost.inbox_read_v1, seapost.inbox_begin_v1, seapost.inbox_finish_v1, seapost.inbox_inspect_v1,
-    seapost.inbox_hold_v1, seapost.inbox_owners_v1,
+    seapost.inbox_hold_v1, seapost.inbox_owners_v1, seapost.inbox_meet_and_record_v1,
     seapost.inbox_committed_at_v1, seapost.projection_meet_v1, seapost.projection_advance_v1, seapost.projection_wait_v1
     to seapost_consumer;
 grant select on seapost.delivery_set_versions, seapost.delivery_set_members, seapost.schema_versions
