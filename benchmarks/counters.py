@@ -7,29 +7,36 @@ Each phase does a fixed amount of work in fixed batches, on a server where nothi
 from __future__ import annotations
 
 import asyncio
+import json
+import subprocess
+import sys
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any, Final
 
 import psycopg
 
 from benchmarks import meters
-from benchmarks.drain import CountingTransport, consumer, dispatching, inbox_transport, until_applied
+from benchmarks.drain import QUIET, CountingTransport, consumer, dispatching, inbox_transport, until_applied
 from benchmarks.events import Kind, Measured, MeasuredTwice, kernel_database, prepare
 from benchmarks.relay import Relay
-from benchmarks.server import COUNTED, measured_server
+from benchmarks.server import COUNTED, fresh_database, measured_server
 from benchmarks.settling import Settling
 from seapost.contracts.envelope import PreparedEvent
-from seapost.dispatcher.settings import DispatcherSettings
 from seapost.outbox.append import append_many_async
 
 DELIVERIES: Final = 10_000
 BATCH: Final = 100
 WARM_UP: Final = 1_000
 IDLE_SECONDS: Final = 20.0
-QUIET: Final = DispatcherSettings(recover_every_seconds=3_600.0, poll_seconds=(60.0,))
-"""No look for expired leases and no polling in between: only what deliveries cost is counted."""
+_TASK_UNITS: Final = {
+    "enqueue": "round trips per enqueue outside a transaction",
+    "lone": "round trips per lone task with one query, claim to acknowledgement",
+    "drained": "round trips per task with one query, batch 100",
+    "queries": "round trips per query of a task with 1,000, and a statement for each new connection",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +56,11 @@ COUNTERS: Final = (
     Counter("rows_scanned", "index entries and rows read per delivery claimed, batch 100"),
     Counter("dead_rows", "dead rows per 10,000 deliveries, without vacuum"),
     Counter("fsyncs", "flushes of WAL per 10,000 deliveries with an inbox, batch 100"),
+    *(
+        Counter(f"{name}_{queue}", f"{unit}, {queue} queue")
+        for name, unit in _TASK_UNITS.items()
+        for queue in ("plain", "atomic")
+    ),
 )
 
 
@@ -61,7 +73,14 @@ def measure(dsn: str | None = None) -> dict[str, float]:
     ):
         counted = asyncio.run(_write_ahead_log(database, watcher))
         counted |= asyncio.run(_dispatched(database, watcher))
+        counted |= _of_tasks(server)
     return {counter.name: counted[counter.name] for counter in COUNTERS}
+
+
+def _of_tasks(server: str) -> dict[str, float]:
+    with fresh_database(server) as database:
+        command = (sys.executable, "-c", "from benchmarks.task_counters import main; main()", database)
+        return json.loads(subprocess.check_output(command, cwd=Path(__file__).parents[1]))
 
 
 async def _write_ahead_log(dsn: str, watcher: meters.Connection) -> dict[str, float]:

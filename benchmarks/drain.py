@@ -23,6 +23,8 @@ from seapost.transport.protocol import Transport
 
 DESTINATION: Final = "one"
 LOOK_SECONDS: Final = 0.002
+QUIET: Final = DispatcherSettings(recover_every_seconds=3_600.0, poll_seconds=(60.0,))
+"""No look for expired leases and no polling in between: only what deliveries cost is counted."""
 
 
 class CountingTransport:
@@ -68,11 +70,18 @@ async def inbox_transport(dsn: str, inbox: Inbox) -> AsyncGenerator[InProcessTra
 
 @asynccontextmanager
 async def dispatching(
-    dsn: str, transport: Transport, *, batch: int, lanes: int, listening: bool, settings: DispatcherSettings
+    dsn: str,
+    transport: Transport,
+    *,
+    batch: int,
+    lanes: int,
+    listening: bool,
+    settings: DispatcherSettings,
+    destination: str = DESTINATION,
 ) -> AsyncGenerator[Dispatcher]:
     """A dispatcher that runs inside the block."""
     async with open_pool(dsn, part="dispatcher", size_max=lanes + 2) as pool:
-        line = DestinationSettings(name=DESTINATION, batch_size=batch, lanes=lanes)
+        line = DestinationSettings(name=destination, batch_size=batch, lanes=lanes)
         dispatcher = Dispatcher(
             pool, [Destination(line, transport)], listen_dsn=dsn if listening else None, settings=settings
         )
