@@ -15,7 +15,6 @@ from datetime import datetime
 from typing import Final
 from uuid import uuid4
 
-import httpx
 from psycopg import AsyncConnection
 
 from orbit.bench.figures import Spread
@@ -24,7 +23,8 @@ from orbit.bench.serving import serving
 from orbit.bench.stock import SECRET, Tenant, claim_attempts, new_tenant, produce_results, result_text
 from orbit.sdk.consumer import AsyncEventConsumer
 from orbit.sdk.management import AsyncManagementClient
-from orbit.sdk.values import ReceivedEvent
+from orbit.sdk.values import ReceivedEvent, TaskClaim
+from orbit.sdk.worker import AsyncTaskClient
 from orbit.tasks.fence import CommitMode
 
 CAPACITY: Final = 32
@@ -183,20 +183,14 @@ async def _consumers(
 
 
 async def _confirm_steadily(base_url: str, tenant: Tenant, attempts: list[str], per_second: float) -> None:
-    body = {"lease_secret": SECRET, "outcome": "succeeded", "result": {"order": 1}}
-    async with httpx.AsyncClient(
-        base_url=base_url, headers={"Authorization": f"Bearer {tenant.token}"}, timeout=30.0
-    ) as client:
-
-        async def confirm(attempt_id: str) -> None:
-            answer = await client.post(f"/v1/worker/attempts/{attempt_id}/result", json=body)
-            _ = answer.raise_for_status()
-
+    """Through the SDK's client: this loop also runs the consumer, so a costlier client would delay the handler."""
+    async with AsyncTaskClient(base_url, tenant.token, timeout=30.0, max_retries=0) as client:
         started = time.monotonic()
         async with asyncio.TaskGroup() as group:
             for number, attempt_id in enumerate(attempts):
                 await asyncio.sleep(max(0.0, started + number / per_second - time.monotonic()))
-                _ = group.create_task(confirm(attempt_id))
+                claim = TaskClaim.model_construct(attempt_id=attempt_id, lease_secret=SECRET)
+                _ = group.create_task(client.confirm(claim, outcome="succeeded", result={"order": 1}))
 
 
 async def _commit_times(dsn: str, tenant: Tenant) -> dict[str, float]:

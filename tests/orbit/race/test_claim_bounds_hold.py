@@ -110,13 +110,43 @@ async def test_services_wake_after_the_commit_and_page(orbit_database: TestDatab
         assert await Deliveries(database).waiting(subscription_id=one)
 
 
+PROBE = "select * from orbit.delivery_probe_v1(%s, '{}', '{}', array[%s::int], array[%s::bool])"
+
+
+@pytest.mark.req("orbit:WSS-08")
+def test_a_probe_passes_over_only_a_subscription_that_has_caught_up(orbit_scene: Scene) -> None:
+    """Each state, for a pull that has claimed, and for a deferred one that knows the `pending_count` 0 or 1."""
+    one = orbit_scene.subscribe()
+    orbit_scene.add_queue("other")
+
+    def due(*, follows_head: bool = False) -> list[bool]:
+        return [bool(orbit_scene.rows(PROBE, [one], known, follows_head)) for known in (None, 0, 1)]
+
+    assert due() == [False, False, True]
+    orbit_scene.result()
+    assert due() == [True, True, True]
+    (lease,) = orbit_scene.lease(one).leases
+    assert due() == [False, True, False]
+    orbit_scene.age_lease(lease.delivery_id)
+    assert due() == [True, True, True]  # the cursor is at the head
+    orbit_scene.acknowledge(one, lease)
+    assert due(follows_head=True) == [False, False, True]
+    orbit_scene.result(queue="other")
+    assert (due(), due(follows_head=True)) == ([False, False, True], [False, True, True])
+    orbit_scene.run("update orbit.event_subscriptions set status = 'PAUSED', revision = 2")
+    assert due() == [False, True, True]
+    assert orbit_scene.rows(PROBE, ["sub_none"], 0, None) == [(1,)]
+
+
 @pytest.mark.req("orbit:WSS-08")
 def test_the_unlocked_check_sees_what_a_claim_could_do(orbit_scene: Scene) -> None:
     """A journal row with room, something ready, a lease that ran out; not a full window, a backoff, or a pause."""
     one = orbit_scene.subscribe(max_pending=2)
 
     def waiting() -> bool:
-        return orbit_scene.value("select orbit.delivery_waiting_v1(%s, null, null)", one)
+        found = orbit_scene.value("select orbit.delivery_waiting_v1(%s, null, null)", one)
+        assert orbit_scene.rows(PROBE, ["sub_none", one], None, None) == [(2,)] * found
+        return found
 
     assert not waiting()
     orbit_scene.results(3)
