@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import re
+from contextlib import suppress
 from http import HTTPStatus
 from itertools import dropwhile
 from pathlib import Path
@@ -13,6 +14,7 @@ from typing import Final
 
 from orbit.sdk import tasks
 from orbit.sdk.batches import TaskResult
+from orbit.sdk.blocking import LoopWatch
 from orbit.sdk.dialing import is_terminal
 from orbit.sdk.errors import Conflict, OrbitApiError, OrbitSdkError
 from orbit.sdk.outages import OutageLog
@@ -56,8 +58,9 @@ def _masked(text: str) -> str:
 class Reporter:
     """Reports through a client that does not retry by itself, and waits through outages."""
 
-    def __init__(self, client: AsyncTaskClient) -> None:
+    def __init__(self, client: AsyncTaskClient, watch: LoopWatch) -> None:
         self._client = client
+        self._watch = watch
         self._outages = OutageLog(_log)
         self._turn = asyncio.Lock()
         self._waiting: list[TaskResult] = []
@@ -69,8 +72,7 @@ class Reporter:
         while True:
             await asyncio.sleep(pause)
             try:
-                async with asyncio.timeout(max(pause, RETRY_SECONDS_MAX)):
-                    lease_seconds = await self._client.send(tasks.renew(claim))
+                lease_seconds = await self._renew(claim, max(pause, RETRY_SECONDS_MAX))
             except Conflict as lost:
                 if lost.extensions.get("result_awaited"):
                     pause = HEARTBEAT_SECONDS_MAX  # keep asking, because an operator may decide the task
@@ -81,6 +83,18 @@ class Reporter:
                 _log.info("the heartbeat of task %s failed: %s", claim.task_id, error)
                 lease_seconds = 0.0
             pause = min(max(lease_seconds / 3, HEARTBEAT_SECONDS_MIN), HEARTBEAT_SECONDS_MAX)
+
+    async def _renew(self, claim: TaskClaim, seconds_max: float) -> float:
+        was_blocked = self._watch.was_blocked(claim)
+        try:
+            async with asyncio.timeout(seconds_max):
+                lease_seconds = await self._client.send(tasks.renew(claim))
+        except Conflict:
+            self._watch.lost(claim)
+            raise
+        if was_blocked:
+            self._watch.renewed(claim)
+        return lease_seconds
 
     async def can_release(self, claim: TaskClaim) -> bool:
         """Whether the task is known to have another attempt. Releasing its last one would fail it permanently."""
@@ -97,6 +111,10 @@ class Reporter:
         The callers of one batch resume in the same event loop iteration, so one claim refills all their slots.
         Cancelling one of them cancels the batch.
         """
+        if self._watch.was_blocked(result.claim):  # the receipt of a late result would not show a lost lease
+            with suppress(OrbitSdkError, TimeoutError):
+                await self._renew(result.claim, HEARTBEAT_SECONDS_MIN)
+        self._watch.remove(result.claim)
         self._waiting.append(result)
         if self._next_batch is None:
             self._next_batch = asyncio.create_task(self._send_waiting())

@@ -19,6 +19,7 @@ from orbit.model.codes import ErrorCode
 from orbit.model.limits import WORKER_CLAIM_MAX
 from orbit.sdk.addresses import Access, CertificateAuthority
 from orbit.sdk.batches import TaskResult
+from orbit.sdk.blocking import LoopWatch
 from orbit.sdk.callbacks import CANCEL_SECONDS, check_callback, complete
 from orbit.sdk.consuming import GRACE_SECONDS
 from orbit.sdk.dialing import is_terminal
@@ -131,6 +132,7 @@ class TaskRunner:
         self._error_details = error_details
         self._handlers: dict[str, TaskHandler] = {}
         self._threads = HandlerThreads()
+        self._watch = LoopWatch()
         self._attempts: set[asyncio.Task[None]] = set()
         self._unconfirmed: set[TaskClaim] = set()
         self._working: dict[TaskClaim, asyncio.Task[object]] = {}
@@ -191,6 +193,7 @@ class TaskRunner:
                         if time.monotonic() >= self._deadline:
                             break
                     await asyncio.sleep(TICK_SECONDS)
+                    self._watch.tick()
             finally:
                 abandoned = await self._close(claiming)
         if self._error is not None:
@@ -246,7 +249,7 @@ class TaskRunner:
 
     async def _keep_claiming(self, client: AsyncTaskClient) -> None:
         """Claim from the queues in turn."""
-        reporter, backoff, outages = Reporter(client), Backoff(most=RETRY_SECONDS_MAX), OutageLog(_log)
+        reporter, backoff, outages = Reporter(client, self._watch), Backoff(most=RETRY_SECONDS_MAX), OutageLog(_log)
         queues, empty = deque(self._handlers), 0
         while self._deadline is None and self._tasks_left:
             free = int(min(self._concurrency - len(self._attempts), self._claim_max, self._tasks_left))
@@ -297,6 +300,7 @@ class TaskRunner:
                 await self._wake.wait()
 
     async def _attempt(self, reporter: Reporter, handler: TaskHandler, claim: TaskClaim) -> None:
+        self._watch.add(claim, handler)
         lease = asyncio.create_task(reporter.keep_lease(claim))
         working = asyncio.create_task(self._run_or_release(reporter, handler, claim, lease))
         try:
@@ -359,7 +363,7 @@ class TaskRunner:
                 returned = await self._threads.call(partial(handler, claim))
                 self._in_thread.discard(claim)
             lease.add_done_callback(lambda _: working.cancel("the task was cancelled, or the attempt was superseded"))
-            result = await complete("handler", returned)
+            result = await self._watch.timed(claim, complete("handler", returned))
         finally:
             self._in_thread.discard(claim)
             del self._working[claim]
