@@ -46,18 +46,24 @@ class _Window:
     refused_at: float = -math.inf
 
     def free(self, now: float) -> int:
+        """The estimate, held between two bounds where the consumer's limit is known."""
         is_paused = now < self.refused_at + (PROBE_SECONDS if self.held else WAIT_SECONDS)
-        free = max(self.size - self.held, self.step * (self.waiting < self.step and not is_paused))
+        probe = 0 if is_paused or self.waiting >= self.step else self.step
+        estimate = max(self.size - self.held, probe)
         if self.occupancy is None:
-            return free
+            return estimate
         occupancy = self.occupancy()
-        return max(min(free, self._startable(occupancy)), 0 if is_paused else occupancy.places - self.held)
+        at_least = 0 if is_paused else occupancy.places - self.held
+        at_most = self._startable(occupancy)
+        return max(at_least, min(estimate, at_most))
 
     def _startable(self, occupancy: Occupancy) -> int:
         """The vacant places, and those that come free within the wait. Duplicates pass without taking one."""
         places, seconds = max(1, occupancy.places), occupancy.seconds
         ending = 0 if seconds is None or seconds > LONG_SECONDS else int(places * WAIT_SECONDS / max(seconds, 1e-6))
-        return max(0, max(places + ending, GROWTH_MAX * self.passed) - min(self.held, occupancy.running + self.waiting))
+        capacity = max(places + ending, GROWTH_MAX * self.passed)
+        taken = min(self.held, occupancy.running + self.waiting)
+        return max(0, capacity - taken)
 
 
 @dataclass(slots=True)
