@@ -4,7 +4,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -26,6 +25,7 @@ from seapost.django._task_entries import task_entries
 from seapost.django._task_events import CELERY_PREFIX, call_of, stored_name
 from seapost.django._task_results import reconnecting
 from seapost.outbox.append import prepare
+from seapost.telemetry.forwarding import is_in_loop
 
 APP: Final[Any] = current_app  # a proxy
 IS_ATOMIC: Final = (
@@ -85,11 +85,7 @@ def send(name: str, message: dict[str, Any]) -> None:
     event = prepare(call, not_before=due and maybe_make_aware(due))
     if sender and sender.is_succeeded_by(headers):
         return sender.successors.append(event)
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        pass
-    else:  # Django refuses a query here, and async code has no transaction
+    if is_in_loop():  # Django refuses a query here, and async code has no transaction
         with ThreadPoolExecutor(1) as thread:
             stored = thread.submit(store, [event], waits=sender is not None)
             thread.submit(connections.close_all)

@@ -17,7 +17,7 @@ from seapost.inbox.failures import task_failure_level
 from seapost.inbox.metadata import Received, is_first_failure
 from seapost.model.errors import Reject
 from seapost.telemetry.catalog import LogEvent
-from seapost.telemetry.forwarding import handlers_of, is_console
+from seapost.telemetry.forwarding import handlers_of, print_once
 from seapost.telemetry.logging import prints_details
 from seapost.telemetry.relay import RECORDS_MAX
 
@@ -70,12 +70,10 @@ def _adjust(record: logging.LogRecord) -> bool:
     record.levelno, record.levelname = level, logging.getLevelName(level)
     record.msg = f"{record.msg} ({'last attempt' if is_last or isinstance(error, Reject) else 'will be retried'})"
     if prints_details(level) and attempt not in _reported:  # after a timeout, Seapost prints nothing more
-        record.seapost_task_printed = True
+        record.seapost_printed = True
         if not logger.hasHandlers():
             logger.addHandler(logging.NullHandler())  # or Python would print it
-        for handler in handlers_of(logger):
-            if is_console(getattr(handler, "stream", None)):
-                handler.addFilter(_is_not_printed)
+        print_once(handlers_of(logger))
     if _mailers(record.name):
         _reported.append(attempt)
     return logger.isEnabledFor(level)
@@ -98,10 +96,6 @@ def _mail_once(record: logging.LogRecord) -> bool:
 
 def _mailers(name: str) -> list[logging.Handler]:
     return [one for one in handlers_of(logging.getLogger(name)) if isinstance(one, AdminEmailHandler)]
-
-
-def _is_not_printed(record: logging.LogRecord) -> bool:
-    return not hasattr(record, "seapost_task_printed")
 
 
 def _is_not_mailed(record: logging.LogRecord) -> bool:

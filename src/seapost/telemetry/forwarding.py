@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final
@@ -65,9 +65,8 @@ def forward(
     template = _one_line(kind).replace("%", "%%") + "%s"
     exc_info = None if error is None else (type(error), error, error.__traceback__)
     handlers = list(handlers_of(logger))
-    for handler in handlers:
-        if is_printed and is_console(getattr(handler, "stream", None)):
-            handler.addFilter(_is_not_printed)
+    if is_printed:
+        print_once(handlers)
     extra = {"seapost": dict(line), "seapost_printed": is_printed}
     if not logger.isEnabledFor(level):
         return bool(handlers)
@@ -79,7 +78,7 @@ def forward(
         return False
     on_lost = on_lost if handlers else lambda: None
     # Sentry sends the local variables of the stack that logs, which hold the event and the withheld exception.
-    if _is_in_loop() or ("sentry_sdk" in sys.modules and error is None):
+    if is_in_loop() or ("sentry_sdk" in sys.modules and error is None):
         RELAY.submit(partial(_handle, logger, record, on_lost), on_lost)
     else:
         _handle(logger, record, on_lost)
@@ -89,6 +88,13 @@ def forward(
 def is_console(stream: object) -> bool:
     """Whether it is standard output or standard error, which terminals and log collectors merge."""
     return stream is not None and stream in (sys.stdout, sys.stderr, sys.__stdout__, sys.__stderr__)
+
+
+def print_once(handlers: Iterable[logging.Handler]) -> None:
+    """Make the console's handlers among these skip the records that have `seapost_printed`."""
+    for handler in handlers:
+        if is_console(getattr(handler, "stream", None)):
+            handler.addFilter(_is_not_printed)
 
 
 def _is_not_printed(record: logging.LogRecord) -> bool:
@@ -102,7 +108,8 @@ def _handle(logger: logging.Logger, record: logging.LogRecord, on_lost: Callable
         _ = on_lost()
 
 
-def _is_in_loop() -> bool:
+def is_in_loop() -> bool:
+    """Whether this thread is running an event loop."""
     with suppress(RuntimeError):
         return asyncio.get_running_loop().is_running()
     return False
