@@ -21,14 +21,14 @@ begin
         from unnest(p_subscription_ids, p_lease_floors, p_ready_floors, p_pending_counts, p_follows_head)
             with ordinality as g (id, lease_floor, ready_floor, pending_count, follows_head, i)
         left join lateral (  -- LIMIT forces one probe per subscription
-            select s.status, s.pending_count, s.cursor_sequence, v.last_sequence, v.retained_from_sequence
-            from orbit.event_subscriptions as s left join orbit.event_streams as v on v.namespace_id = s.namespace_id
+            select s.status, s.pending_count, s.cursor_sequence, s.namespace_id from orbit.event_subscriptions as s
             where s.subscription_id = g.id limit 1) as s on true
+        left join orbit.event_streams as v on v.namespace_id = s.namespace_id
         where case
             when g.pending_count is not null and (
                 s.status = 'ACTIVE' and s.pending_count = g.pending_count and s.cursor_sequence >=
-                    case when g.follows_head then s.last_sequence else s.retained_from_sequence - 1 end) is not true
+                    case when g.follows_head then v.last_sequence else v.retained_from_sequence - 1 end) is not true
                 then true
-            when s.pending_count = 0 and s.cursor_sequence >= s.last_sequence then false  -- it has caught up
+            when s.pending_count = 0 and s.cursor_sequence >= v.last_sequence then false  -- it has caught up
             else orbit.delivery_waiting_v1(g.id, g.lease_floor, g.ready_floor) end;
 end $$;
