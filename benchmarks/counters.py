@@ -19,7 +19,15 @@ from typing import Any, Final
 import psycopg
 
 from benchmarks import meters
-from benchmarks.drain import QUIET, CountingTransport, consumer, dispatching, inbox_transport, until_applied
+from benchmarks.drain import (
+    IDLE_SECONDS,
+    QUIET,
+    CountingTransport,
+    consumer,
+    dispatching,
+    inbox_transport,
+    until_applied,
+)
 from benchmarks.events import Kind, Measured, MeasuredTwice, kernel_database, prepare
 from benchmarks.relay import Relay
 from benchmarks.server import COUNTED, fresh_database, measured_server
@@ -30,7 +38,6 @@ from seapost.outbox.append import append_many_async
 DELIVERIES: Final = 10_000
 BATCH: Final = 100
 WARM_UP: Final = 1_000
-IDLE_SECONDS: Final = 20.0
 _TASK_UNITS: Final = {
     "enqueue": "round trips per enqueue outside a transaction",
     "lone": "round trips per lone task with one query, claim to acknowledgement",
@@ -130,12 +137,10 @@ async def _dispatched(dsn: str, watcher: meters.Connection) -> dict[str, float]:
         counted = CountingTransport(await stack.enter_async_context(inbox_transport(relay.dsn, consumer())))
         running = dispatching(relay.dsn, counted, batch=BATCH, lanes=1, listening=False, settings=QUIET)
         async with running:
-            await until_applied(counted, DELIVERIES, idle_seconds=IDLE_SECONDS)
+            await until_applied(counted, DELIVERIES)
         trips = relay.trips
     await _ended(watcher)
-    if counted.applied != DELIVERIES:
-        message = f"{counted.applied} deliveries were confirmed, not {DELIVERIES}"
-        raise RuntimeError(message)
+    counted.require(DELIVERIES)
     flushes, scanned, dead = (
         meters.wal_fsyncs(watcher),
         meters.rows_scanned(watcher, "delivery_ready"),

@@ -23,6 +23,7 @@ from seapost.transport.protocol import Transport
 
 DESTINATION: Final = "one"
 LOOK_SECONDS: Final = 0.002
+IDLE_SECONDS: Final = 20.0
 QUIET: Final = DispatcherSettings(recover_every_seconds=3_600.0, poll_seconds=(60.0,))
 """No look for expired leases and no polling in between: only what deliveries cost is counted."""
 
@@ -42,6 +43,12 @@ class CountingTransport:
         outcomes = await self._inner.deliver(claims, timeout_seconds=timeout_seconds)
         self.applied += sum(1 for outcome in outcomes if isinstance(outcome, Acknowledged))
         return outcomes
+
+    def require(self, count: int) -> None:
+        """Raise unless exactly so many deliveries were confirmed."""
+        if self.applied != count:
+            message = f"{self.applied} deliveries were confirmed, not {count}"
+            raise RuntimeError(message)
 
     async def aclose(self) -> None:
         """Nothing of its own."""
@@ -93,12 +100,12 @@ async def dispatching(
             await task
 
 
-async def until_applied(counted: CountingTransport, count: int, *, idle_seconds: float) -> None:
+async def until_applied(counted: CountingTransport, count: int) -> None:
     """Return when so many deliveries are confirmed, or none was for a while."""
     seen, since = -1, time.monotonic()
     while counted.applied < count:
         if counted.applied != seen:
             seen, since = counted.applied, time.monotonic()
-        elif time.monotonic() - since > idle_seconds:
+        elif time.monotonic() - since > IDLE_SECONDS:
             return
         await asyncio.sleep(LOOK_SECONDS)

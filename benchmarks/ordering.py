@@ -57,12 +57,14 @@ async def _drain(dsn: str, count: int, *, ordered: bool) -> float:
             dsn, counted, batch=defaults.batch_size, lanes=defaults.lanes, listening=True, settings=DispatcherSettings()
         ):
             started = time.monotonic()
-            await drain.until_applied(counted, count, idle_seconds=10)
+            await drain.until_applied(counted, count)
             seconds = time.monotonic() - started
     by_key = sorted((number for number, _ in arrived), key=lambda number: number % KEYS)
     overtaken = any(a > b for a, b in pairwise(by_key) if a % KEYS == b % KEYS)
-    if counted.applied != count or (ordered and overtaken):
-        raise RuntimeError(f"{counted.applied} of {count} events were delivered; out of order: {overtaken}")
+    counted.require(count)
+    if ordered and overtaken:
+        message = "the events of a key arrived out of order"
+        raise RuntimeError(message)
     return count / seconds
 
 

@@ -21,14 +21,21 @@ from django.db import connection, connections
 from django.db.backends.signals import connection_created
 from psycopg.conninfo import conninfo_to_dict
 
-from benchmarks.drain import LOOK_SECONDS, QUIET, CountingTransport, dispatching, inbox_transport, until_applied
+from benchmarks.drain import (
+    IDLE_SECONDS,
+    LOOK_SECONDS,
+    QUIET,
+    CountingTransport,
+    dispatching,
+    inbox_transport,
+    until_applied,
+)
 from benchmarks.relay import Relay
 from seapost import Inbox
 from seapost.telemetry import logging
 
 TASKS: Final = 100
 QUERIES: Final = 1_000
-IDLE_SECONDS: Final = 20.0
 
 _returned: list[None] = []
 
@@ -123,8 +130,6 @@ async def _run(relay: Relay, inbox: Inbox, count: int, *, batch: int, held_in: s
                     while len(_returned) < count:  # noqa: ASYNC110 - they return in threads
                         await asyncio.sleep(LOOK_SECONDS)
                 holding.close()
-                await until_applied(counted, count, idle_seconds=IDLE_SECONDS)
-    if counted.applied != count:
-        message = f"{counted.applied} tasks were confirmed, not {count}"
-        raise RuntimeError(message)
+                await until_applied(counted, count)
+    counted.require(count)
     return (relay.trips - before) / count
