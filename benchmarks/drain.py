@@ -100,12 +100,12 @@ async def dispatching(
             await task
 
 
-async def until_applied(counted: CountingTransport, count: int) -> None:
+async def until_applied(counted: CountingTransport, count: int, *, idle_seconds: float = IDLE_SECONDS) -> None:
     """Return when so many deliveries are confirmed, or none was for a while."""
     seen, since = -1, time.monotonic()
     while counted.applied < count:
         if counted.applied != seen:
             seen, since = counted.applied, time.monotonic()
-        elif time.monotonic() - since > IDLE_SECONDS:
+        elif time.monotonic() - since > idle_seconds:
             return
         await asyncio.sleep(LOOK_SECONDS)

@@ -57,7 +57,7 @@ async def _drain(dsn: str, count: int, *, ordered: bool) -> float:
             dsn, counted, batch=defaults.batch_size, lanes=defaults.lanes, listening=True, settings=DispatcherSettings()
         ):
             started = time.monotonic()
-            await drain.until_applied(counted, count)
+            await drain.until_applied(counted, count, idle_seconds=10)
             seconds = time.monotonic() - started
     by_key = sorted((number for number, _ in arrived), key=lambda number: number % KEYS)
     overtaken = any(a > b for a, b in pairwise(by_key) if a % KEYS == b % KEYS)
