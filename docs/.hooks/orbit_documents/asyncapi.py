@@ -18,7 +18,7 @@ from orbit.model import limits
 from orbit.model.codes import CODES, ErrorCode
 from orbit.wire.frames import CLIENT_FRAMES, PATH, PROTOCOL, SERVER_FRAMES
 from orbit.wire.nack import NACK_PROTOCOL, Nack, NackResult
-from orbit_documents.schema import frame_name, frame_schema
+from orbit_documents.schema import FROM_CLIENT, FROM_SERVER, frame_name, frame_schema
 
 HANDSHAKE_CODES: Final = (
     ErrorCode.SUBPROTOCOL_REQUIRED,
@@ -113,8 +113,8 @@ def asyncapi_document() -> dict[str, Any]:
         },
         "channels": {"events": _channel()},
         "operations": {
-            "fromClient": _operation("receive", CLIENT_FRAMES, "Frames that a client sends."),
-            "fromServer": _operation("send", SERVER_FRAMES, "Frames that the server sends."),
+            "fromClient": _operation("receive", FROM_CLIENT, "Frames that a client sends."),
+            "fromServer": _operation("send", FROM_SERVER, "Frames that the server sends."),
         },
         "components": {
             "securitySchemes": {
@@ -127,7 +127,7 @@ def asyncapi_document() -> dict[str, Any]:
                     ),
                 }
             },
-            "messages": {frame_name(frame): _message(frame) for frame in (*CLIENT_FRAMES, *SERVER_FRAMES)},
+            "messages": {frame_name(frame): _message(frame) for frame in (*FROM_CLIENT, *FROM_SERVER)},
             "schemas": _placed(schema["$defs"]),
         },
     }
@@ -139,7 +139,7 @@ def asyncapi_text() -> str:
 
 
 def _channel() -> dict[str, Any]:
-    frames = (*CLIENT_FRAMES, *SERVER_FRAMES)
+    frames = (*FROM_CLIENT, *FROM_SERVER)
     return {
         "address": PATH,
         "description": "One JSON object per text frame; no compression.",
@@ -152,7 +152,7 @@ def _channel() -> dict[str, Any]:
                     "required": ["Authorization", "Sec-WebSocket-Protocol"],
                     "properties": {
                         "Authorization": {"type": "string", "pattern": "^[Bb]earer orbit_[A-Za-z0-9_-]{43}$"},
-                        "Sec-WebSocket-Protocol": {"const": PROTOCOL},
+                        "Sec-WebSocket-Protocol": {"enum": [PROTOCOL, f"{PROTOCOL}, {NACK_PROTOCOL}"]},
                     },
                 },
                 "bindingVersion": "0.1.0",

@@ -12,9 +12,12 @@ from typing import Any, Final, cast, get_args
 from pydantic import BaseModel, TypeAdapter
 
 from orbit.wire.frames import CLIENT_FRAMES, SERVER_FRAMES, EventType, Id, Positive, Secret, Snapshot, Time
+from orbit.wire.nack import NACK_PROTOCOL, Nack, NackResult
 
 SCHEMA_ID: Final = "urn:orbit:schema:orbit.events.v1"
 DIALECT: Final = "https://json-schema.org/draft/2020-12/schema"
+FROM_CLIENT: Final = (*CLIENT_FRAMES, Nack)
+FROM_SERVER: Final = (*SERVER_FRAMES, NackResult)
 
 _NAMED_TYPES: Final[tuple[tuple[str, TypeAdapter[Any]], ...]] = (
     ("id", TypeAdapter(Id)),
@@ -35,13 +38,16 @@ def frame_schema() -> dict[str, Any]:
     """The JSON Schema of every frame, both directions."""
     named = {name: _plain(type_.json_schema(), {}) for name, type_ in _NAMED_TYPES}
     definitions: dict[str, Any] = dict(named)
-    for frame in CLIENT_FRAMES:
+    for frame in FROM_CLIENT:
         definitions[frame_name(frame)] = _object(frame, named)
-    definitions["hello_ok"] = _object(SERVER_FRAMES[0], named)
+    definitions["hello_ok"] = _object(FROM_SERVER[0], named)
     definitions["snapshot"] = _object(Snapshot, named)
-    for frame in SERVER_FRAMES[1:]:
+    for frame in FROM_SERVER[1:]:
         definitions[frame_name(frame)] = _object(frame, named)
-    frames = (*CLIENT_FRAMES, *SERVER_FRAMES)
+    negotiated = f"Only if the handshake selects the subprotocol {NACK_PROTOCOL}."
+    for frame in (Nack, NackResult):
+        definitions[frame_name(frame)]["description"] = negotiated
+    frames = (*FROM_CLIENT, *FROM_SERVER)
     return {
         "$schema": DIALECT,
         "$id": SCHEMA_ID,

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import json
 import re
-from typing import Any, Final
+from importlib import import_module
+from typing import Any, Final, get_args
 
 import pytest
 from jsonschema import Draft202012Validator
 
 from orbit.model.codes import CODES
+from orbit.wire.frames import ClientFrame, ServerFrame
 from tests.kit.tree import ROOT
 from tests.orbit.kit.documents import CLOSE_CODES, DOCUMENTS, asyncapi_document, error_codes, frame_schema
-from tests.orbit.kit.frames import assert_valid
+from tests.orbit.kit.frames import assert_valid, schema
 
 SPECIFICATION: Final = ROOT / "docs" / "spec" / "subscriptions.md"
 
@@ -37,6 +39,19 @@ def test_the_generated_schema_is_the_one_of_the_specification() -> None:
     assert found is not None
     assert frame_schema() == json.loads(found[1])
     Draft202012Validator.check_schema(frame_schema())
+
+
+@pytest.mark.req("orbit:GEN-10", "orbit:LSE-31")
+def test_both_documents_have_every_frame_of_the_server() -> None:
+    """The frames are found by their base classes, so that one which the generator's lists omit is noticed."""
+    import_module("orbit.server.ws.session")
+    document = json.loads((ROOT / "docs/schemas/orbit.events.v1.asyncapi.json").read_text(encoding="utf-8"))
+    every: set[str] = set()
+    for operation, base in (("fromClient", ClientFrame), ("fromServer", ServerFrame)):
+        names = {get_args(frame.model_fields["type"].annotation)[0] for frame in base.__subclasses__()}
+        assert {one["$ref"].rpartition("/")[2] for one in document["operations"][operation]["messages"]} == names
+        every |= names
+    assert {one["$ref"].rpartition("/")[2] for one in schema()["oneOf"]} == every
 
 
 @pytest.mark.req("orbit:T-E10")

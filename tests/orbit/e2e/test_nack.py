@@ -1,15 +1,17 @@
 """The negative acknowledgement against a real server: negotiation, fencing, backoff and budget."""
 
 import json
-from dataclasses import replace
+from dataclasses import asdict, replace
 
 import pytest
 from websockets.sync.client import connect
 
 from orbit.sdk import ConnectionClosed, EventConnection, Proof, frames
 from tests.kit.eventually import eventually_async
+from tests.kit.tree import ROOT
 from tests.orbit.kit.consumer_scripts import base_url
 from tests.orbit.kit.consuming import delivery
+from tests.orbit.kit.frames import assert_valid
 from tests.orbit.kit.invariants import assert_invariants
 from tests.orbit.kit.scripted_server import scripted_server
 
@@ -58,6 +60,26 @@ async def test_a_nack_is_fenced_and_keeps_backoff_and_budget(orbit_server, orbit
                 assert await connection.nack(event) is False
     assert scene.value("select count(*) from orbit.audit_log where action = 'event.delivery.released'") == 3
     assert_invariants(scene.connection)
+
+
+def test_a_nack_follows_the_published_documents(orbit_server, orbit_scene):
+    """The AsyncAPI file's header negotiates it, and the frames of a refusal and of a release fit the schema."""
+    channel = json.loads((ROOT / "docs/schemas/orbit.events.v1.asyncapi.json").read_bytes())["channels"]["events"]
+    offer = channel["bindings"]["ws"]["headers"]["properties"]["Sec-WebSocket-Protocol"]["enum"][1]
+    token, subscription = orbit_scene.owner.token, orbit_scene.subscribe()
+    orbit_scene.result()
+    with EventConnection.connect(orbit_server.base_url, token, subscription, capacity=1) as connection:
+        (event,) = connection.pull(1)
+    options = {"subprotocols": offer.split(", "), "additional_headers": {"Authorization": f"Bearer {token}"}}
+    with connect(orbit_server.base_url.replace("http", "ws") + channel["address"], proxy=None, **options) as socket:
+        socket.send(frames.hello("r1", subscription, 1, "new"))
+        socket.recv()
+        for proof, code in ((UNKNOWN, "DELIVERY_NOT_FOUND"), (event.proof, None)):
+            sent = json.dumps({"type": "nack", "request_id": "r2", **asdict(proof)})
+            socket.send(sent)
+            answer = socket.recv(decode=True)
+            assert_valid([sent, answer], "nack", "nack_result")
+            assert json.loads(answer)["code"] == code
 
 
 def test_a_nack_needs_negotiation_and_its_own_subscription(orbit_server, orbit_scene):

@@ -364,7 +364,7 @@ async def test_the_published_document_leads_to_a_connection(orbit_database: Test
     document = json.loads((ROOT / "docs" / "schemas" / "orbit.events.v1.asyncapi.json").read_text(encoding="utf-8"))
     channel = document["channels"]["events"]
     async with event_server(orbit_database.dsn) as events:
-        subprotocol = channel["bindings"]["ws"]["headers"]["properties"]["Sec-WebSocket-Protocol"]["const"]
+        subprotocol = channel["bindings"]["ws"]["headers"]["properties"]["Sec-WebSocket-Protocol"]["enum"][0]
         async with connect(
             events.listening.url + channel["address"],
             subprotocols=[subprotocol],
