@@ -36,10 +36,15 @@ def show(
         f"{evidence.deliveries:,} deliveries in {seconds:.0f} s, with {evidence.redelivered:,} "
         f"redeliveries;\n{evidence.met:,} of these were deduplicated by the inbox"
     )
-    kept = ", ".join(f"{one} {count:,}" for one, count in verdict.checked.items())
+    checks = Table("guarantee", "checked", "violations", title="checks of the history", title_justify="left")
+    for invariant, count in verdict.checked.items():
+        checks.add_row(invariant.promise, f"{count:,}", f"{verdict.found[invariant]:,}")
+    console.print(checks)
     clean = "no violations" if verdict.holds else "[red]broken[/]"
-    console.print(f"history of {verdict.lines:,} lines: {clean} (checked: {kept})")
+    console.print(f"history of {verdict.lines:,} lines: {clean}")
     for violation in verdict.violations:
-        console.print(f"[red]{violation.invariant}[/] {violation.subject}: {violation.detail}", markup=True)
+        console.print(
+            f"[red]violated: {violation.invariant.promise}.[/] {violation.subject}: {violation.detail}", markup=True
+        )
     for defect in evidence.defects:
         console.print(f"[red]defect[/] {defect}", markup=True)

@@ -76,8 +76,8 @@ class ChaosLoop(ABC):
 
     @property
     def latest(self) -> str:
-        """The last incident, for a progress display."""
-        return "".join(f"{incident.what} {incident.target}" for incident in self.incidents[-1:])
+        """The last incident, for a progress display. Its time tells two kills of one process apart."""
+        return "".join(f"{one.what} {one.target} at {one.at_seconds:.1f} s" for one in self.incidents[-1:])
 
     def tend(self) -> None:
         """Advance every activity until it has to wait."""

@@ -19,6 +19,7 @@ class LiveProgress:
     def __init__(self, console: Console) -> None:
         self._console = console
         self._printed_at = 0.0
+        self._printed_note = ""
         self._bars: dict[str, TaskID] = {}
         self._progress = Progress(
             TextColumn("{task.description:<13}"),
@@ -45,8 +46,9 @@ class LiveProgress:
         self._progress.update(self._bars[name], completed=done, total=total or None, note=note)
 
     def line(self, summary: str, note: str) -> None:
-        """Print the summary if there is no terminal and the next line is due."""
+        """Print the summary if there is no terminal and the next line is due, with the note if it is new."""
         now = time.monotonic()
         if not self._console.is_terminal and now - self._printed_at >= LINE_SECONDS:
             self._printed_at = now
-            self._console.print(f"{summary}; {note}" if note else summary)
+            self._console.print(f"{summary}; {note}" if note and note != self._printed_note else summary)
+            self._printed_note = note

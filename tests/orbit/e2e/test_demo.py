@@ -37,6 +37,7 @@ def test_a_small_run_ends_with_its_evidence(database_server: DatabaseServer) -> 
     results, deliveries, acked = (int(figure) for figure in found.groups())
     assert deliveries == acked > results > FLIGHTS  # two subscribers share a queue; reviews have two results
     assert "no violations" in said.getvalue()
+    assert re.search(r"every delivered or confirmed result is in the journal\W+[1-9][\d,]*\W+0 ", said.getvalue())
     assert "care rebound" in said.getvalue()
     assert re.search(r"[1-9]\d* results deleted", said.getvalue())
 
