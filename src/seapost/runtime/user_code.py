@@ -11,6 +11,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, cast
 
+from seapost import contracts  # lazy: a worker does not need the exported models
 from seapost.inbox.inbox import Inbox
 from seapost.model.errors import InvalidSetting
 from seapost.outbox.application import Application
@@ -92,6 +93,16 @@ def load_inboxes(name: str) -> tuple[Inbox, ...]:
     if not loaded.inboxes:
         raise InvalidSetting(f"{name} must be an Inbox, which receives events, not an Application.")
     return loaded.inboxes
+
+
+def load_contracts(name: str) -> contracts.ContractSet:
+    """Import the contract set at `module:attribute`, or that of the application there, or raise `InvalidSetting`."""
+    found = _attribute(name)
+    if isinstance(found, Application):
+        return contracts.kernel_contracts(found.receipts, found.events)
+    if not isinstance(found, contracts.ContractSet):
+        raise InvalidSetting(f"{name} must be an Application or a ContractSet, not {_kind(found)}.")
+    return found
 
 
 def load_projection(name: str) -> Projection:

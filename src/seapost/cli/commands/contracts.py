@@ -7,19 +7,21 @@ from typing import Annotated
 
 import typer
 
-from seapost.contracts.contract_set import ContractSet, kernel_contracts
+from seapost.contracts.contract_set import kernel_contracts
 from seapost.contracts.goldens import verify_goldens
 from seapost.contracts.schema_export import export_json_schema
 from seapost.contracts.typescript_export import export_typescript
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import JsonOption
 from seapost.runtime.cli.output import Output, Table
-from seapost.runtime.user_code import load_application
+from seapost.runtime.user_code import load_contracts
 
 AppOption = Annotated[
     str | None,
     typer.Option(
-        "--app", metavar="APP", help="module:attribute of an Application whose events and receipts to include."
+        "--app",
+        metavar="APP",
+        help="module:attribute of an Application whose events and receipts to include, or of a ContractSet.",
     ),
 ]
 
@@ -40,7 +42,7 @@ def export(
     """Generate JSON Schema and TypeScript declarations from the runtime classes."""
     if json_schema is None and typescript is None:
         raise typer.BadParameter("Pass --json-schema DIR, --typescript DIR or both.")
-    known = _contracts(application)
+    known = kernel_contracts() if application is None else load_contracts(application)
     written: list[Path] = []
     if json_schema is not None:
         written += export_json_schema(json_schema, known)
@@ -70,10 +72,3 @@ def verify(as_json: JsonOption = False) -> ExitCode:
         f"{len(results) - len(broken)} of {len(results)} vectors match",
     )
     return ExitCode.DONE if results and not broken else ExitCode.CHECK_FAILED
-
-
-def _contracts(application: str | None) -> ContractSet:
-    if application is None:
-        return kernel_contracts()
-    loaded = load_application(application)
-    return kernel_contracts(loaded.receipts, loaded.events)
