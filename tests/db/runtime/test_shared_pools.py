@@ -1,4 +1,4 @@
-"""The inboxes of one engine leave a third of its pool free."""
+"""The inboxes of one engine leave a part of its pool free."""
 
 import threading
 from collections import Counter
@@ -67,7 +67,7 @@ class Gate:
     ("pool", "options", "inboxes", "expected"),
     [
         pytest.param({}, {}, 1, 10, id="default"),
-        pytest.param({}, {}, 3, 10, id="three-inboxes"),
+        pytest.param({}, {}, 13, 12, id="many-inboxes"),
         pytest.param({"pool_size": 2, "max_overflow": 0}, {}, 2, 1, id="tiny"),
         pytest.param({"pool_size": 30}, {}, 1, 16, id="large"),
         pytest.param({"max_overflow": -1}, {}, 1, 16, id="no-limit"),
@@ -80,7 +80,7 @@ async def test_handlers_can_open_a_second_session(database, pool, options, inbox
     engine, gate = sqlalchemy.create_engine(database.url(), **pool), Gate()
     adapters = [SessionTransactions(sessionmaker(engine), **options) for _ in range(inboxes)]
     found = [gate.inbox(f"jobs{at}", one, lambda: engine.connect().close()) for at, one in enumerate(adapters)]
-    async with working(database, 30, *found):
+    async with working(database, 30 // inboxes, *found):
         await gate.open_at(expected)
     engine.dispose()
     assert gate.most == expected
@@ -101,7 +101,7 @@ async def test_asynchronous_pools_keep_a_third_too(database, library):
 
 
 async def test_a_busy_inbox_gets_what_idle_ones_leave_and_gives_way(database):
-    """It has all ten connections. Another inbox gets one of them long before that backlog ends."""
+    """It has ten connections, and two inboxes get the spare ones. Two more start long before that backlog ends."""
     engine, gate, leave = sqlalchemy.create_engine(database.url()), Gate(), threading.Semaphore(0)
     adapter, application = SessionTransactions(sessionmaker(engine)), seapost.Application("shop")
     busy = gate.inbox("busy", adapter, leave.acquire)
@@ -118,17 +118,63 @@ async def test_a_busy_inbox_gets_what_idle_ones_leave_and_gives_way(database):
             assert gate.inside["busy"] == 10
             with admin.transaction():
                 seapost.append(admin, Idle())
-            await eventually_async(lambda: "other0" in gate.inside or leave.release())  # one handler after another ends
+            await gate.open_at(12)
+            await eventually_async(lambda: len(gate.inside) == 5 or leave.release())  # one handler after another ends
         finally:
-            leave.release(2_001)
+            leave.release(2_004)
+    engine.dispose()
+    assert gate.most == 12
+
+
+async def test_a_slow_inbox_holds_up_neither_a_quick_one_nor_the_site(database):
+    """The quick inbox ends its backlog while no slow handler returns, and the site has three connections."""
+    engine, gate, done = sqlalchemy.create_engine(database.url()), Gate(), []
+    adapter, application = SessionTransactions(sessionmaker(engine)), seapost.Application("shop")
+    slow, quick = gate.inbox("slow", adapter), seapost.Inbox("quick", transactions=adapter, transaction_per_event=True)
+    quick.consumer(Idle)(lambda _session, event: done.append(event))
+    application.route(Job, slow)
+    application.route(Idle, quick)
+    await runtime.apply_routes_async(application, database.dsn)
+    with database.connect() as connection:
+        seapost.append_many(connection, [Job(number=number) for number in range(20)])
+    async with runtime.Worker(slow, quick, dsn=database.dsn):
+        try:
+            await eventually_async(lambda: gate.inside["slow"] == 10)
+            with engine.connect(), engine.connect(), engine.connect():
+                with database.connect() as connection:
+                    seapost.append_many(connection, [Idle() for _ in range(20)])
+                await eventually_async(lambda: len(done) == 20)
+        finally:
+            gate.opened.set()
     engine.dispose()
     assert gate.most == 10
+
+
+@pytest.mark.parametrize(
+    ("limit", "held", "expected"),
+    [
+        (15, (7, 1, 0), (9, 3, 2)),
+        (15, (10, 0), (10, 1)),
+        (15, (10, 1, 0), (10, 1, 1)),
+        (15, (10, 1, 1, 0), (10, 1, 1, 0)),
+        (10, (6, 1, 0), (6, 1, 1)),
+        (10, (6, 1, 1, 0), (6, 1, 1, 0)),
+        (4, (2, 0), (2, 1)),
+        (3, (2, 0), (2, 0)),
+        (1, (0, 0), (1, 1)),
+        (1, (1, 0), (1, 0)),
+    ],
+)
+def test_only_an_inbox_without_a_transaction_gets_a_spare_connection(limit, held, expected):
+    """No inbox has fewer places than transactions."""
+    share = PoolShare(None, limit, {object(): range(number) for number in held})
+    assert tuple(map(share.places, held)) == expected
 
 
 def test_a_free_connection_is_offered_to_the_inbox_with_the_fewest():
     """Among equals, the one that has just released it comes last."""
     asked = []
     starts = {name: partial(asked.append, name) for name in "abcd"}
-    share = PoolShare(None, 10, {starts[name]: range(held) for name, held in zip("abcd", (1, 7, 1, 0), strict=True)})
+    share = PoolShare(None, 15, {starts[name]: range(held) for name, held in zip("abcd", (1, 7, 1, 0), strict=True)})
     share.offer(starts["a"])
-    assert (asked, share.free) == (["d", "c", "a", "b"], 1)
+    assert asked == ["d", "c", "a", "b"]

@@ -18,20 +18,24 @@ POOLS: Final = WeakKeyDictionary[object, Callable[[Any], tuple[object, int]]]()
 
 @dataclass(eq=False)
 class PoolShare:
-    """Two thirds of a pool.
+    """Two thirds of a pool. An inbox without a transaction may use half of the rest, so it need not wait for others.
 
     Attributes:
+        limit: the most connections of the pool.
         inboxes: for each, what starts its next transactions, and those that are running.
     """
 
     pool: object
-    size: int
+    limit: int
     inboxes: dict[Callable[[], None], Sized] = field(default_factory=dict[Callable[[], None], Sized])
 
-    @property
-    def free(self) -> int:
-        """How many more transactions may start."""
-        return self.size - sum(map(len, self.inboxes.values()))
+    def places(self, running: int) -> int:
+        """The most transactions, at this moment, of an inbox that has `running`."""
+        size, held = max(1, 2 * self.limit // 3), sum(map(len, self.inboxes.values()))
+        if held < size:
+            return running + size - held
+        has_spare = held < size + (self.limit - size) // 2
+        return running or int(has_spare)
 
     def offer(self, released_by: Callable[[], None]) -> None:
         """Give a free connection to the inbox that has the fewest. Equals take turns."""
@@ -49,5 +53,5 @@ def share_of(adapter: object) -> PoolShare | None:
         pool, limit = POOLS[adapter](adapter)
         if limit > 0:
             key = id(asyncio.get_running_loop()), id(pool)
-            return _SHARES.setdefault(key, PoolShare(pool, max(1, 2 * limit // 3)))
+            return _SHARES.setdefault(key, PoolShare(pool, limit))
     return None

@@ -88,7 +88,7 @@ class Scheduler:
     @property
     def _places(self) -> int:
         """The most transactions at this moment."""
-        return min(self._limit, len(self._running) + self._share.free) if self._share else self._limit
+        return min(self._limit, self._share.places(len(self._running))) if self._share else self._limit
 
     @property
     def is_busy(self) -> bool:
