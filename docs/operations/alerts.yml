@@ -94,7 +94,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A periodic event is not being appended. seapost status shows why.
+          summary: A periodic event is not being appended, or a scheduled task keeps failing. seapost status shows why.
       - alert: SeapostStreamGap
         expr: max by (job, stream) (seapost_stream_state{state="gap"}) == 1
         labels: {severity: critical}

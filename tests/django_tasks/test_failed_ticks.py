@@ -6,8 +6,13 @@ import psycopg
 import pytest
 
 import seapost
+from seapost.database.pool import open_pool
 from seapost.django._task_events import call_of, queue_event
+from seapost.runtime.route_watch import Code, _Watch
 from seapost.store import schedules
+from seapost.telemetry.catalog import LATE_SCHEDULES
+from seapost.telemetry.gauges import Gauges
+from seapost.telemetry.relay import RELAY
 from tests.db.periodic.test_ticks import HOUR, Due
 from tests.db.periodic.test_turns import Hourly
 from tests.kit.clock import Clock
@@ -132,6 +137,37 @@ async def test_a_failing_schedule_is_reported_until_a_tick_succeeds(database):
     one.kernel.acknowledge(running)
     assert (await one.is_reported(), await one.tick()) == (False, False)
     assert one.states() == ["retired"] * 3 + ["acknowledged", "pending"]
+
+
+@pytest.mark.parametrize("is_own", [True, False])
+async def test_a_failing_schedule_is_one_error_and_is_counted_until_a_tick_succeeds(database, caplog, is_own):
+    """In Python's logging, and again in the next outage. A schedule that is also late counts once."""
+    one = Ticks(database)
+    async with open_pool(database.dsn, part="test", role="seapost_dispatcher") as pool:
+        watch = _Watch(pool, Code(applications=[one.application] * is_own, destinations=["reports"]))
+
+        async def look():
+            caplog.clear()
+            await watch.compare(gauges := Gauges())
+            RELAY.flush()
+            errors = [record.msg for record in caplog.records if record.levelname == "ERROR"]
+            return gauges.values[LATE_SCHEDULES, ()], errors
+
+        for _outage in range(2):
+            await one.tick()
+            one.kernel.retry(one.take(), delay=LATER)
+            assert await look() == (0, [])
+            one.clock.advance(2 * HOUR)
+            assert await look() == (1, [])
+            await one.tick()
+            assert await look() == (1, ["periodic.task_failing schedule=shop/report%s"])
+            one.kernel.retry(one.take(), delay=LATER)
+            one.clock.advance(2 * HOUR)
+            assert await look() == (1, [])
+            await one.tick()
+            assert await look() == (1, [])
+            one.kernel.acknowledge(one.take())
+            assert await look() == (0, [])
 
 
 async def test_ticks_of_release_0_7_0_retire_nothing_and_the_next_new_one_catches_up(database, monkeypatch):

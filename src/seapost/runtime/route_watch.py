@@ -31,6 +31,8 @@ if TYPE_CHECKING:
 Route = tuple[str, str, str]
 """Event type, schema version and destination."""
 
+_log = get_logger("seapost.periodic")
+
 
 @dataclass(frozen=True, slots=True)
 class Code:
@@ -54,6 +56,7 @@ class _Watch:
     parsed: dict[bytes, DeliverySetDefinition] = field(default_factory=dict[bytes, DeliverySetDefinition])
     logged: set[RouteDifference] = field(default_factory=set[RouteDifference])
     late: set[str] = field(default_factory=set[str])
+    failing: set[str] = field(default_factory=set[str])
 
     async def compare(self, gauges: Gauges) -> None:
         async with session(self.pool, READ_SECONDS_MAX, set()) as connection:
@@ -67,7 +70,7 @@ class _Watch:
                 await route_differences.report(connection, sorted(own), routes)
             known = await old_types.differences(connection)
             if self.code.destinations:
-                await self._late_schedules(connection, gauges)
+                await self._report_schedules(connection, gauges)
         of_all = {"missed", "unapplied"} if self.code.destinations else {"missed"}  # an appender has no metrics
         shown = [one for one in known if one.kind in of_all or one.bare in own]
         for one in shown:
@@ -79,17 +82,19 @@ class _Watch:
         for labels, number in Counter((one.destination, one.kind) for one in shown).items():
             gauges.set(catalog.ROUTE_DIFFERENCES, number, *labels)
 
-    async def _late_schedules(self, connection: Connection, gauges: Gauges) -> None:
-        """Any dispatcher reports them, because the usual cause is that none has their application."""
+    async def _report_schedules(self, connection: Connection, gauges: Gauges) -> None:
+        """Any dispatcher reports them, because the usual cause of a late one is that none has their application."""
         own = {one.identity for application in self.code.applications for one in application.schedules}
-        late = [one for one in await schedules.statuses(connection) if one.is_late]
-        gauges.set(catalog.LATE_SCHEDULES, len(late))
-        others = {f"{one.application}/{one.name}": one for one in late if (one.application, one.name) not in own}
-        for name in others.keys() - self.late:
-            get_logger("seapost.periodic").warning(
-                catalog.LogEvent.TICK_LATE, schedule=name, advice=others[name].advice
-            )
-        self.late = set(others)
+        found = {f"{one.application}/{one.name}": one for one in await schedules.statuses(connection)}
+        gauges.set(catalog.LATE_SCHEDULES, sum(one.is_late or one.is_failing for one in found.values()))
+        late = {name for name, one in found.items() if one.is_late and (one.application, one.name) not in own}
+        failing = {name for name, one in found.items() if one.is_failing}
+        for name in late - self.late:
+            _log.warning(catalog.LogEvent.TICK_LATE, schedule=name, advice=found[name].advice)
+        for name in failing - self.failing:
+            advice = "A new tick has retired a failed one. `seapost delivery list --state retired` has the errors."
+            _log.error(catalog.LogEvent.TASK_FAILING, schedule=name, advice=advice)
+        self.late, self.failing = late, failing
 
     async def _differences(self, connection: Connection) -> set[RouteDifference]:
         code, is_outbox = self.code, bool(self.code.destinations)

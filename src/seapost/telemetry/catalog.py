@@ -74,7 +74,10 @@ RECEIPTS_LOST: Final = Metric(
     ("destination",),
 )
 LATE_SCHEDULES: Final = Metric(
-    "seapost_late_schedules", Kind.GAUGE, "Periodic events whose tick has failed or is more than a minute late.", ()
+    "seapost_late_schedules",
+    Kind.GAUGE,
+    "Schedules whose tick cannot be appended or is more than a minute late, or whose task keeps failing.",
+    (),
 )
 ROUTE_DIFFERENCES: Final = Metric(
     "seapost_route_differences",
@@ -338,6 +341,7 @@ class LogEvent(StrEnum):
     ROUTES_DIFFER = "routes.differ"
     ROUTE_REMOVED = "routes.removed"
     ROUTES_MAY_STALL = "routes.may_stall"
+    TASK_FAILING = "periodic.task_failing"
     TICK_FAILED = "periodic.tick_failed"
     TICK_LATE = "periodic.tick_late"
     BREAKING_CHANGE = "routes.breaking_change"

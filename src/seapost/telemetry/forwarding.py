@@ -29,11 +29,12 @@ FAILURES: Final = frozenset(
         LogEvent.LOST_AGAIN,
         LogEvent.DELIVERY_QUARANTINED,
         LogEvent.DELIVERIES_RETIRED,
+        LogEvent.TASK_FAILING,
     }
 )
 """The failures of an application's own code, and their end in quarantine or retirement: always forwarded."""
 
-_KIND: Final = ("consumer", "event_type", "task", "code")
+_KIND: Final = ("consumer", "event_type", "task", "schedule", "code")
 _NOT_IN_MESSAGE: Final = frozenset({"at", "level", "event", "logger", "error", "error_messages", *_KIND})
 
 
