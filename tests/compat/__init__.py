@@ -8,6 +8,7 @@ RELEASES = {
     "0.5.0": "9d1c9e18",
     "0.6.0": "b0fa2c5a",
     "0.7.0": "3a9bc3f3",
+    "0.8.0": "9e2f8866",
 }
 """The commit of each release, oldest first."""
 

@@ -140,6 +140,8 @@ def test_oceanway_keeps_the_books_and_continues_them(release):
             if release in since("0.7.0"):  # the separate refund of 30 does not count toward Stripe's new total
                 StripeEndpoint(pipeline.pools[Database.BILLING]).take(refunded("pi_4", 4_000))
                 assert client.account("twice").balance == 100 - 30 - 40
+            if release in since("0.8.0"):  # the other call in review keeps its 20
+                eventually(lambda: client.account("outage").available == 80, what="the end of a broken stream's hold")
             _check_imports_and_months(site, pipeline, client)
             closed = released["statements"][:2]
             assert _released_part(answers(client)["statements"][:2], closed) == closed

@@ -39,10 +39,10 @@ def test_stored_tasks_run_under_the_released_options(release):
         assert site.rows("postgres", QUARANTINED) == [(2,)]
 
 
-def _results(site):
-    """What `get_result` says of each stored task, by its name in the bundle."""
+def _results(site, script="read.py"):
+    """What the script says of each stored task, by its name in the bundle."""
     ids = site.client["ids"]
-    return dict(zip(ids, site.run(f"python read.py {' '.join(ids.values())}").document, strict=True))
+    return dict(zip(ids, site.run(f"python {script} {' '.join(ids.values())}").document, strict=True))
 
 
 @pytest.mark.parametrize("release", since("0.7.0"))
@@ -71,3 +71,14 @@ def test_stored_results_read_as_they_did_and_unfinished_tasks_get_theirs(release
             "running": ("SUCCESSFUL", "'resumed'", 2, ["builtins.Exception"]),
             "waiting": ("SUCCESSFUL", "'later'", 1, []),
         }
+
+
+@pytest.mark.skipif(not find_spec("django.tasks"), reason="the backport's tasks cannot be pickled")
+@pytest.mark.parametrize("release", since("0.8.0"))
+def test_pickled_results_load(release):
+    """A cache outlasts an upgrade, and its pickles name the classes of a result and of a missing value."""
+    with restored("pickles", release) as site:
+        site.env["DJANGO_SETTINGS_MODULE"] = "settings"
+        site.run("python -m django migrate")
+        site.run("python -m django seapost migrate --post")
+        assert _results(site, "load.py") == site.client["results"]

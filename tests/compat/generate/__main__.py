@@ -1,7 +1,7 @@
 """`python -m tests.compat.generate RELEASE [PART...]`: run the writers in an export of a release.
 
-Needs git, and faketime for the stored data. For 0.6.0, `tasks_data` needs Django 6, and uses the environment of
-`make verify WHAT=newest`.
+Needs git, and faketime for the stored data. `pickles_data`, and `tasks_data` for 0.6.0, need Django 6, and use the
+environment of `make verify WHAT=newest`.
 """
 
 import os
@@ -21,6 +21,7 @@ PARTS = {
     "reminders_data": "0.4.0",
     **dict.fromkeys(["customers_data", "tasks_data"], "0.6.0"),
     "results_data": "0.7.0",
+    **dict.fromkeys(["celery_data", "pickles_data"], "0.8.0"),
 }
 """Each writer, and the first release that has its features."""
 COMPAT = Path(__file__).resolve().parents[1]
@@ -61,7 +62,7 @@ def main(release="", *parts):
         for part in parts or known:
             folder = COMPAT / ("surface" if part == "surface" else "stored") / release
             folder.mkdir(exist_ok=True)
-            needs_newest = (release, part) == ("0.6.0", "tasks_data")
+            needs_newest = part == "pickles_data" or (release, part) == ("0.6.0", "tasks_data")
             python = COMPAT.parents[1] / "build/newest/bin/python" if needs_newest else sys.executable
             writer = [python, "-m", f"tests.compat.generate.{part}", folder]
             subprocess.check_call(writer, cwd=export, env=env if part == "surface" else env | _backdated())

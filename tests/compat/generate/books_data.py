@@ -7,7 +7,7 @@ from pathlib import Path
 
 from oceanway.client import UsageRecord
 from tests.compat import since
-from tests.compat.books import answers, import_usage, post_windows
+from tests.compat.books import answers, import_usage, post, post_windows
 from tests.compat.installation import empty
 from tests.compat.services import oceanway_api
 
@@ -73,6 +73,16 @@ def _write_history(site, pipeline, client):
     post_windows(site, pipeline)
 
 
+def _break_stream(site, client):
+    """Two calls in review. Only the hold of the broken stream has an end."""
+    client.create_account("outage")
+    client.top_up("outage", 100, reference="pay-outage")
+    for name, reserve in {"broken": 30, "uncounted": 20}.items():
+        client.admit("outage", "model", reserve=reserve, run_id=name)
+        post(site, f"runs/{name}/review", cause="no_count", detail="-", broken=name == "broken")
+    assert client.account("outage").available == 50
+
+
 def write(site, release):
     """Leave the account `busy` with calls and windows at each stage, and from 0.4.0 on limits and payments."""
     site.run("oceanway init --server user=postgres")
@@ -87,6 +97,8 @@ def write(site, release):
             import_module(f"{__package__}.payments_data").write_reviews_and_tax(site, pipeline, client)
         if release in since("0.7.0"):
             import_module(f"{__package__}.payments_data").write_separate_refunds(pipeline, client)
+        if release in since("0.8.0"):
+            _break_stream(site, client)
         site.client["answers"] = answers(client)
         client.correct("raised", {"input_tokens": 11})
         client.correct("lowered", {"input_tokens": 9})
