@@ -180,3 +180,11 @@ def test_the_first_failure_after_a_deployment_is_an_error(site):
         worker.signal(signal.SIGTERM)
         worker.finish()
     assert printed_levels(run(site, "OPTIONS['MAX_ATTEMPTS'] = 5", tasks, names=[]))["late"][:2] == ["error", "warning"]
+
+
+@pytest.mark.parametrize("settings", ["", "LOGGING = on_root(MAIL, django={'handlers': []})"], ids=["default", "root"])
+def test_admins_get_ten_mails_about_one_function(site, settings):
+    """The log has every failure, and another function has mails of its own."""
+    output = run(site, settings, names=["rejects"] * 15 + ["raises"])
+    assert printed_levels(output) == {"rejects": ["error"] * 15, "raises": THREE}
+    assert by_task(lines(site, "mails")) == {"rejects": 10, "raises": 3 if settings else 2}

@@ -5,14 +5,17 @@
 from __future__ import annotations
 
 import logging
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Generator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from threading import Lock
+from time import monotonic
 from typing import Final
 
 from django.utils.log import AdminEmailHandler
 
+from seapost.django._task_events import name_of
 from seapost.inbox.failures import task_failure_level
 from seapost.inbox.metadata import Received, is_first_failure
 from seapost.model.errors import Reject
@@ -21,6 +24,10 @@ from seapost.telemetry.forwarding import handlers_of, print_once
 from seapost.telemetry.logging import prints_details
 from seapost.telemetry.relay import RECORDS_MAX
 
+MAILS_MAX: Final = 10
+MAILS_SECONDS: Final = 3_600
+
+_LOGGERS: Final = ("seapost.inbox", "seapost.dispatcher", "django", "django.tasks", "django_tasks", "celery.app.trace")
 _FAILURES: Final = frozenset(
     {LogEvent.HANDLER_FAILED, LogEvent.HANDLER_REJECTED, LogEvent.HANDLER_TIMED_OUT, LogEvent.TRANSACTION_FAILED}
 )
@@ -28,11 +35,16 @@ _failure: Final = ContextVar[tuple[BaseException, Received]]("seapost_task_failu
 _reported: Final = deque[tuple[str, int]](maxlen=2 * RECORDS_MAX)
 """The latest attempts that Django has mailed or Seapost has logged, by event ID and number."""
 _by_celery: Final = deque[tuple[str, int]](maxlen=RECORDS_MAX)
+_mailed_at: Final = defaultdict[str, deque[float]](lambda: deque(maxlen=MAILS_MAX))
+_MAILING: Final = Lock()
 
 
 def watch_failures() -> None:
     """Call before an attempt, because `dictConfig` disables a logger that exists when the settings load."""
     logging.getLogger("seapost.inbox").addFilter(_mail_once)
+    for name in _LOGGERS:
+        for handler in _mailers(name):
+            handler.addFilter(_may_mail)
 
 
 def logged_by_celery(received: Received) -> None:
@@ -75,6 +87,7 @@ def _adjust(record: logging.LogRecord) -> bool:
             logger.addHandler(logging.NullHandler())  # or Python would print it
         print_once(handlers_of(logger))
     if _mailers(record.name):
+        record.seapost_task = received.aggregate.kind
         _reported.append(attempt)
     return logger.isEnabledFor(level)
 
@@ -87,8 +100,7 @@ def _mail_once(record: logging.LogRecord) -> bool:
     attempt, mailers = (fields["event_id"], fields["attempt"]), _mailers(record.name)
     record.seapost_mailed = attempt in _reported
     _reported.append(attempt)
-    for handler in mailers or _mailers("django"):
-        handler.addFilter(_is_not_mailed)
+    for handler in _mailers("django"):
         if not mailers and record.levelno >= handler.level:
             handler.handle(record)
     return True
@@ -98,5 +110,16 @@ def _mailers(name: str) -> list[logging.Handler]:
     return [one for one in handlers_of(logging.getLogger(name)) if isinstance(one, AdminEmailHandler)]
 
 
-def _is_not_mailed(record: logging.LogRecord) -> bool:
-    return not getattr(record, "seapost_mailed", False)
+def _may_mail(record: logging.LogRecord) -> bool:
+    """Limit the mails about one function. Such a mail can itself be a task, which fails in turn."""
+    if getattr(record, "seapost_mailed", False):
+        return False
+    fields = getattr(record, "seapost", {})
+    celerys = getattr(record, "data", {}).get("name") if record.name == "celery.app.trace" else None
+    if not (function := getattr(record, "seapost_task", celerys) or fields.get("task") or fields.get("event_type")):
+        return True
+    with _MAILING:
+        times = _mailed_at[name_of(function)]
+        if is_allowed := len(times) < MAILS_MAX or monotonic() - times[0] >= MAILS_SECONDS:
+            times.append(monotonic())
+    return is_allowed
