@@ -225,7 +225,7 @@ def lender(database, monkeypatch):
 
     def elsewhere(statement="select 1"):
         def call():
-            with made.lending():
+            with made.lending([connections[alias]]):
                 try:
                     answers.append(_run(alias, statement))
                 except OperationalError as error:
@@ -236,7 +236,7 @@ def lender(database, monkeypatch):
         thread.join()
         return answers[0]
 
-    yield SimpleNamespace(alias=alias, lending=made.lending, elsewhere=elsewhere)
+    yield SimpleNamespace(alias=alias, lending=lambda: made.lending([connections[alias]]), elsewhere=elsewhere)
     made.close_free()
 
 
@@ -301,3 +301,22 @@ def test_a_call_sets_up_its_connection_again_only_after_another_call_has_used_it
     finally:
         connection_created.disconnect(receiver)
     assert set_up == ["own", "other", "own"]
+
+
+def test_an_effect_does_not_use_the_connection_of_its_threads_handlers(lender):
+    """Its role would pass to the next handler."""
+    session = "select current_user || pg_backend_pid()"
+    handlers = _run(lender.alias, session)
+    with lender.lending():
+        _run(lender.alias, "set role pg_monitor")
+    assert _run(lender.alias, session) == handlers
+    connections[lender.alias].close()
+
+
+def test_a_reset_keeps_the_connection_unless_it_has_a_custom_parameter(lender):
+    """A policy of row security may tell a missing parameter from an empty one."""
+    first = lender.elsewhere("select pg_backend_pid()")
+    lender.elsewhere("set role pg_monitor")
+    assert lender.elsewhere("select pg_backend_pid()") == first
+    lender.elsewhere("set app.tenant = '1'")
+    assert lender.elsewhere("select current_setting('app.tenant', true) is null")

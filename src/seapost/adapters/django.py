@@ -6,10 +6,12 @@ Statements use Django's cursor, so its checks, execution wrappers and query log 
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Generator, Iterable, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 from typing import Any, Final, Unpack, cast
 from uuid import UUID
 
@@ -206,6 +208,7 @@ class DjangoTransactions(Transactions):
         self._using = using
         self._threads = threads
         self._lender = Lender(threads)
+        self._others = Lender(sys.maxsize)  # for handlers, whose number is limited already
         PERMITS[self] = self._lender.permits
         self.also_writes = frozenset(also_writes)
         CLEAN_UPS.add(cleaning.between_calls)  # as the Django app does, which is optional
@@ -231,7 +234,7 @@ class DjangoTransactions(Transactions):
     @override
     def outside(self) -> AbstractContextManager[None]:
         """Let the thread of an effect borrow connections instead of keeping its own."""
-        return self._lender.lending()
+        return self._lender.lending(cast("Any", db.connections).all())
 
     def database_names(self) -> set[str]:
         """The database that the settings name, without connecting."""
@@ -241,6 +244,7 @@ class DjangoTransactions(Transactions):
     def idle(self) -> None:
         """Clean up connections as Django does between requests."""
         self._lender.close_free()
+        self._others.close_free()
         for connection in _connections():
             connection.close_if_unusable_or_obsolete()
 
@@ -248,6 +252,7 @@ class DjangoTransactions(Transactions):
     def retire(self) -> None:
         """Close the connections that `CONN_MAX_AGE` has kept open."""
         self._lender.close_free()
+        self._others.close_free()
         for connection in _connections():
             connection.close()
 
@@ -270,14 +275,24 @@ class DjangoTransactions(Transactions):
             link = Link(driver)
             stack.callback(lambda: link.release() or driver.close())
             refusals = stack.enter_context(guard.guarding(connection, link, self.also_writes))
-            for alias in cast("Iterable[str]", db.connections):
-                if alias != self.using:
-                    stack.enter_context(_other_connection(cast("Any", db.connections)[alias], link))
+            others = [one for one in cast("Any", db.connections).all() if one is not connection]
+            stack.enter_context(self._others.lending(others, keeps=True))
+            for other in others:
+                stack.enter_context(_other_connection(other, link))
+            stack.enter_context(connection.execute_wrapper(partial(_after_commit, link)))
             with link.committing() as committed, _atomic(self.using), link.monitor.attached(driver):
                 connection.on_commit(committed)
                 yield DjangoTransaction(connection, link, refusals)
             if not link.is_committed:  # `atomic` rolls back silently if the transaction was marked for rollback
                 raise TransactionLost
+
+
+def _after_commit(link: Link, execute: Callable[..., object], statement: object, *arguments: object) -> object:
+    """Commit callbacks run after the guard has restored the session's parameters."""
+    if link.is_committed:
+        link.monitor.observe(text_of(statement))
+        link.monitor.discard |= link.monitor.has_lasting_parameter
+    return execute(statement, *arguments)
 
 
 @contextmanager
@@ -294,7 +309,7 @@ def _other_connection(connection: Any, link: Link) -> Generator[None]:  # noqa: 
         with connection.execute_wrapper(observe):
             yield
     finally:
-        if monitor.discard or monitor.parameters:
+        if monitor.has_state:
             connection.close()
         cleaning.close_if_broken(connection)
 

@@ -42,9 +42,9 @@ _CATCHES: Final = re.compile(r"\b(?:rollback|exception)\b", re.IGNORECASE)  # a 
 _ENDS: Final = re.compile(r"\s*(?:begin|start|abort|rollback(?!.*\bto\b))\b", re.DOTALL)
 _SET: Final = re.compile(r'\s*(?:re)?set\s+(?:local\s+|session\s+)?([\w."]+)\s*(?:=|to\b|$)')
 _LASTING: Final = re.compile(
-    r"^\s*set\s+(?!(?:local|transaction|constraints)\b)|\bset_config\s*\((?![^)]*(?:\)s[^)]*)*,\s*true\s*\))"
+    r'^\s*set\s+(?!(?:local|transaction|constraints)\b)|\bset_config"?\s*\((?![^)]*(?:\)s[^)]*)*,\s*true\s*\))'
 )
-_SET_IN_TEXT: Final = re.compile(r"\bset_config\s*\(\s*'([\w.]+)'|\bset\s+(?:local\s+)?(\w+(?:\.\w+)+)")
+_SET_IN_TEXT: Final = re.compile(r"\bset_config\"?\s*\(\s*'([\w.]+)'|\bset\s+(?:local\s+)?(\w+(?:\.\w+)+)")
 
 
 class Scope(IntEnum):
@@ -133,6 +133,11 @@ class StatementMonitor:
         self.has_left_transaction = False
 
     @property
+    def has_state(self) -> bool:
+        """Whether a statement may have changed the session."""
+        return self.discard or self.has_lasting_parameter or bool(self.parameters)
+
+    @property
     def cause(self) -> str:
         """What last widened the scope."""
         return (
@@ -181,9 +186,14 @@ class StatementMonitor:
             delattr(target, _ATTRIBUTE)
 
 
+def monitor_of(connection: object) -> StatementMonitor | None:
+    """The monitor that is attached to the connection."""
+    return getattr(connection, _ATTRIBUTE, None)
+
+
 def announce(connection: Connection[Any] | AsyncConnection[Any], query: object) -> StatementMonitor | None:
     """Report a statement that is about to be sent to the connection's monitor, if it has one."""
-    monitor: StatementMonitor | None = getattr(connection, _ATTRIBUTE, None)
+    monitor = monitor_of(connection)
     if monitor is not None:
         monitor.observe(text_of(query, connection))
     return monitor

@@ -4,11 +4,13 @@
 
 from __future__ import annotations
 
+from contextlib import AbstractContextManager
 from functools import cache, partial
 from typing import Annotated, Final
 
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
+from django.db import connections
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from seapost.adapters._django.routing import project_alias
@@ -24,6 +26,7 @@ from seapost.runtime.retries import TaskQueue
 
 ATTEMPTS: Final = 20
 CONCURRENCY: Final = 4
+KEEPING_CONCURRENCY_MAX: Final = 16
 
 _Count = Annotated[int, Field(ge=1, le=EFFECT_CONCURRENCY_MAX)]
 _Seconds = Annotated[float, Field(gt=0, le=TIMEOUT_SECONDS_MAX)]
@@ -39,6 +42,14 @@ class _Options(BaseModel):
     concurrency: _Count | dict[str, _Count] = {}
     timeout_seconds: _Seconds | dict[str, _Seconds] = {}
     schedules: dict[str, str] = {}
+
+
+class _TaskTransactions(DjangoTransactions):
+    """A plain task keeps its connections until it returns, unless they are scarce (DJG-04)."""
+
+    def outside(self) -> AbstractContextManager[None]:
+        keeps = self.threads <= min(KEEPING_CONCURRENCY_MAX, self._lender.permits.ceiling)
+        return self._lender.lending(connections.all(), keeps=keeps)
 
 
 def parts_of(alias: str) -> tuple[Application | Inbox, ...]:
@@ -78,7 +89,7 @@ def _inbox(application: Application, alias: str, queue: str, options: _Options) 
     seconds, is_atomic = limit(options.timeout_seconds, HANDLER_TIMEOUT_SECONDS), queue in options.atomic_queues
     inbox = TaskQueue(
         DESTINATION_PREFIX + name,
-        transactions=DjangoTransactions(project_alias(), threads=concurrency),
+        transactions=_TaskTransactions(project_alias(), threads=concurrency),
         transaction_per_event=is_atomic,  # one task's failure must not repeat another
         handler_timeout_seconds=seconds,
         max_attempts=int(limit(options.max_attempts, ATTEMPTS)),

@@ -19,6 +19,7 @@ from django.utils import timezone
 
 from seapost.adapters._django.routing import project_alias
 from seapost.database.sqlstates import translated_cause
+from seapost.database.statement_monitor import Scope, monitor_of
 from seapost.django._task_packages import Missing, Task, TaskResult, package_of
 from seapost.inbox.metadata import Received
 from seapost.model.causes import advice_for, cause_of
@@ -64,11 +65,15 @@ def changed(result: TaskResult, status: str, returned: object = None, **fields: 
 
 def store(task: Task, received: Received, returned: object) -> None:
     """Store the value or why it is missing, in the task's transaction if it has one. Otherwise wait out an outage."""
-    is_atomic = connections[project_alias()].in_atomic_block
+    connection = connections[project_alias()]
+    is_atomic = connection.in_atomic_block
     if returned is None and (is_atomic or received.attempt_number == 1):  # no earlier attempt has left a value
         return
     statement = "select seapost.task_return_v1(%s, %s, %s, %s)", received.event_id, received.consumer
     encoded = (None, None) if returned is None else _encoded(task, returned)
+    if is_atomic and (monitor := monitor_of(connection.connection)) and monitor.scope > Scope.DATA:
+        role = connection.settings_dict["OPTIONS"].get("assume_role")  # a tenant's role may not store results
+        _row("select set_config('role', %s, false)", role)
     reconnecting(partial(_row, *statement, *encoded), waits=True)
 
 

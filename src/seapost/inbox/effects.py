@@ -172,8 +172,8 @@ class Effects:
         if caller.is_waiting or (caller.waited_seconds and left > 0):
             run.timeout = ended.get_loop().call_later(max(left, LOOK_SECONDS), self._time_up, queue, run, ended, caller)
             return
+        caller.is_overdue = True  # the next call needs a connection too
         if (isinstance(seconds, DefaultSeconds) or caller.must_finish) and not isinstance(ended, asyncio.Task):
-            caller.is_overdue = True
             self._ownership.mark_overdue(run.event, caller.thread)
         self._ended(queue, run, ended)
 

@@ -18,8 +18,9 @@ OVERDUE_MAX: Final = 16
 LOOK_SECONDS: Final = 1.0
 WARN_SECONDS: Final = 60.0
 _ADVICE: Final = (
-    "An effect has waited a minute for a database connection. Close cursors and end transactions before calling "
-    "another service, or raise `threads` of DjangoTransactions, database.connections_max or the server's limit."
+    "A task or effect has waited a minute for a database connection. Raise database.connections_max, the max_size of "
+    "Django's pool or the server's limit. In an effect, close cursors and end transactions before calling another "
+    "service, or raise `threads` of DjangoTransactions."
 )
 
 
@@ -38,10 +39,12 @@ class Caller:
     def waiting(self) -> Generator[None]:
         """Surround one short wait for a connection."""
         before, started_at, self.is_waiting = self.waited_seconds, monotonic(), True
-        yield
-        self.waited_seconds, self.is_waiting = before + monotonic() - started_at, False
-        if before < WARN_SECONDS <= self.waited_seconds:
-            get_logger("seapost.inbox").warning(LogEvent.CONNECTION_AWAITED, advice=_ADVICE)
+        try:
+            yield
+        finally:
+            self.waited_seconds, self.is_waiting = before + monotonic() - started_at, False
+            if before < WARN_SECONDS <= self.waited_seconds:
+                get_logger("seapost.inbox").warning(LogEvent.CONNECTION_AWAITED, advice=_ADVICE)
 
 
 CALLER: Final[ContextVar[Caller]] = ContextVar("seapost_caller")

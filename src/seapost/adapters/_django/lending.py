@@ -1,7 +1,7 @@
-"""Lends a few connections to the many threads that run effects and `prepare` functions.
+"""Lends connections to the threads that run tasks, effects and `prepare` functions, and resets them between calls.
 
-Django keeps a connection for each thread, also while that thread calls another service. Here a thread holds one only
-while it has an open cursor or transaction, or has changed the session's state.
+A call keeps its connection until it returns, if there is one for every call. Otherwise it holds one only while it has
+an open cursor or transaction, or has changed the session's state.
 """
 # pyright: basic
 # Django has no types of its own.
@@ -11,15 +11,16 @@ from __future__ import annotations
 import os
 import time
 from collections import OrderedDict, defaultdict
-from collections.abc import Callable, Generator
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Callable, Generator, Iterable
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from functools import partial
 from threading import get_ident
 from typing import Any
 
-from django.db import connections
 from psycopg.pq import TransactionStatus
+from psycopg_pool import PoolTimeout
 
+from seapost.adapters._django.resetting import remember, reset
 from seapost.database.slots import is_limit_reached
 from seapost.database.statement_monitor import StatementMonitor
 from seapost.inbox.permits import CALLER, LOOK_SECONDS, Caller, Permits
@@ -34,17 +35,17 @@ class Lender:
 
     def __init__(self, size: int) -> None:
         self.permits = Permits(size)
-        self.free: defaultdict[str, OrderedDict[_Borrower, Any]] = defaultdict(OrderedDict)
+        self.free: defaultdict[str, OrderedDict[object, Any]] = defaultdict(OrderedDict)
 
     @contextmanager
-    def lending(self) -> Generator[None]:
-        """Let the PostgreSQL connections of this thread borrow during the block."""
+    def lending(self, wrappers: Iterable[Any], *, keeps: bool = False) -> Generator[None]:
+        """Let these PostgreSQL connections of this thread borrow during the block; with `keeps`, until its end."""
         holders: set[_Borrower] = set()
         caller = CALLER.get(None) or Caller()
         with ExitStack() as stack:
-            for wrapper in connections.all():
-                if wrapper.vendor == "postgresql":
-                    stack.enter_context(_Borrower(self, wrapper, holders, caller).installed())
+            for wrapper in wrappers:
+                if wrapper.vendor == "postgresql" and not wrapper.in_atomic_block:
+                    stack.enter_context(_Borrower(self, wrapper, holders, caller).installed(keeps=keeps))
             yield
 
     def close_free(self) -> None:
@@ -71,11 +72,14 @@ class _Borrower:
         self._cursors: set[object] = set()
         self._monitor = StatementMonitor()
         self._observing = ExitStack()
-        self._is_connecting = False
+        self._is_connecting = self._keeps = False
+        self._has_pool = bool(wrapper.settings_dict["OPTIONS"].get("pool"))
+        self._aside = wrapper.connection
 
     @contextmanager
-    def installed(self) -> Generator[None]:
-        """Intercept the methods of this one wrapper."""
+    def installed(self, *, keeps: bool) -> Generator[None]:
+        """Intercept the methods of this one wrapper. The connection of the thread's handlers is set aside meanwhile."""
+        self._keeps, close_at, self._wrapper.connection = keeps, self._wrapper.close_at, None
         hooks = {
             "connect": self._connect,
             "get_new_connection": self._reuse,
@@ -83,6 +87,7 @@ class _Borrower:
             "make_debug_cursor": self._track,
             "set_autocommit": self._then_release,
             "close": self._close,
+            "close_if_unusable_or_obsolete": self._disown,
         }
         for name, hook in hooks.items():
             setattr(self._wrapper, name, partial(self._intercept, hook, getattr(self._wrapper, name)))
@@ -91,9 +96,11 @@ class _Borrower:
         finally:
             for name in hooks:
                 delattr(self._wrapper, name)
-            self._release()
+            self._release(has_returned=True)
             if self in self._holders:
                 self._discard()
+            if self._aside is not None:
+                self._wrapper.connection, self._wrapper.close_at = self._aside, close_at
 
     def _intercept(
         self, hook: Callable[..., object], method: Callable[..., object], *args: Any, **kwargs: Any
@@ -122,15 +129,23 @@ class _Borrower:
         self._observing.enter_context(self._monitor.attached(self._wrapper.connection))
 
     def _reuse(self, open_new: Callable[..., object], *arguments: object) -> object:
-        """Django then prepares the connection, as it does one from its own pool. At the server's limit, wait."""
+        """Django then prepares the connection, as it does a new one. At the limit of the server or the pool, wait."""
         while True:
             with suppress(KeyError):
-                return self._free.popitem(last=False)[1]  # the least likely to be wanted back
+                while not reset(driver := self._free.popitem(last=False)[1]):  # the least likely to be wanted back
+                    pass
+                return driver
             try:
-                return open_new(*arguments)
+                with self._caller.waiting() if self._has_pool else nullcontext():
+                    driver = open_new(*arguments)
             except Exception as error:
-                if not is_limit_reached(error):
+                if not (is_limit_reached(error) or (self._keeps and isinstance(error, PoolTimeout))):
                     raise
+            else:
+                remember(driver, self._wrapper)
+                return driver
+            if self._aside is not None:
+                self._aside.close()
             with self._caller.waiting():
                 time.sleep(LOOK_SECONDS)
 
@@ -150,8 +165,31 @@ class _Borrower:
         return cursor
 
     def _close(self, close: Callable[[], None]) -> None:
-        self._observing.close()  # Django's pool may hand the connection to another thread
+        """Between two queries, Django sees no connection to close."""
+        if (own := self._free.pop(self, None)) is not None:
+            own.close()
+        self._before_close()
         self._then_release(close)
+
+    def _disown(self, close_if_old: Callable[[], None]) -> None:
+        """After `close_old_connections`, the next query's connection is reset, which also tests it."""
+        if (own := self._free.pop(self, None)) is not None:
+            self._free[object()] = own
+        close_if_old()
+
+    def _before_close(self) -> None:
+        """Django's pool hands the connection to another thread as it is."""
+        self._observing.close()
+        if self._has_pool and (driver := self._wrapper.connection) is not None:
+            if self._is_spoiled:
+                driver.close()
+            else:
+                reset(driver)
+
+    @property
+    def _is_spoiled(self) -> bool:
+        """A reset leaves a custom parameter empty, where a new session has none."""
+        return self._monitor.discard or any("." in name for name in self._monitor.parameters)
 
     def _then_release(self, method: Callable[..., None], *arguments: object, **options: object) -> None:
         try:
@@ -159,7 +197,7 @@ class _Borrower:
         finally:
             self._release()
 
-    def _release(self) -> None:
+    def _release(self, *, has_returned: bool = False) -> None:
         """Give the connection back if nothing of this thread remains on it."""
         # The garbage collector can close a forgotten cursor in any thread.
         if self._is_connecting or self not in self._holders or get_ident() != self._thread:
@@ -167,10 +205,11 @@ class _Borrower:
         wrapper, driver = self._wrapper, self._wrapper.connection
         if wrapper.in_atomic_block:
             return
-        if driver is None or driver.closed:
+        is_needed = not has_returned and (self._keeps or self._monitor.has_state)
+        if driver is None or (driver.closed and not is_needed):  # a new connection would silently lack the tenant
             self._discard()
-        elif not (self._cursors or self._monitor.discard or self._monitor.parameters) and wrapper.autocommit:
-            if wrapper.settings_dict["OPTIONS"].get("pool") or wrapper.errors_occurred:
+        elif not (self._cursors or is_needed) and wrapper.autocommit:
+            if self._has_pool or wrapper.errors_occurred or self._is_spoiled:
                 self._discard()
             elif driver.info.transaction_status == TransactionStatus.IDLE:
                 self._observing.close()
@@ -180,12 +219,9 @@ class _Borrower:
 
     def _discard(self) -> None:
         """Close the connection, or return it to Django's own pool."""
-        wrapper = self._wrapper
-        self._observing.close()
         try:
-            if wrapper.connection is not None and (self._monitor.discard or self._monitor.parameters):
-                wrapper.connection.close()
-            type(wrapper).close(wrapper)
+            self._before_close()
+            type(self._wrapper).close(self._wrapper)
         finally:
             self._leave()
 
