@@ -252,7 +252,7 @@ class SessionTransactions(Transactions):
         sessions: a Session factory, such as a `sessionmaker`, for a psycopg engine. A scoped session, such as
             Flask-SQLAlchemy's `db.session`, stands for the handler's Session while the handler runs.
         threads: maximum number of concurrent transactions. By default 16, and the inboxes of one engine together leave
-            a third of its pool free.
+            a part of its pool free.
         context: returns a context manager to enter around each call of a handler, effect or `prepare` function, such
             as Flask's `app.app_context`. Each call of a handler then has its own transaction. An application factory
             can set the attribute `context` instead, before the worker starts.
