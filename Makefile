@@ -50,7 +50,7 @@ venv: $(VENV)/.dev ## Create or refresh .venv for tests, checks and docs
 demo: $(addsuffix -demo,$(or $(WHAT),seapost)) ## Deliver real data while killing processes (WHAT=orbit|oceanway, FLIGHTS=all, SEED=n, TRANSPORT=nats|stream)
 
 # The = matters: pytest takes a file that stands alone and exists for the only one to test.
-test: venv ## Try each feature's main path on an embedded PostgreSQL (WORKERS=n, PYTEST_ARGS=...)
+test: venv ## Run the unit tests, and each feature's main path on an embedded PostgreSQL (WORKERS=n, PYTEST_ARGS=...)
 	@$(PYTEST) --suite=fast --trace-json=build/trace-fast.json $(PYTEST_ARGS)
 
 # Exit code 5 means that no test was selected.

@@ -5,8 +5,11 @@ Every test case is in exactly one suite. `tests/suites.toml` names the exception
 - `alone` has the tests with that mark.
 - `scenarios` has the heavy tests, the cases of a light test that exceed `LIGHT_MAX` together, and the stored data of
   all releases between a test's oldest and newest.
-- `fast` has the light tests of the `unit` directories, and elsewhere one case of the first light test of each file.
+- `fast` has the light tests of the `unit` directories, and one case of each main path that `suites.toml` lists.
+- `broad` has one case of the first light test of each file, unless that is in `fast`.
 - `slow` has the rest, and the Hypothesis tests, which draw new examples on every run.
+
+`--suite=broad` also runs `fast`, to try every file. `--suite=slow` also runs `broad`, of which a sample skips nothing.
 
 A test without a recorded cost counts as light. `--suite=slow` also runs a fixed selection of the scenarios: those that
 `suites.toml` lists as essential, and the cheapest for each requirement that no other test proves.
@@ -60,6 +63,10 @@ def listed_suite(name):
     return SUITE_OF.get(name)
 
 
+def _is_unit(name):
+    return "unit" in name.split("/")
+
+
 def function_of(case):
     """The ID without the parameters."""
     return case.partition("[")[0]
@@ -103,14 +110,18 @@ def divide(cases, randomized=(), alone=(), costs=COSTS):
     suites, first_of_file = {}, {}
     for case in cases:
         name = name_of(case)
-        suite = listed_suite(name) or ("fast" if costs.get(name, 0) <= LIGHT_MAX else "scenarios")
+        is_light = costs.get(name, 0) <= LIGHT_MAX
+        suite = listed_suite(name) or ("fast" if is_light else "scenarios")
         if suite in {"fast", "slow", "scenarios"} and case in alone:
             suite = "alone"
         elif suite == "fast" and case in randomized:
             suite = "slow"
-        elif suite == "fast" and "unit" not in name.split("/"):
-            is_first = first_of_file.setdefault(name.partition("::")[0], name) == name
-            suite = "fast" if case in representatives and (is_first or name in SUITE_OF) else "slow"
+        elif suite == "fast" and not _is_unit(name):
+            is_first = is_light and first_of_file.setdefault(name.partition("::")[0], name) == name
+            if case not in representatives:
+                suite = "slow"
+            elif name not in SUITE_OF:
+                suite = "broad" if is_first else "slow"
         suites[case] = suite
     slow = [case for case, suite in suites.items() if suite == "slow"]
     return suites | dict.fromkeys(_beyond_budget(slow, costs), "scenarios")
@@ -129,7 +140,7 @@ def selection(suites, requirements, costs=COSTS, essential=ESSENTIAL):
     """The scenarios that run with `slow`, given each test ID's suite and requirements."""
     scenarios = sorted(case for case, suite in suites.items() if suite == "scenarios")
     chosen = {case for case in scenarios if case.removeprefix("tests/").startswith(essential)}
-    running = chosen | {case for case, suite in suites.items() if suite in {"fast", "slow", "alone"}}
+    running = chosen | {case for case, suite in suites.items() if suite in {"fast", "broad", "slow", "alone"}}
     proved = set().union(*(requirements[case] for case in running))
     while gains := {case: len(new) for case in scenarios if (new := requirements[case] - proved)}:
         chosen.add(best := min(gains, key=lambda case: costs.get(name_of(case), LIGHT_MAX) / gains[case]))
@@ -139,7 +150,7 @@ def selection(suites, requirements, costs=COSTS, essential=ESSENTIAL):
 
 def pytest_addoption(parser):
     """Add the options."""
-    suites = ["fast", "slow", "alone", "scenarios", "lint"]
+    suites = ["fast", "broad", "slow", "alone", "scenarios", "lint"]
     parser.addoption("--suite", choices=suites, help="run one suite, unless paths are given")
     parser.addoption("--sample", choices=list(SKIPPED), help="run one case of each behaviour, or of each test")
 
@@ -155,7 +166,8 @@ def pytest_ignore_collect(collection_path, config):
             return "mark.alone" not in collection_path.read_text(encoding="utf-8") or None
         name = collection_path.relative_to(TESTS).as_posix()
         suites = {listed_suite(name), *(SUITE_OF[entry] for entry in SUITE_OF if entry.startswith(f"{name}::"))}
-        if suite not in suites and (suite == "lint" or suites <= {"lint", "separate"}):
+        must_be_listed = suite == "lint" or (suite == "fast" and not _is_unit(name))
+        if suite not in suites and (must_be_listed or suites <= {"lint", "separate"}):
             return True
     return None
 
@@ -163,39 +175,42 @@ def pytest_ignore_collect(collection_path, config):
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(config, items):
     """Choose the suite before `-k` selects, and the sample afterwards. Every worker makes the same choice."""
-    choice, notes, covered = config.getoption("--sample"), [], set()
+    choice, notes, covered, broad = config.getoption("--sample"), [], set(), set()
     groups = behaviours(items) if choice == "behaviours" else {item.nodeid: function_of(item.nodeid) for item in items}
     if suite := _wanted_suite(config):
-        fast = _keep_suite(config, items, suite, notes)
-        if suite != "fast" and choice == "behaviours":
-            covered = {groups[case] for case in fast}
+        fast, broad = _keep_suite(config, items, suite, notes)
+        if suite not in {"fast", "broad"} and choice == "behaviours":
+            covered = {groups[case] for case in fast | broad}
     yield
     if choice:
         traced = {item.nodeid for item in items if suite and _has_own_requirement(item)}
         chosen = sample({item.nodeid: groups[item.nodeid] for item in items if groups[item.nodeid] not in covered})
-        notes.append(f"--sample={choice} skipped {_keep(config, items, traced | chosen)} {SKIPPED[choice]}")
+        notes.append(f"--sample={choice} skipped {_keep(config, items, broad | traced | chosen)} {SKIPPED[choice]}")
     config.stash[NOTES] = getattr(config, "workeroutput", {})["sampling"] = notes
 
 
 def _keep_suite(config, items, suite, notes):
-    """Deselect the other suites, note what is left out, and return the cases of `fast`."""
+    """Deselect the other suites, note what is left out, and return the cases of `fast` and of `broad`."""
     randomized = {item.nodeid for item in items if hasattr(item.obj, "hypothesis")}
     alone, between = {item.nodeid for item in items if item.get_closest_marker("alone")}, _between_releases(items)
     suites = divide([item.nodeid for item in items if item.nodeid not in between], randomized, alone)
     cases = defaultdict(set, scenarios=set(between))
     for case, found in suites.items():
         cases[found].add(case)
+    wanted = set(cases[suite])
     if suite == "fast":
-        notes.append(f"{len(cases['slow'] | cases['scenarios'])} more cases are in `make test-slow` and the scenarios")
+        notes.append("the variations of each feature, which are in `make test-slow` and the scenarios")
+    elif suite == "broad":
+        wanted |= cases["fast"]
     elif suite == "slow":
         marks = {item.nodeid: {one for mark in item.iter_markers("req") for one in mark.args} for item in items}
-        cases["slow"] |= selection(suites, marks)
+        wanted |= cases["broad"] | selection(suites, marks)
         notes.append(
-            f"{len(cases['scenarios'] - cases['slow'])} of the {len(cases['scenarios'])} cases of "
+            f"{len(cases['scenarios'] - wanted)} of the {len(cases['scenarios'])} cases of "
             f"`make verify WHAT=scenarios`, {len(between)} of them for the stored data of further releases"
         )
-    _keep(config, items, cases[suite])
-    return cases["fast"]
+    _keep(config, items, wanted)
+    return cases["fast"], cases["broad"]
 
 
 @pytest.hookimpl(optionalhook=True)

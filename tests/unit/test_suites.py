@@ -41,7 +41,9 @@ def test_every_entry_names_existing_tests():
     for entry in [*SUITE_OF, *ESSENTIAL]:
         path, _, function = entry.partition("::")
         assert (TESTS / path).exists(), entry
-        assert not function or f"def {function}(" in (TESTS / path).read_text(encoding="utf-8"), entry
+        assert function or SUITE_OF.get(entry) != "fast", entry
+        if function:
+            assert re.search(rf"(?m)^(async )?def {function}\(", (TESTS / path).read_text(encoding="utf-8")), entry
     targets = (TESTS.parent / "tasks.mk").read_text(encoding="utf-8")
     for path, function in re.findall(r"\btests/([\w/]+\.py)(?:::(\w+))?", targets):
         assert f"def {function}" in (TESTS / path).read_text(encoding="utf-8"), path
@@ -68,14 +70,39 @@ def project(folder, files):
 
 def test_a_sample_skips_no_distinct_behaviour_and_says_how_much_it_skips(tmp_path):
     """Each fault runs once in the two suites together, on some driver, and on each kind of inbox."""
-    run = project(tmp_path, {"conformance/test_new.py": MATRIX})
+    listed = "fast = ['conformance/test_new.py::test_it']"
+    run = project(tmp_path, {"conformance/test_new.py": MATRIX, "suites.toml": listed})
     fast, slow = run("--suite=fast"), run("--suite=slow", "--sample=behaviours", "-n1")
     cases = re.findall(r"PASSED \S+\[(.*)\]", slow) + re.findall(r"\[(\S+)\] PASSED", fast)
     found = [sorted(set(case.split("-")) - {"sync", "async", "lean", "strict"}) for case in cases]
     faults = ["cut", "full", "kill"]
     assert sorted(found) == sorted([[one] for one in faults] + [[one, "projection"] for one in faults])
-    assert "not run: 17 more cases" in fast
+    assert "not run: the variations" in fast
     assert "not run: --sample=behaviours skipped 12 cases" in slow
+
+
+def test_fast_imports_only_the_unit_tests_and_the_files_of_main_paths(tmp_path):
+    """`broad` adds the first test of every file."""
+    two = "def test_a(): ...\ndef test_b(): ..."
+    files = dict.fromkeys(["unit/test_unit.py", "db/test_main.py", "db/test_other.py"], two)
+    run = project(tmp_path, files | {"suites.toml": "fast = ['db/test_main.py::test_b']"})
+
+    def passed(suite):
+        return {"-".join(one) for one in re.findall(r"test_(\w+).py::test_(\w) PASSED", run(f"--suite={suite}"))}
+
+    assert passed("broad") == {"unit-a", "unit-b", "main-a", "main-b", "other-a"}
+    (tmp_path / "tests/db/test_other.py").write_text("raise ImportError", encoding="utf-8")
+    assert passed("fast") == {"unit-a", "unit-b", "main-b"}
+
+
+def test_slow_runs_a_files_first_case_outside_the_budget_and_the_sample(tmp_path):
+    """The budget has room for one further case."""
+    dear = json.dumps({"conformance/test_new.py": {"test_it": 1.4}})
+    run = project(tmp_path, {"conformance/test_new.py": MATRIX, "costs.json": dear})
+    (first,) = re.findall(r"\S+ PASSED", run("--suite=broad"))
+    slow = run("--suite=slow", "--sample=behaviours")
+    assert first in slow
+    assert " 2 passed" in slow
 
 
 def test_a_file_keeps_its_first_test_that_is_neither_slow_nor_alone():
@@ -85,7 +112,13 @@ def test_a_file_keeps_its_first_test_that_is_neither_slow_nor_alone():
     suites = divide(
         cases, randomized=cases[:1], alone=[cases[1], cases[5]], costs={costs.name_of(one): 9 for one in cases[4:]}
     )
-    assert list(suites.values()) == ["slow", "alone", "fast", "slow", "fast", "alone"]
+    assert list(suites.values()) == ["slow", "alone", "broad", "slow", "fast", "alone"]
+
+
+def test_a_heavy_main_path_does_not_displace_the_first_light_test():
+    """That would no longer run on PostgreSQL 15."""
+    listed = next(iter(SUITE_OF))
+    assert list(divide([f"tests/{listed}", f"tests/{listed}_too"], costs={listed: 9}).values()) == ["fast", "broad"]
 
 
 def test_a_matrix_keeps_one_case_and_the_others_are_slow():
@@ -98,9 +131,9 @@ def test_a_matrix_keeps_one_case_and_the_others_are_slow():
             ).values()
         )
 
-    assert suites("db/test_new") == ["fast", "slow", "slow"]
+    assert suites("db/test_new") == ["broad", "slow", "slow"]
     assert suites("orbit/unit/test_new") == ["fast"] * 3
-    assert suites("fault/test_new", 1.4) == ["fast", "scenarios", "slow"]
+    assert suites("fault/test_new", 1.4) == ["broad", "scenarios", "slow"]
     assert suites("unit/test_new", 9) == ["scenarios"] * 3
     assert suites("contract/test_tidy") == ["lint"] * 3
     assert list(divide(["tests/unit/test_new.py::test_it"], {"tests/unit/test_new.py::test_it"}).values()) == ["slow"]
@@ -110,8 +143,9 @@ def test_the_selection_adds_the_cheapest_scenario_for_each_unproved_requirement(
     """The trace does not read `make check`, so its tests prove nothing."""
     table = {
         "light": ("slow", 1, {"A"}),
+        "first": ("broad", 1, {"D"}),
         "lint": ("lint", 1, {"C"}),
-        "repeats": ("scenarios", 4, {"A", "B"}),
+        "repeats": ("scenarios", 4, {"A", "B", "D"}),
         "kills": ("scenarios", 50, {"B"}),
         "dear": ("scenarios", 30, {"C"}),
         "cheap": ("scenarios", 5, {"C"}),
