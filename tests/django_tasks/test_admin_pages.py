@@ -39,6 +39,7 @@ def fail(event):
     raise (seapost.Reject if event.kind == "quarantined" else KeyError)(event.text)
 """
 TESTS = """
+from unittest.mock import patch
 from django.contrib.auth.models import Permission, User
 from django.db import connection, transaction
 from django.test import Client, TransactionTestCase
@@ -81,6 +82,10 @@ class Admin(TransactionTestCase):
         self.assertEqual(strict.post(LIST, {"delivery": self.rows["failing"]}).status_code, 403)
         self.assertEqual(audited(), [])
         self.assertContains(self.client.get("/admin/"), LIST)
+        for schema, code in (("public", 200), ("north", 403)):  # as django-tenants sets it
+            with patch.object(connection, "schema_name", schema, create=True):
+                self.assertEqual({self.client.get(page).status_code for page in pages}, {code})
+                self.assertEqual(LIST in self.client.get("/admin/").content.decode(), code == 200)
         self.assertContains(self.client.get(LIST), "KeyError at jobs/inbox.py")
         for page in pages:
             self.allow("view_delivery")

@@ -80,7 +80,8 @@ def session(file, kind, way, alias, n):
     first = ask(SESSION, alias)
     if n:
         WAYS[way](n, alias)
-    record(file, [kind, way, alias, n, first, *(ask(SESSION, alias) for _ in range(3))])
+    seen = [kind, way, alias, n, first, *(ask(SESSION, alias) for _ in range(3))]
+    transaction.on_commit(lambda: record(file, [*seen, (kind, way) == ("once", "function") or ask(SESSION, alias)]))
     return n
 
 work, celerys = task(session), shared_task(session)

@@ -9,9 +9,8 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Generator, Iterable, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
-from functools import partial
 from typing import Any, Final, Unpack, cast
 from uuid import UUID
 
@@ -21,7 +20,7 @@ from django.db import transaction
 from psycopg.pq import TransactionStatus
 from typing_extensions import override
 
-from seapost.adapters._django import blocks, cleaning, guard, routing
+from seapost.adapters._django import blocks, callbacks, cleaning, guard, routing
 from seapost.adapters._django.lending import Lender
 from seapost.contracts.envelope import PreparedEvent
 from seapost.contracts.events import Event
@@ -155,6 +154,7 @@ class DjangoTransaction:
     handed: Any
     link: Link | None = None
     refusals: Sequence[Exception] = ()
+    _parameters: dict[str, str] = field(default_factory=dict[str, str], init=False, compare=False, repr=False)
 
     def receive(self, consumer: str, receipts: Sequence[NewReceipt]) -> Known:
         """Write receipts for new events; return the existing receipts by event, and `committed_at`."""
@@ -168,6 +168,8 @@ class DjangoTransaction:
         self.handed.validate_no_broken_transaction()
         if self._driver().info.transaction_status != TransactionStatus.INTRANS:
             raise TransactionLost
+        if self.link is not None and len(self.handed.run_on_commit) > 1:
+            self._parameters.update(callbacks.parameters_of(self.link))
 
     def note_unsent(self) -> None:
         """Django skips the callbacks after one that raises, so only one event of a transaction may register any."""
@@ -279,20 +281,13 @@ class DjangoTransactions(Transactions):
             stack.enter_context(self._others.lending(others, keeps=True))
             for other in others:
                 stack.enter_context(_other_connection(other, link))
-            stack.enter_context(connection.execute_wrapper(partial(_after_commit, link)))
+            opened = DjangoTransaction(connection, link, refusals)
+            session = callbacks.running(connection, link, opened._parameters)  # noqa: SLF001  # pyright: ignore[reportPrivateUsage]
             with link.committing() as committed, _atomic(self.using), link.monitor.attached(driver):
-                connection.on_commit(committed)
-                yield DjangoTransaction(connection, link, refusals)
+                connection.on_commit(lambda: (committed(), stack.enter_context(session)))
+                yield opened
             if not link.is_committed:  # `atomic` rolls back silently if the transaction was marked for rollback
                 raise TransactionLost
-
-
-def _after_commit(link: Link, execute: Callable[..., object], statement: object, *arguments: object) -> object:
-    """Commit callbacks run after the guard has restored the session's parameters."""
-    if link.is_committed:
-        link.monitor.observe(text_of(statement))
-        link.monitor.discard |= link.monitor.has_lasting_parameter
-    return execute(statement, *arguments)
 
 
 @contextmanager

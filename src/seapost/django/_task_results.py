@@ -31,6 +31,7 @@ from seapost.telemetry.logging import get_logger
 VALUE_BYTES_MAX: Final = 2**20
 PAUSE_SECONDS_MAX: Final = 1.0
 OUTAGES: Final = (InterfaceError, InternalError, OperationalError)  # the second is that of a read-only database
+_SWAP_ROLE: Final = "select current_setting('role'), set_config('role', %s, true)"
 _STATUSES: Final = {"pending": "READY", "leased": "RUNNING", "acknowledged": "SUCCESSFUL"}
 
 
@@ -73,8 +74,11 @@ def store(task: Task, received: Received, returned: object) -> None:
     encoded = (None, None) if returned is None else _encoded(task, returned)
     if is_atomic and (monitor := monitor_of(connection.connection)) and monitor.scope > Scope.DATA:
         role = connection.settings_dict["OPTIONS"].get("assume_role")  # a tenant's role may not store results
-        _row("select set_config('role', %s, false)", role)
-    reconnecting(partial(_row, *statement, *encoded), waits=True)
+        before = _row(_SWAP_ROLE, role) or ()
+        _row(*statement, *encoded)
+        _row(_SWAP_ROLE, *before[:1])
+    else:
+        reconnecting(partial(_row, *statement, *encoded), waits=True)
 
 
 def reconnecting(write: Callable[[], object], *, waits: bool) -> object:

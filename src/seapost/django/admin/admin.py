@@ -13,8 +13,10 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 from uuid import UUID, uuid4
 
 from asgiref.sync import async_to_sync
+from django.conf import settings
 from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
+from django.db import connection
 from django.http import HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
 from django.urls import path
@@ -57,6 +59,10 @@ class DeliveryAdmin(admin.ModelAdmin):
         return False
 
     has_change_permission = has_delete_permission = has_add_permission  # pyright: ignore[reportAssignmentType]
+
+    def has_view_permission(self, request: _Request, *_: object, **__: object) -> bool:  # pyright: ignore[reportIncompatibleMethodOverride]
+        """It decides whether the admin's menu has the page."""
+        return _may(request, "view_delivery")
 
     def get_urls(self) -> list[Any]:
         """The admin's menu links to the first name."""
@@ -182,7 +188,9 @@ async def _change(operator: Operator, action: str, destination: str, ids: list[U
 
 
 def _may(request: _Request, permission: str) -> bool:
-    return request.user.has_perm(f"seapost_admin.{permission}")
+    """Under django-tenants, a tenant's own superuser would otherwise see the tasks of all tenants."""
+    public = getattr(settings, "PUBLIC_SCHEMA_NAME", "public")
+    return getattr(connection, "schema_name", public) == public and request.user.has_perm(f"seapost_admin.{permission}")
 
 
 def _error(request: _Request, text: str | None, cause: str | None, code: str | None) -> str:
