@@ -40,6 +40,7 @@ NEWEST := build/newest
 NEWEST_PYTHON ?= python3.14
 NEWEST_LOCK := $(if $(UNLOCKED),build/unlocked.txt,requirements/newest.txt)
 NEWEST_TESTS := tests/newest tests/django_tasks tests/e2e/test_django_test_case.py \
+	tests/compat/test_stored_tasks.py::test_pickled_results_load \
 	tests/e2e/test_framework_guides.py::test_the_django_page_sends_and_tests_a_mail \
 	tests/e2e/test_django_app.py::test_migrate_installs_and_upgrades_and_the_worker_delivers \
 	$(addprefix tests/conformance/test_,django.py django_connections.py django_databases.py sqlalchemy.py uncommitted.py) \
@@ -68,13 +69,13 @@ $(OLDEST_CELERY)/.installed: requirements/celery.txt | $(BIN)/python
 	@$(PIP) install --no-compile --require-hashes --no-deps --only-binary :all: --target $(OLDEST_CELERY) -r $<
 	@touch $@
 
-# $(call with_oldest_celery,PYTHON): fail unless the pinned versions are imported, then run the tests.
+# $(call with_oldest_celery,PYTHON,MORE_FILES): fail unless the pinned versions are imported, then run the tests.
 # Without django_celery_results, pytest would skip them.
 with_oldest_celery = export PYTHONPATH="$(CURDIR)/$(OLDEST_CELERY)" PYTEST_ADDOPTS=-pno:ddtrace $(TEST_ENV); \
 	diff <(grep == requirements/celery.in) <($(1) -c 'import billiard, celery, django_celery_results, kombu; \
 		[print(f"{one.__name__}=={one.__version__}") for one in (billiard, celery, kombu)]') || \
 		{ echo "$(1) does not import the versions in requirements/celery.in" >&2; exit 1; }; \
-	$(1) -m pytest -n 0 $(PYTEST_ARGS) tests/django_tasks/test_celery_tasks.py
+	$(1) -m pytest -n 2 $(PYTEST_ARGS) $(addprefix tests/django_tasks/test_celery_,tasks.py relay.py $(2))
 
 PROVIDERS := build/providers
 
@@ -148,7 +149,7 @@ test-newest: $(NEWEST)/.$(notdir $(NEWEST_LOCK)) ##verify Run a selection on Pyt
 		$(PYTEST_ARGS) $(NEWEST_TESTS)
 
 test-oldest-celery: venv $(OLDEST_CELERY)/.installed ##verify Run Celery's tasks on the oldest Celery, with Django 5.2 if .venv has Python 3.11
-	@$(call with_oldest_celery,$(BIN)/python)
+	@$(call with_oldest_celery,$(BIN)/python,brokers.py)
 
 test-oldest-celery-on-newest: $(NEWEST)/.$(notdir $(NEWEST_LOCK)) $(OLDEST_CELERY)/.installed ##verify The same on Python 3.14 with the newest Django (NEWEST_PYTHON=...)
 	@$(call with_oldest_celery,$(NEWEST)/bin/python)

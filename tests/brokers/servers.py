@@ -1,4 +1,4 @@
-"""A private RabbitMQ node and librdkafka's mock cluster, on loopback."""
+"""Private RabbitMQ and Redis servers and librdkafka's mock cluster, on loopback."""
 
 import json
 import os
@@ -55,6 +55,14 @@ def rabbitmq(folder):
     with _running(["epmd"], folder, environment, epmd_port), _running([program], folder, environment, tls_port):
         eventually(lambda: _is_listening(port))
         yield port, tls_port, pem
+
+
+def redis(folder, port):
+    """A server to use in `with`. The password is `hunter2`."""
+    if shutil.which("redis-server") is None:
+        pytest.skip("redis-server is not installed (Debian: apt-get install redis-server)")
+    options = ["--bind", "127.0.0.1", "--port", str(port), "--save", "", "--requirepass", "hunter2"]
+    return _running(["redis-server", *options], folder, None, port)
 
 
 def rabbitmqctl(folder, *arguments):

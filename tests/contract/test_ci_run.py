@@ -8,7 +8,7 @@ import pytest
 
 from tests.kit.tree import ROOT
 
-SERVERS = ("nginx", "nats-server", "rabbitmq-server", "chromium", "prometheus", "pgbouncer")
+SERVERS = ("nginx", "nats-server", "rabbitmq-server", "redis-server", "chromium", "prometheus", "pgbouncer")
 MAKE = 'shift; echo "$*" >>calls; echo "$PYTHON" >python; [ "$1" != "$FAILING" ]'
 SLOW = "test-slow PYTEST_ARGS=--sample=behaviours --durations=40"
 

@@ -166,7 +166,8 @@ def test_celerys_worker_names_the_command_to_use(site):
 def test_the_page_moves_a_project_and_goes_back(site):
     """Its settings and its atomic task. Without the transport, a worker still finishes what is stored."""
     files = dict(re.findall(r"(?s)<!-- file: (\w+).py -->\n```python\n(.*?)```", PAGE))
-    settings = "INSTALLED_APPS = INSTALLED_APPS[1:]\n" + files["seapost_settings"] + files["atomic_settings"]
+    settings = "INSTALLED_APPS = INSTALLED_APPS[1:]\n" + files["seapost_settings"]
+    settings += files["transport_settings"] + files["atomic_settings"]
     model = "from examples.django_shop.models import Invoice as Account"
     tasks = files["tasks"].replace("from accounts.models import Account", model).replace("user_id=", "pk=")
     site.write(settings, __init__=APP, tasks=tasks)

@@ -21,9 +21,10 @@ from kombu.utils.json import dumps
 from seapost.adapters._django.routing import project_alias
 from seapost.adapters.django import append_many
 from seapost.contracts.envelope import PreparedEvent
-from seapost.django._task_entries import task_entries
+from seapost.django._celery_apps import task_entry
 from seapost.django._task_events import CELERY_PREFIX, call_of, stored_name
 from seapost.django._task_results import reconnecting
+from seapost.model.errors import LimitExceeded
 from seapost.outbox.append import prepare
 from seapost.telemetry.forwarding import is_in_loop
 
@@ -57,19 +58,20 @@ SENDER: Final = ContextVar[Sender | None]("seapost_celery_sender", default=None)
 signals.beat_init.connect(lambda **_: SENDER.set(Sender()), weak=False)
 
 
-def task_entry() -> tuple[str, dict[str, Any]]:
-    """The entry of `TASKS` that has Celery's tasks, with its alias. Raises `ImproperlyConfigured`."""
+def refuse_rpc() -> None:
+    """Raise `ImproperlyConfigured` if results need the broker that the transport replaces."""
     if isinstance(APP.backend, RPCBackend):
         raise ImproperlyConfigured(
             "CELERY_RESULT_BACKEND: rpc:// needs a broker. Use another result backend, such as django-db, or none."
         )
-    if not (entries := dict(task_entries())):
-        raise ImproperlyConfigured(
-            "CELERY_BROKER_TRANSPORT: Seapost's transport needs SeapostBackend in TASKS. In tests without PostgreSQL, "
-            "set CELERY_TASK_ALWAYS_EAGER, or set the transport to None."
-        )
-    alias = "default" if "default" in entries else next(iter(entries))
-    return alias, entries[alias]
+
+
+def addressed(channel: Any, message: dict[str, Any], exchange: str, routing_key: str, **_: object) -> dict[str, Any]:  # noqa: ANN401
+    """Complete the message as Kombu's virtual transports do."""
+    message["body"], encoding = channel.encode_body(message["body"], "base64")
+    message["properties"] |= {"body_encoding": encoding, "delivery_tag": message["headers"]["id"]}
+    message["properties"]["delivery_info"] |= {"exchange": exchange, "routing_key": routing_key}
+    return message
 
 
 def send(name: str, message: dict[str, Any]) -> None:
@@ -82,7 +84,11 @@ def send(name: str, message: dict[str, Any]) -> None:
         raise ImproperlyConfigured(IS_ATOMIC.format(queue))
     call = call_of(stored_name(alias, queue), CELERY_PREFIX + headers["task"], [], json.loads(dumps(message)))
     due = maybe_iso8601(headers.get("eta"))
-    event = prepare(call, not_before=due and maybe_make_aware(due))
+    try:
+        event = prepare(call, not_before=due and maybe_make_aware(due))
+    except LimitExceeded as error:
+        error.args = (f"{error}. Save the large arguments of {headers['task']} elsewhere, and pass their ID.",)
+        raise
     if sender and sender.is_succeeded_by(headers):
         return sender.successors.append(event)
     if is_in_loop():  # Django refuses a query here, and async code has no transaction

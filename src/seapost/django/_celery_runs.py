@@ -24,8 +24,11 @@ from kombu.connection import Connection
 from kombu.serialization import prepare_accept_content
 from kombu.utils.json import loads
 
+from seapost.django._celery_apps import publisher_of
+from seapost.django._celery_broker import publish
 from seapost.django._celery_messages import APP, IS_ATOMIC, SENDER, Sender, store
 from seapost.django._celery_start import HOSTNAME, import_tasks, warn_of_options
+from seapost.django._task_entries import is_testing
 from seapost.django._task_events import CELERY_PREFIX, TaskCall
 from seapost.django._task_logs import logged_by_celery
 from seapost.django._task_results import OUTAGES, reconnecting
@@ -68,10 +71,20 @@ class _Attempt(BasePool):
 
 
 def run(queue: str, call: TaskCall, received: Received, *, is_atomic: bool) -> None:
-    """Run the task. Only a requeue raises an exception that Seapost retries."""
-    name, app, attempt = call.task.removeprefix(CELERY_PREFIX), APP, _Attempt()
+    """Publish a task that the relay has stored, except in tests. Run any other."""
     if is_atomic:
         raise Reject(IS_ATOMIC.format(queue))
+    CALLER.get(Caller()).must_finish = True
+    stored = loads(json.dumps(call.arguments()[1]))
+    if (app := publisher_of(stored)) and not is_testing():
+        publish(app, stored)
+    else:
+        _execute(call.task.removeprefix(CELERY_PREFIX), stored, received)
+
+
+def _execute(name: str, stored: dict[str, Any], received: Received) -> None:
+    """Only a requeue raises an exception that Seapost retries."""
+    app, attempt = APP, _Attempt()
     with _PREPARING:
         import_tasks()
         if (task := app.tasks.get(name)) is None:
@@ -79,8 +92,7 @@ def run(queue: str, call: TaskCall, received: Received, *, is_atomic: bool) -> N
         task.__trace__ = trace.build_tracer(name, task, app.loader, HOSTNAME, app=app)  # anew, as tests patch `run`
         if "store_result" not in vars(task.backend):
             task.backend.store_result = partial(_store_result, task.backend.store_result)
-    CALLER.get(Caller()).must_finish = True
-    message = _CHANNEL.message_to_python(loads(json.dumps(call.arguments()[1])))
+    message = _CHANNEL.message_to_python(stored)
     message.accept = prepare_accept_content(app.conf.accept_content)
     message.delivery_info["redelivered"] = received.attempt_number > 1
     SENDER.set(sender := Sender(message.headers))

@@ -14,7 +14,8 @@ from celery import signals
 from celery.app import trace
 from django.core.exceptions import ImproperlyConfigured
 
-from seapost.django._celery_messages import APP, task_entry
+from seapost.django._celery_apps import task_entry
+from seapost.django._celery_messages import APP, refuse_rpc
 from seapost.django.celery import Transport
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -63,6 +64,7 @@ def start() -> None:
                 f"CELERY_BROKER_TRANSPORT is not in effect for the Celery app {APP.main!r}. Import your app in "
                 "the project's __init__.py. If it reads only the broker's URL, set CELERY_BROKER_URL = 'seapost://'."
             )
+    refuse_rpc()
     queues = task_entry()[1].get("QUEUES", ["default"])
     import_tasks()
     conf, tasks = APP.conf, APP.tasks

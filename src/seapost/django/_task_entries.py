@@ -1,4 +1,4 @@
-"""Finds Seapost's entries in the setting `TASKS`."""
+"""Finds Seapost's entries in the setting `TASKS`, and tells a test run from production."""
 # pyright: basic
 # Django has no types of its own.
 
@@ -10,6 +10,7 @@ from importlib.util import find_spec
 from typing import Any
 
 from django.conf import settings
+from django.core import mail
 from django.utils.module_loading import import_string
 
 
@@ -24,3 +25,8 @@ def task_entries() -> Iterator[tuple[str, dict[str, Any]]]:
             continue
         if (module := sys.modules.get("seapost.django.tasks")) and issubclass(backend, module.SeapostBackend):
             yield alias, entry
+
+
+def is_testing() -> bool:
+    """Whether a test runner has called Django's `setup_test_environment`."""
+    return hasattr(mail, "outbox")

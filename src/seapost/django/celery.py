@@ -1,4 +1,4 @@
-"""Celery's broker transport: `CELERY_BROKER_TRANSPORT = "seapost.django.celery:Transport"`."""
+"""Stores Celery's tasks with the transaction. `Relay` keeps the broker and its workers; `Transport` replaces both."""
 # pyright: basic
 # Kombu has no types of its own.
 
@@ -8,9 +8,10 @@ from typing import Any, Final, NoReturn
 
 from kombu.transport import virtual
 
-from seapost.django._celery_messages import APP, send
+from seapost.django._celery_messages import APP, addressed, refuse_rpc, send
+from seapost.django._celery_relay import Relay
 
-__all__ = ["Transport"]
+__all__ = ["Relay", "Transport"]
 
 _NO_CONTROL: Final = (
     "Seapost has no remote control, so revoke, inspect and control do not work. `manage.py seapost status` lists the "
@@ -35,9 +36,8 @@ class _Channel(virtual.Channel):
                 return
             raise NotImplementedError("Seapost carries only Celery's tasks, with task_protocol = 2.")
         queues = self._bound_queues(exchange, routing_key) if exchange else {routing_key}
-        message["body"], encoding = self.encode_body(message["body"], "base64")
-        message["properties"] |= {"body_encoding": encoding, "delivery_tag": message["headers"]["id"]}
-        message["properties"]["delivery_info"] |= {"exchange": exchange, "routing_key": routing_key}
+        refuse_rpc()
+        addressed(self, message, exchange, routing_key)
         for queue in queues:
             send(queue, message)
 

@@ -20,6 +20,7 @@ from seapost.adapters._django.routing import routed_alias, routed_models
 from seapost.adapters.django import DjangoTransactions
 from seapost.database.borrowed import SEARCH_PATH
 from seapost.django import project
+from seapost.django._celery_apps import RELAY_QUEUE, relay_destination, relaying_app, require_broker
 from seapost.django._setting_checks import ignored_settings
 from seapost.inbox.inbox import Inbox
 from seapost.model.errors import SchemaMissing, SeapostError
@@ -37,7 +38,7 @@ def check_project(**_: object) -> list[checks.CheckMessage]:
         return [checks.Error(str(error), id="seapost.E001")]
     found = project.discover()
     problems = [*_duplicates(found), *_routes(found, settings), *_transactions(found.inboxes)]
-    return [*problems, *ignored_settings(found, settings), *_routers(found), *_driver()]
+    return [*problems, *ignored_settings(found, settings), *_routers(found), *_driver(), *_relay(found)]
 
 
 def check_named(inboxes: Iterable[Inbox]) -> list[checks.CheckMessage]:
@@ -72,6 +73,22 @@ def _driver() -> Iterator[checks.CheckMessage]:
             "Then uninstall psycopg2, or add this check to SILENCED_SYSTEM_CHECKS.",
             id="seapost.W004",
         )
+
+
+def _relay(found: project.Discovered) -> Iterator[checks.CheckMessage]:
+    """Only warnings, because tests may have another task backend. `delay` raises where it cannot store a task."""
+    if (app := relaying_app()) is None or app.conf.task_always_eager:
+        return
+    try:
+        require_broker(app)
+        if relay_destination() not in {one.destination for one in found.inboxes}:
+            yield checks.Warning(
+                "Celery's relay has no queue of its own, so an outage of the broker would hold up other tasks.",
+                hint=f"Add {RELAY_QUEUE!r} to QUEUES in TASKS.",
+                id="seapost.W010",
+            )
+    except ImproperlyConfigured as error:
+        yield checks.Warning(str(error), id="seapost.W010")
 
 
 def _duplicates(found: project.Discovered) -> Iterator[checks.CheckMessage]:

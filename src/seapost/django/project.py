@@ -18,7 +18,6 @@ from typing import TYPE_CHECKING, Any, Final
 
 from django.apps import apps
 from django.conf import settings as django_settings
-from django.core import mail
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connections
 from django.utils.module_loading import module_has_submodule
@@ -26,7 +25,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from seapost.adapters._django.routing import project_alias
 from seapost.database.borrowed import dsn_from_parameters
-from seapost.django._task_entries import task_entries
+from seapost.django._task_entries import is_testing, task_entries
 from seapost.inbox.inbox import Inbox
 from seapost.outbox.application import Application
 
@@ -153,11 +152,6 @@ def dsn() -> str:
 def is_unused() -> bool:
     """Whether the database is not PostgreSQL and nothing needs it to be, as in tests with another task backend."""
     return connections[options().database].vendor != "postgresql" and discover() == Discovered((), ())
-
-
-def is_testing() -> bool:
-    """Whether a test runner has called Django's `setup_test_environment`."""
-    return hasattr(mail, "outbox")
 
 
 def environment() -> dict[str, str]:

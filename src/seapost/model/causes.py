@@ -33,6 +33,9 @@ SENT: Final = "-sent"
 STALLED: Final = "stalled"
 """The label of a failure whose cause is in the dispatcher's own process."""
 
+CELERY_BROKER: Final = "handler-CeleryBrokerFailed"
+"""The label of a task that the relay could not publish. Its message names the broker, and has no data of the task."""
+
 ROLLED_BACK: Final = "0ff"
 """Precedes the 16 digits in the reference of a consumer's failure that has left nothing behind.
 
@@ -106,6 +109,7 @@ _LABELS: Final = {
     "`SEAPOST_LOG_ERROR_DETAILS=true`, in the process that runs the handler.",
     _TIMED_OUT: "The function did not finish in time; find what it waits for, or raise its own timeout or the inbox's "
     "`handler_timeout_seconds`.",
+    CELERY_BROKER: "The tasks wait in PostgreSQL, and are published when Celery's broker takes them.",
     "handler-Retry": "The handler asked for a retry. `seapost delivery list` has its reason.",
     "http": "The endpoint answered with HTTP status {}.",
     "http-401": "The endpoint refused the dispatcher's credentials (HTTP 401); compare both sides' keys and clocks.",
@@ -248,7 +252,7 @@ def advice_for(error_code: str | None, cause: str | None) -> str:
         return "The worker stopped during the attempt, as in a deployment. It may have been applied."
     general = _CODES.get(error_code or "", "")
     kind, _, name = (cause or "").partition("-")
-    is_raised = kind == "handler" and cause != _TIMED_OUT
+    is_raised = kind == "handler" and cause not in {_TIMED_OUT, CELERY_BROKER}
     if is_raised and error_code not in {"dependency_unavailable", "policy_max_attempts"}:
         return general  # the handler chose the code itself
     specific = _LABELS.get(cause or "", _LABELS.get(kind, "")).format(name)

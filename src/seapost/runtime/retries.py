@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 class TaskQueue(Inbox):
     """A queue of Django's tasks, which has its own default for the longest delay (DJG-01)."""
 
+    backoff_max_seconds = BACKOFF_MAX_SECONDS
+
 
 def with_retries(entry: DestinationEntry, inboxes: Iterable[Inbox]) -> DestinationSettings:
     """The destination's settings, which go before those of its inboxes."""
@@ -24,6 +26,6 @@ def with_retries(entry: DestinationEntry, inboxes: Iterable[Inbox]) -> Destinati
     worker, declared = entry.worker, max((one.max_attempts for one in own if one.max_attempts), default=None)
     is_default = worker.backoff_max_seconds == type(worker)(name=worker.name).backoff_max_seconds
     # An entry that was built in code has no `sets_backoff`, so its value has to tell.
-    if is_default and not entry.sets_backoff and any(isinstance(one, TaskQueue) for one in own):
-        worker = replace(worker, backoff_max_seconds=BACKOFF_MAX_SECONDS)
+    if is_default and not entry.sets_backoff and (queues := [one for one in own if isinstance(one, TaskQueue)]):
+        worker = replace(worker, backoff_max_seconds=max(queues[0].backoff_max_seconds, worker.backoff_base_seconds))
     return replace(worker, max_attempts=worker.max_attempts or declared)

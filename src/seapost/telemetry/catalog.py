@@ -316,6 +316,7 @@ class LogEvent(StrEnum):
     HANDLER_TIMED_OUT = "inbox.handler_timed_out"
     FUNCTION_OVERDUE = "inbox.function_overdue"
     CONNECTION_AWAITED = "inbox.connection_awaited"
+    CELERY_BROKER_FAILED = "celery.broker_failed"
     CELERY_IGNORED = "celery.ignored"
     CONNECTIONS_SCARCE = "database.connections_scarce"
     CHECK_FAILED = "projection.check_failed"

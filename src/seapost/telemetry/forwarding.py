@@ -27,6 +27,7 @@ FAILURES: Final = frozenset(
         LogEvent.CALLBACK_FAILED,
         LogEvent.LOOKUP_FAILED,
         LogEvent.LOST_AGAIN,
+        LogEvent.CELERY_BROKER_FAILED,
         LogEvent.DELIVERY_QUARANTINED,
         LogEvent.DELIVERIES_RETIRED,
         LogEvent.TASK_FAILING,

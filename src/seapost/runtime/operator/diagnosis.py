@@ -11,7 +11,7 @@ from datetime import timedelta
 from typing import Final
 from uuid import UUID
 
-from seapost.model.causes import NO_HANDLER, advice_for, cause_of, in_words
+from seapost.model.causes import CELERY_BROKER, NO_HANDLER, advice_for, cause_of, in_words
 from seapost.model.health import (
     HANDLERS_IDLE,
     OVERDUE_ADVICE,
@@ -124,6 +124,8 @@ def _is_past(failure: Failure, seen: Evidence) -> bool:
     """Whether long attempts show that the cause has gone. After a timeout, running long is no good sign."""
     if failure.error_ref == NO_HANDLER and seen.queue.pending == seen.queue.due:  # it would fail at once, and back off
         return bool(seen.long_running)
+    if cause_of(failure.error_code, failure.error_ref) == CELERY_BROKER:  # a long attempt waits for it
+        return False
     is_running = any(one.event_id == failure.event_id for one in seen.long_running)
     return is_running and failure.error_code != ErrorCode.TIMEOUT
 

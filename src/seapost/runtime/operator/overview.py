@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from seapost.database.doctor.activity import SNAPSHOT_SECONDS
+from seapost.model.causes import CELERY_BROKER
 from seapost.model.health import Diagnosis, Running
 from seapost.model.streams import SubscriptionStatus
 from seapost.outbox import old_types
@@ -119,7 +120,7 @@ async def _with_place(connection: Session, destination: str, found: Diagnosis) -
     # The latest attempt may still be running.
     tries = await status.attempts(connection, event_id=found.event_id, destination=destination, limit=2, messages=True)
     text = next((one.error_message for one in reversed(tries) if one.error_message), None)
-    place = class_and_place(text, found.cause)
+    place = text if found.cause == CELERY_BROKER else class_and_place(text, found.cause)
     return replace(found, message=found.message.replace(f"{found.cause}).", f"{place}).")) if place else found
 
 

@@ -22,6 +22,7 @@ from django.db import connections
 from seapost import runtime
 from seapost.adapters.django import THREADS, DjangoTransactions
 from seapost.django import project
+from seapost.django._celery_apps import has_transport, names_transport, relay_destination, relaying_app, require_broker
 from seapost.django._task_logs import watch_failures
 from seapost.django.deploy import command_errors
 from seapost.inbox.inbox import Inbox
@@ -31,6 +32,7 @@ from seapost.runtime.retries import TaskQueue
 from seapost.runtime.signals import interruptible
 from seapost.telemetry import adopt_library_logs, logging
 
+RELAY_BACKOFF_MAX_SECONDS: Final = 30.0
 _CHILD: Final = "SEAPOST_RELOADED"
 
 
@@ -58,7 +60,7 @@ class Command(BaseCommand):
                 settings = replace(settings, log=log.model_copy(update={"error_details": True}))
             is_text = django_settings.DEBUG and settings.log.error_details and "output" not in log.model_fields_set
             logging.configure(log.level, readable=is_text)
-            _start_celery()
+            _start_celery(inboxes)
             adopt_library_logs()
             watch_failures()
             _widen_pools(inboxes)
@@ -78,12 +80,17 @@ def _widen_pools(inboxes: list[Inbox]) -> None:
             wrapper.pool.resize(wrapper.pool.min_size, wrapper.pool.min_size + tasks)
 
 
-def _start_celery() -> None:
-    """Import Celery's tasks now, if the project sends them through Seapost."""
-    transports = [getattr(django_settings, "CELERY_BROKER_TRANSPORT", None)]
-    if celery := sys.modules.get("celery"):
-        transports += celery.current_app.conf.broker_transport, celery.current_app.conf.broker_url
-    if any(one == "seapost://" or "seapost.django.celery" in str(one) for one in transports):
+def _start_celery(inboxes: list[Inbox]) -> None:
+    """Prepare the relay's queue, or import Celery's tasks if this worker runs them."""
+    celery = sys.modules.get("celery")
+    if app := relaying_app():
+        require_broker(app)
+        for inbox in inboxes:
+            if isinstance(inbox, TaskQueue) and inbox.destination == relay_destination():
+                inbox.backoff_max_seconds = RELAY_BACKOFF_MAX_SECONDS
+    elif names_transport(getattr(django_settings, "CELERY_BROKER_TRANSPORT", None)) or (
+        celery and has_transport(celery.current_app)
+    ):
         from seapost.django._celery_start import start  # noqa: PLC0415 - Celery is optional
 
         start()

@@ -1,0 +1,81 @@
+"""Finds a project's Celery apps and how they use Seapost. It does not import Celery."""
+# pyright: basic
+# Celery has no types of its own.
+
+from __future__ import annotations
+
+import sys
+from typing import Any, Final
+
+from django.core.exceptions import ImproperlyConfigured
+
+from seapost.django._task_entries import task_entries
+from seapost.django._task_events import stored_name
+from seapost.inbox.failures import HandlerMissing
+from seapost.model.task_names import DESTINATION_PREFIX
+
+RELAY_QUEUE: Final = "celery"
+_MODULE: Final = "seapost.django.celery"
+
+App = Any
+
+
+def apps() -> list[App]:
+    """Those that this process has created; Celery's default app first."""
+    if (state := sys.modules.get("celery._state")) is None:
+        return []
+    return sorted(state._get_active_apps(), key=lambda one: (one is not state.default_app, str(one.main)))  # noqa: SLF001
+
+
+def names_transport(*settings: object) -> bool:
+    """Whether one of these is the name or URL of Seapost's transport."""
+    return any(one == "seapost://" or "seapost.django." in str(one) for one in settings)
+
+
+def has_transport(app: App) -> bool:
+    """Whether the app has dropped its broker."""
+    return names_transport(app.conf.broker_transport, app.conf.broker_url)
+
+
+def relaying_app() -> App | None:
+    """The app to whose broker the relay publishes."""
+    for app in apps():
+        kind = sys.modules["celery.utils.imports"].symbol_by_name(app.amqp_cls)
+        if issubclass(kind, getattr(sys.modules.get(_MODULE), "Relay", ())):
+            return app
+    return None
+
+
+def task_entry() -> tuple[str, dict[str, Any]]:
+    """The entry of `TASKS` that has Celery's tasks, with its alias. Raises `ImproperlyConfigured`."""
+    if not (entries := dict(task_entries())):
+        raise ImproperlyConfigured(
+            "TASKS: must have SeapostBackend, which stores Celery's tasks. In tests without PostgreSQL, set "
+            "CELERY_TASK_ALWAYS_EAGER, or leave out Seapost's transport or relay."
+        )
+    alias = "default" if "default" in entries else next(iter(entries))
+    return alias, entries[alias]
+
+
+def relay_destination() -> str:
+    """That of the relay's own queue. Raises `ImproperlyConfigured`."""
+    return DESTINATION_PREFIX + stored_name(task_entry()[0], RELAY_QUEUE)
+
+
+def require_broker(app: App) -> None:
+    """Raise `ImproperlyConfigured` if an app with the relay also has the transport."""
+    if has_transport(app):
+        raise ImproperlyConfigured(
+            f"The Celery app {app.main!r} has both Seapost's relay and its transport. To keep the broker, remove "
+            "CELERY_BROKER_TRANSPORT and the URL seapost://. To drop it, remove the argument amqp=."
+        )
+
+
+def publisher_of(message: dict[str, Any]) -> App | None:
+    """The app that publishes a stored message, also after the relay was removed; None if Seapost runs the task."""
+    if "relay" not in message:
+        return None
+    app = relaying_app() or next((one for one in apps() if one.main == message["relay"]["app"]), None)
+    if app is None:
+        raise HandlerMissing(f"Import the Celery app {message['relay']['app']!r} in the project's __init__.py")
+    return None if has_transport(app) else app
