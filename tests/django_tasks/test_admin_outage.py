@@ -37,10 +37,21 @@ class Outage(TransactionTestCase):
         self.assertContains(self.client.post(page + "&state=waiting", {"retry_all": ""}, follow=True), "No retrying")
         self.client.post(page, {"retry_all": ""})
         self.assertEqual(self.counts(), before | {"Total": "7 1 0 0 6", "refuse": "5 0 0 0 5"})
+
+        run_until_idle()
+        self.assertEqual(self.client.post(page, {"retire_all": ""}).status_code, 403)
+        user.user_permissions.add(Permission.objects.get(codename="retire_delivery"))
+        refuse.enqueue("Reject")  # it fails after the count
+        self.assertContains(asked := self.client.post(page, {"retire_all": ""}), "Give up 5 retrying or quarantined")
+        run_until_idle()
+        self.assertEqual(self.counts()["refuse"], "6 6 0 0 0")
+        form = dict(re.findall(r'name="(newest|retire_all)" value="(.*?)"', asked.content.decode()))
+        self.client.post(page, form | {"reason": "old"})
+        self.assertEqual(self.counts(), {"Total": "2 2 0 0 0", "refuse": "1 1 0 0 0", "flaky": "1 1 0 0 0"})
 """
 
 
 def test_staff_count_filter_and_retry_all_that_match(site):
-    """Over several selections, and without touching another task."""
+    """They retire them too. Over several selections, and without touching another task."""
     site.write(admin.SETTINGS + SETTINGS, urls=admin.URLS, tasks=TASKS, tests=TESTS)
     assert "Ran 1 test" in site.manage("test", "jobs")

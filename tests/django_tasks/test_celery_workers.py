@@ -9,6 +9,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
+from tests.django_tasks import test_admin_pages
 from tests.django_tasks.test_celery_tasks import APP, SETTINGS
 from tests.django_tasks.test_returned_tasks import CUT
 from tests.django_tasks.test_task_logs import ENDED, MIGRATE, SENTRY, lines
@@ -67,6 +68,8 @@ sys.path.append({str(ROOT)!r})
 sys.argv[1:1] = ["-A", "jobs"]
 main()
 """
+WITH_ADMIN = test_admin_pages.SETTINGS + "INSTALLED_APPS = INSTALLED_APPS[1:-1]\ndel ROOT_URLCONF\n"
+"""A project before it follows the page."""
 PAGE = (ROOT / "docs/guides/celery.md").read_text()
 
 
@@ -119,6 +122,7 @@ def test_a_retry_a_result_and_a_tick_wait_for_the_database(site, database_server
                 deadline_seconds=60,
             )
             worker.logged("inbox.function_overdue")
+            eventually(lambda: " after 1 s; " in site.manage("seapost", "status"), deadline_seconds=90)
             admin.execute(f'alter database "{site.database.name}" allow_connections false')
             admin.execute(CUT, [site.database.name])
             (site.folder / "go").touch()
@@ -166,7 +170,7 @@ def test_celerys_worker_names_the_command_to_use(site):
 def test_the_page_moves_a_project_and_goes_back(site):
     """Its settings and its atomic task. Without the transport, a worker still finishes what is stored."""
     files = dict(re.findall(r"(?s)<!-- file: (\w+).py -->\n```python\n(.*?)```", PAGE))
-    settings = "INSTALLED_APPS = INSTALLED_APPS[1:]\n" + files["seapost_settings"]
+    settings = WITH_ADMIN + files["seapost_settings"]
     settings += files["transport_settings"] + files["atomic_settings"]
     model = "from examples.django_shop.models import Invoice as Account"
     tasks = files["tasks"].replace("from accounts.models import Account", model).replace("user_id=", "pk=")

@@ -188,3 +188,12 @@ def test_admins_get_ten_mails_about_one_function(site, settings):
     output = run(site, settings, names=["rejects"] * 15 + ["raises"])
     assert printed_levels(output) == {"rejects": ["error"] * 15, "raises": THREE}
     assert by_task(lines(site, "mails")) == {"rejects": 10, "raises": 3 if settings else 2}
+
+
+def test_admins_hear_of_a_failed_commit_callback(site):
+    """The task has succeeded, so nothing else reports it."""
+    tasks = (
+        "from django.db.transaction import on_commit\n@task(queue_name='once')\ndef late(): on_commit(lambda: 1 / 0)"
+    )
+    run(site, "", TASKS + tasks, names=["late"])
+    assert by_task(lines(site, "mails")) == {"late": 1}

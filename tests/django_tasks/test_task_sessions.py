@@ -210,3 +210,10 @@ def test_tasks_run_through_a_restart_of_the_server(site, request):
             server.restart()
             (site.folder / "go").touch()
             assert {*counted(site, "done", 8)} == {'none|Asia/Tokyo|"$user", public'}
+
+
+def test_a_role_that_may_not_enqueue_is_told_the_grant(site):
+    """PostgreSQL only says that the permission is denied."""
+    start_waiting(site, "", [])
+    call = "from jobs.tasks import *; ask('set role pg_monitor'); waits.enqueue()"
+    assert "GRANT seapost_producer" in site.manage("shell", "-c", call, code=1)

@@ -12,7 +12,7 @@ from uuid import UUID
 from seapost.console.visit import Visit
 from seapost.model.error_text import bounded_message
 from seapost.runtime import Operator
-from seapost.runtime.masking import masked
+from seapost.runtime.masking import shown_payload
 from seapost.store.calls import call_async
 from seapost.store.inspection import ENVELOPES, UNUSED_FEATURES
 from seapost.telemetry.catalog import LogEvent
@@ -45,7 +45,7 @@ async def previews(visit: Visit, operator: Operator, event_ids: Iterable[UUID]) 
 def _line(envelope: bytes, hidden: tuple[str, ...]) -> str | None:
     """A stored payload is sorted by name, so identifiers are moved to the front, and long values are cut."""
     with suppress(ValueError, LookupError, TypeError, AttributeError):  # a damaged event must not hide the list
-        fields = cast("dict[str, object]", masked(json.loads(envelope)["payload"], hidden))
+        fields = cast("dict[str, object]", shown_payload(envelope, hidden))
         texts = {name: json.dumps(value, ensure_ascii=False) for name, value in fields.items() if value is not None}
         names = sorted(texts, key=lambda name: not _IDENTIFIER.search(name))
         return bounded_message(", ".join(f"{name}: {bounded_message(texts[name], 40)}" for name in names), 140)

@@ -136,6 +136,8 @@ def translated_cause() -> Generator[None]:
         cause = driver_error(error)
         ours = None if cause is None else _error_for(cause)
         if ours is None:
+            if cause is not None and "permission denied for schema seapost" in str(cause):
+                error.add_note("A role that appends or enqueues, also after SET ROLE, needs GRANT seapost_producer.")
             raise
         raise ours from cause
 

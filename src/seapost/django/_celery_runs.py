@@ -10,6 +10,7 @@ import sys
 from collections.abc import Callable
 from contextlib import suppress
 from contextvars import ContextVar
+from datetime import UTC, datetime
 from functools import partial
 from threading import Lock
 from time import monotonic
@@ -20,6 +21,7 @@ from celery import exceptions, signals
 from celery.app import trace
 from celery.concurrency.base import BasePool
 from celery.utils.imports import symbol_by_name
+from celery.utils.time import maybe_iso8601, maybe_make_aware
 from kombu.connection import Connection
 from kombu.serialization import prepare_accept_content
 from kombu.utils.json import loads
@@ -29,20 +31,27 @@ from seapost.django._celery_broker import publish
 from seapost.django._celery_messages import APP, IS_ATOMIC, SENDER, Sender, store
 from seapost.django._celery_start import HOSTNAME, import_tasks, warn_of_options
 from seapost.django._task_entries import is_testing
-from seapost.django._task_events import CELERY_PREFIX, TaskCall
-from seapost.django._task_logs import logged_by_celery
-from seapost.django._task_results import OUTAGES, reconnecting
+from seapost.django._task_events import TaskCall
+from seapost.django._task_logs import failed_in_celery
+from seapost.django._task_results import OUTAGES, read, reconnecting
 from seapost.django.celery import Transport
 from seapost.inbox.failures import HandlerMissing, stored_message
 from seapost.inbox.metadata import Received
 from seapost.inbox.permits import CALLER, Caller
-from seapost.model.errors import Reject, Retry
+from seapost.model.errors import Reject, Retire, Retry
+from seapost.model.outcome import NON_RETRYABLE_CODES, ErrorCode
+from seapost.model.task_names import CELERY_PREFIX
 
 _CHANNEL: Final = Connection(transport=Transport).channel()
+_EXPIRED: Final = "The task has expired."
 _PREPARING: Final = Lock()
 _raised: Final = ContextVar[BaseException | None]("seapost_celery_error", default=None)
 """The task's own exception. Celery passes on a copy without a traceback, which may be of a base class."""
 signals.task_failure.connect(lambda **_: _raised.set(sys.exception()), weak=False)
+
+
+class TaskExpired(Reject):
+    """Returns a retried task to quarantine."""
 
 
 class _Attempt(BasePool):
@@ -85,10 +94,15 @@ def run(queue: str, call: TaskCall, received: Received, *, is_atomic: bool) -> N
 def _execute(name: str, stored: dict[str, Any], received: Received) -> None:
     """Only a requeue raises an exception that Seapost retries."""
     app, attempt = APP, _Attempt()
+    expires = maybe_iso8601(stored["headers"].get("expires"))
+    is_expired = expires is not None and maybe_make_aware(expires) < datetime.now(UTC)
+    if is_expired and received.attempt_number > 1 and _was_quarantined(received):
+        failed_in_celery(received, is_logged=False)
+        raise TaskExpired("The task has expired, so it did not run again.")
     with _PREPARING:
         import_tasks()
         if (task := app.tasks.get(name)) is None:
-            raise HandlerMissing(f"Celery has no task {name}")
+            raise Retire(_EXPIRED) if is_expired else HandlerMissing(f"Celery has no task {name}")
         task.__trace__ = trace.build_tracer(name, task, app.loader, HOSTNAME, app=app)  # anew, as tests patch `run`
         if "store_result" not in vars(task.backend):
             task.backend.store_result = partial(_store_result, task.backend.store_result)
@@ -109,12 +123,18 @@ def _execute(name: str, stored: dict[str, Any], received: Received) -> None:
         store(sender.successors, waits=True)
     if sender.successors:
         return
+    if is_expired and received.attempt_number > 1:  # the admin's Retry also ends a wait
+        raise Retire(_EXPIRED)
     if attempt.is_requeued:
         raise Retry("The task has requeued itself.")
     if attempt.error is not None and not isinstance(attempt.error, task.throws or ()):
-        if attempt.is_logged:
-            logged_by_celery(received)
+        failed_in_celery(received, is_logged=attempt.is_logged)
         raise _final(attempt.error)
+
+
+def _was_quarantined(received: Received) -> bool:
+    codes = {one["code"] for one in json.loads(found.attempts)} if (found := read(received.event_id)) else set()
+    return bool(codes & {*NON_RETRYABLE_CODES, ErrorCode.POLICY_MAX_ATTEMPTS})
 
 
 def _store_result(write: Callable[..., object], *arguments: object, **options: object) -> object:

@@ -7,6 +7,7 @@ from __future__ import annotations
 import socket
 from collections.abc import Iterator, Mapping
 from functools import cache
+from importlib.util import find_spec
 from typing import Any, Final
 from weakref import ref
 
@@ -14,14 +15,19 @@ from celery import signals
 from celery.app import trace
 from django.core.exceptions import ImproperlyConfigured
 
-from seapost.django._celery_apps import task_entry
+from seapost.django._celery_apps import App, require_broker, task_entry
+from seapost.django._celery_logs import set_up_logs
 from seapost.django._celery_messages import APP, refuse_rpc
 from seapost.django.celery import Transport
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
 HOSTNAME: Final = f"celery@{socket.gethostname()}"
-_NO_LIMIT: Final = "A thread cannot be interrupted, so give the task's own calls a timeout."
+_NO_LIMIT: Final = (
+    "A thread cannot be interrupted, so give the task's own calls a timeout. Or keep Celery's workers, with the relay: "
+    "Celery(amqp='seapost.django.celery:Relay')."
+)
+_LOCKING: Final = frozenset({"celery_once", "celery_singleton"})
 _NO_RATE: Final = "Route the task to a queue of its own, and set that destination's rate_per_second."
 _NO_PRIORITY: Final = "Route urgent tasks to a queue of their own."
 _OPTIONS: Final = {  # of a task, with the setting that is their default
@@ -67,7 +73,11 @@ def start() -> None:
     refuse_rpc()
     queues = task_entry()[1].get("QUEUES", ["default"])
     import_tasks()
+    set_up_logs()
+    _warn_of_locks(APP)
     conf, tasks = APP.conf, APP.tasks
+    for step in {*APP.steps["worker"], *APP.steps["consumer"]}:
+        _warn(f"the boot step {getattr(step, 'name', step)}", "If it is still needed, do its work in AppConfig.ready.")
     for name in filter(conf.get, _SETTINGS):
         _warn(name, _SETTINGS[name])
     for name, (default, advice) in _OPTIONS.items():
@@ -80,6 +90,22 @@ def start() -> None:
             module = getattr(receiver() if isinstance(receiver, ref) else receiver, "__module__", "celery")
             if module.partition(".")[0] not in {"celery", "sentry_sdk"}:
                 _warn(f"the receiver of {name} in {module}", "If it is still needed, call it in AppConfig.ready.")
+
+
+def start_relay(app: App) -> None:
+    """Prepare a worker that publishes. It imports the tasks only if some may have a lock."""
+    require_broker(app)
+    if any(map(find_spec, _LOCKING)):
+        app.loader.import_default_modules()
+        _warn_of_locks(app)
+
+
+def _warn_of_locks(app: App) -> None:
+    """These libraries lock in `delay`, and unlock when the task ends."""
+    for name, task in app.tasks.items():
+        if _LOCKING & {base.__module__.partition(".")[0] for base in type(task).__mro__}:
+            advice = "A rollback drops the task and leaves its lock taken. Call delay in transaction.on_commit."
+            _warn(f"the lock of {name} in a rollback", advice)
 
 
 def warn_of_options(request: Any) -> None:  # noqa: ANN401 - Celery's

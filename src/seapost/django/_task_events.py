@@ -5,19 +5,13 @@ from __future__ import annotations
 import json
 import re
 from functools import cache
-from typing import Any, Final, cast
+from typing import Any, cast
 
 from pydantic import JsonValue
 
 from seapost.contracts.events import Event
-from seapost.contracts.examination import INTEGER_MAX
-from seapost.model.task_names import TYPE_PREFIX
-
-CELERY_PREFIX: Final = "celery:"
-"""Begins the path of one of Celery's tasks, whose message is in `kwargs`."""
-_TEXT: Final = "$json"
-_ORDER: Final = "$order"
-_UNSTORABLE: Final = re.compile(r"[\x00\ud800-\udfff]")
+from seapost.contracts.task_arguments import packed, unpacked
+from seapost.model.task_names import CELERY_PREFIX, TYPE_PREFIX
 
 
 class TaskCall(Event):
@@ -61,30 +55,5 @@ def _task_event(queue: str, task: str) -> type[TaskCall]:
 
 def call_of(queue: str, task: str, args: list[Any], kwargs: dict[str, Any]) -> TaskCall:
     """The event of one call."""
-    positional, named = map(_packed, json.loads(json.dumps([args, kwargs])))
+    positional, named = map(packed, json.loads(json.dumps([args, kwargs])))
     return _task_event(queue, task)(task=task, args=positional, kwargs=named)
-
-
-def _packed(value: JsonValue) -> JsonValue:
-    """Canonical JSON would sort keys, turn 1.0 into 1 and refuse a 64-bit ID. Fields stay fields, to be masked."""
-    match value:
-        case list():
-            return [_packed(item) for item in value]
-        case dict() if not {_TEXT, _ORDER} & value.keys():
-            order: dict[str, JsonValue] = {} if list(value) == sorted(value) else {_ORDER: [*value]}
-            return {name: _packed(item) for name, item in value.items()} | order
-        case str() if not _UNSTORABLE.search(value):
-            return value
-        case int() | None if abs(value or 0) <= INTEGER_MAX:
-            return value
-        case _:
-            return {_TEXT: json.dumps(value)}
-
-
-def unpacked(value: JsonValue) -> JsonValue:
-    """Stored arguments as the caller gave them."""
-    if not isinstance(value, dict):
-        return [unpacked(item) for item in value] if isinstance(value, list) else value
-    if _TEXT in value:
-        return json.loads(str(value[_TEXT]))
-    return {name: unpacked(value[name]) for name in cast("list[str]", value.get(_ORDER) or sorted(value))}

@@ -29,12 +29,18 @@ MAILS_SECONDS: Final = 3_600
 
 _LOGGERS: Final = ("seapost.inbox", "seapost.dispatcher", "django", "django.tasks", "django_tasks", "celery.app.trace")
 _FAILURES: Final = frozenset(
-    {LogEvent.HANDLER_FAILED, LogEvent.HANDLER_REJECTED, LogEvent.HANDLER_TIMED_OUT, LogEvent.TRANSACTION_FAILED}
+    {
+        LogEvent.HANDLER_FAILED,
+        LogEvent.HANDLER_REJECTED,
+        LogEvent.HANDLER_TIMED_OUT,
+        LogEvent.TRANSACTION_FAILED,
+        LogEvent.CALLBACK_FAILED,
+    }
 )
 _failure: Final = ContextVar[tuple[BaseException, Received]]("seapost_task_failure")
 _reported: Final = deque[tuple[str, int]](maxlen=2 * RECORDS_MAX)
 """The latest attempts that Django has mailed or Seapost has logged, by event ID and number."""
-_by_celery: Final = deque[tuple[str, int]](maxlen=RECORDS_MAX)
+_by_celery: Final = deque[tuple[str, int, bool]](maxlen=RECORDS_MAX)
 _mailed_at: Final = defaultdict[str, deque[float]](lambda: deque(maxlen=MAILS_MAX))
 _MAILING: Final = Lock()
 
@@ -47,17 +53,19 @@ def watch_failures() -> None:
             handler.addFilter(_may_mail)
 
 
-def logged_by_celery(received: Received) -> None:
-    """Celery has logged the attempt as an error, so log handlers get Seapost's records of it as warnings."""
-    _by_celery.append((str(received.event_id), received.attempt_number))
-    for name in ("seapost.inbox", "seapost.dispatcher"):
-        logging.getLogger(name).addFilter(_lower)
+def failed_in_celery(received: Received, *, is_logged: bool) -> None:
+    """`ADMINS` get none of Seapost's records of the attempt. If Celery has logged an error, they are warnings."""
+    _by_celery.append((str(received.event_id), received.attempt_number, is_logged))
+    logging.getLogger("seapost.dispatcher").addFilter(_leave_to_celery)
 
 
-def _lower(record: logging.LogRecord) -> bool:
+def _leave_to_celery(record: logging.LogRecord) -> bool:
     fields = getattr(record, "seapost", {})
-    if (fields.get("event_id"), fields.get("attempt")) in _by_celery:
+    attempt = fields.get("event_id"), fields.get("attempt")
+    if is_logged := (*attempt, True) in _by_celery:
         record.levelno, record.levelname = logging.WARNING, "WARNING"
+    if is_logged or (*attempt, False) in _by_celery:
+        record.seapost_mailed = True
     return True
 
 
@@ -100,6 +108,7 @@ def _mail_once(record: logging.LogRecord) -> bool:
     attempt, mailers = (fields["event_id"], fields["attempt"]), _mailers(record.name)
     record.seapost_mailed = attempt in _reported
     _reported.append(attempt)
+    _leave_to_celery(record)
     for handler in _mailers("django"):
         if not mailers and record.levelno >= handler.level:
             handler.handle(record)

@@ -19,7 +19,7 @@ from asgiref.sync import async_to_sync
 from django.db import transaction
 from django.utils import timezone
 
-from seapost.django._task_events import CELERY_PREFIX, TaskCall
+from seapost.django._task_events import TaskCall
 from seapost.django._task_logs import logging_failure, watch_failures
 from seapost.django._task_packages import Task, package_of
 from seapost.django._task_results import changed, ready, store
@@ -27,6 +27,7 @@ from seapost.inbox.failures import HandlerMissing
 from seapost.inbox.handler import raise_refusal, require_finished
 from seapost.inbox.metadata import Received
 from seapost.inbox.permits import CALLER
+from seapost.model.task_names import CELERY_PREFIX
 
 DECLARED: Final[dict[str, Task]] = {}
 """By path. After `later = task(function)`, the path leads to the plain function."""

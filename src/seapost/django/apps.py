@@ -14,7 +14,9 @@ from django.db.models.signals import post_migrate, pre_migrate
 
 from seapost.adapters._django.cleaning import between_calls
 from seapost.django import checks, deploy, project
+from seapost.django._task_parameters import parameters_of
 from seapost.inbox.drivers import CLEAN_UPS
+from seapost.model.task_names import PARAMETERS
 
 
 class SeapostConfig(AppConfig):
@@ -31,9 +33,11 @@ class SeapostConfig(AppConfig):
         with suppress(ImportError):  # the URL seapost://, for a Celery app that reads no other setting
             import_module("kombu.transport").TRANSPORT_ALIASES["seapost"] = "seapost.django.celery:Transport"
         CLEAN_UPS.add(between_calls)
+        PARAMETERS.add(parameters_of)
         self.database_name = connections.settings[project.options().database]["NAME"]  # pyright: ignore[reportIndexIssue]
         register(checks.check_project, "seapost")
         register(checks.check_database, Tags.database)
         pre_migrate.connect(deploy.before_migrate, sender=self)
+        pre_migrate.connect(deploy.add_queues, sender=self)
         post_migrate.connect(deploy.after_migrate, sender=self)
         post_migrate.connect(checks.warn_of_other_database, sender=self)

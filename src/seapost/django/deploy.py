@@ -6,9 +6,10 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Generator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import TextIO
 
+import psycopg
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import CommandError
 from django.db.backends.base.schema import BaseDatabaseSchemaEditor
@@ -16,6 +17,7 @@ from django.db.backends.base.schema import BaseDatabaseSchemaEditor
 from seapost import runtime
 from seapost.django import project
 from seapost.model.errors import SeapostError
+from seapost.outbox.application import Application
 
 
 @contextmanager
@@ -50,6 +52,26 @@ def before_migrate(*, using: str, verbosity: int, stdout: TextIO | None = None, 
     _say(schema_changes(report), verbosity, stdout)
 
 
+def add_queues(
+    *, using: str, verbosity: int, plan: Sequence[tuple[object, bool]] = (), stdout: TextIO | None = None, **_: object
+) -> None:
+    """Store new task queues before the migrations, because these and receivers of `post_migrate` may enqueue."""
+    options = project.options()
+    if using != options.database or project.is_unused() or any(backwards for _, backwards in plan):
+        return
+    queues = [one for one in project.discover().applications if one.name.startswith("django-tasks-")]
+    if queues and (options.apply_routes or project.is_testing()) and (stored := _routed_types()) is not None:
+        _say(_apply_routes([one for one in queues if {route.event_type for route in one} - stored]), verbosity, stdout)
+
+
+def _routed_types() -> set[str] | None:
+    """None if a later step installs the schema."""
+    query = "select event_type from seapost.delivery_set_members where status = 'active'"
+    with suppress(psycopg.ProgrammingError), psycopg.connect(project.dsn()) as connection:
+        return {one for (one,) in connection.execute(query)}
+    return None
+
+
 def after_migrate(
     *,
     using: str,
@@ -80,12 +102,13 @@ def _say(lines: list[str], verbosity: int, stdout: TextIO | None) -> None:
         (stdout or sys.stdout).write(f"{line}\n")
 
 
-def _apply_routes() -> list[str]:
+def _apply_routes(only: Sequence[Application] | None = None) -> list[str]:
     from seapost.runtime.changes import route_changes  # noqa: PLC0415 - a web process does not need it
     from seapost.runtime.deploy import deploy_routes  # noqa: PLC0415 - as above
 
     with command_errors():
         settings, found, keep = project.settings(), project.discover(), not project.is_testing()
         local = {inbox.destination for inbox in found.inboxes}
-        plans = [deploy_routes(one, settings, keep_in_use=keep, local=local) for one in found.applications]
+        chosen = found.applications if only is None else only
+        plans = [deploy_routes(one, settings, keep_in_use=keep, local=local) for one in chosen]
     return [line for plan in plans for line in route_changes(plan)]

@@ -18,6 +18,7 @@ from typing import Final
 from uuid import UUID, uuid4
 
 from seapost.database.pool import AsyncPool
+from seapost.inbox.handler import DefaultSeconds
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.scheduling.answers import DEFERRED, Answers
 from seapost.inbox.scheduling.backlog import Call, Pending, State
@@ -56,7 +57,7 @@ class Ownership:
         self._id = uuid4()
         self._open: dict[int, Pending] = {}  # by the number that is the event's ID
         self._joined: dict[Pending, list[Pending]] = {}  # the later deliveries of an open event
-        self.overdue: dict[Pending, int] = {}  # with the thread that runs its function
+        self.overdue: dict[Pending, tuple[int, float]] = {}  # with the thread of its function, and its timeout
         self._failures: dict[UUID, Failed] = {}  # not yet stored
         self._written: set[UUID] = set()
         self._written_at = -math.inf
@@ -92,9 +93,9 @@ class Ownership:
                 event.call.outcomes[event.position], event.on_answer = self._running(key), self._ended
                 self._has_news.set()
 
-    def mark_overdue(self, event: Pending, thread: int) -> None:
-        """Report a function that has outlasted the default timeout."""
-        self.overdue[event], delivery = thread, event.item.delivery
+    def mark_overdue(self, event: Pending, thread: int, seconds: float) -> None:
+        """Report a function that has outlasted its timeout, and goes on."""
+        self.overdue[event], delivery = (thread, seconds), event.item.delivery
         get_logger("seapost.inbox").error(
             LogEvent.FUNCTION_OVERDUE,
             consumer=self._key,
@@ -109,7 +110,9 @@ class Ownership:
         """A message tells the dispatcher that the function is overdue, and where it is."""
         if (first := self._open.get(key)) is None or first not in self.overdue:
             return RUNNING
-        return replace(RUNNING, message=place_of_thread(self.overdue[first]) or "an unknown line")
+        thread, seconds = self.overdue[first]
+        limit = "" if isinstance(seconds, DefaultSeconds) else f" after {seconds:g} s"
+        return replace(RUNNING, message=(place_of_thread(thread) or "an unknown line") + limit)
 
     async def announce(self, call: Call) -> None:
         """Before a call answers that functions are running, write their rows; the next call may reach any process."""

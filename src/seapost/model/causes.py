@@ -111,6 +111,7 @@ _LABELS: Final = {
     "`handler_timeout_seconds`.",
     CELERY_BROKER: "The tasks wait in PostgreSQL, and are published when Celery's broker takes them.",
     "handler-Retry": "The handler asked for a retry. `seapost delivery list` has its reason.",
+    "handler-TaskExpired": "The task has expired, so a retry cannot run it. Call it again, or retire it.",
     "http": "The endpoint answered with HTTP status {}.",
     "http-401": "The endpoint refused the dispatcher's credentials (HTTP 401); compare both sides' keys and clocks.",
     "http-403": "The endpoint denied access (HTTP 403); check that it allows this producer.",
@@ -253,6 +254,8 @@ def advice_for(error_code: str | None, cause: str | None) -> str:
     general = _CODES.get(error_code or "", "")
     kind, _, name = (cause or "").partition("-")
     is_raised = kind == "handler" and cause not in {_TIMED_OUT, CELERY_BROKER}
+    if is_raised and error_code == ErrorCode.HANDLER_REJECTED and name not in {"Reject", "Retire"}:
+        return _LABELS.get(cause or "", f"The function raised `{name}`, and is not retried automatically.")
     if is_raised and error_code not in {"dependency_unavailable", "policy_max_attempts"}:
         return general  # the handler chose the code itself
     specific = _LABELS.get(cause or "", _LABELS.get(kind, "")).format(name)

@@ -7,6 +7,7 @@ lists have at hand and may show without the permission to read payloads.
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
@@ -14,6 +15,10 @@ from seapost.model.deliveries import DeliveryState
 
 TYPE_PREFIX: Final = "django.tasks."
 DESTINATION_PREFIX: Final = "tasks-"
+CELERY_PREFIX: Final = "celery:"
+"""Begins the path of one of Celery's tasks, whose message is in `kwargs`."""
+PARAMETERS: Final[set[Callable[[str], list[str]]]] = set()
+"""Each gives the names of a task's positional parameters, by its path. Only a Django project has one."""
 BACKOFF_MAX_SECONDS: Final = 3_600.0
 _KIND: Final = re.compile(rb'{"aggregate":{"id":"[^"]*","kind":"([\w.-]+)"')
 _CLASS: Final = "Exception class: "

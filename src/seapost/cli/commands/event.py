@@ -12,7 +12,7 @@ from seapost.model.causes import cause_of
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, EventArgument, JsonOption
 from seapost.runtime.cli.output import Fields, Output, Table
-from seapost.runtime.masking import masked
+from seapost.runtime.masking import shown_payload
 from seapost.runtime.operator.client import Operator
 from seapost.runtime.settings import load_settings
 from seapost.store.status import EventRecord
@@ -42,7 +42,7 @@ def show(
     archive: dict[str, object] = {} if found.archive is None else {"archive": found.archive}
     document = _document(event) | archive
     if payload:
-        document["payload"] = masked(json.loads(event.event_envelope)["payload"], settings.display.masked_fields)
+        document["payload"] = shown_payload(event.event_envelope, settings.display.masked_fields)
     blocks = [
         Fields({**_fields(event), **archive}),
         "",

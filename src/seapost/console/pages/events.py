@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import json
-
 from starlette.responses import Response
 
 from seapost.console.glances import previews
 from seapost.console.visit import Visit
 from seapost.model.errors import InvalidSetting
 from seapost.runtime import EventFilter, Operator
-from seapost.runtime.masking import masked
+from seapost.runtime.masking import shown_payload
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
@@ -50,6 +48,6 @@ async def show(visit: Visit, operator: Operator) -> Response:
     payload = None
     if visit.get("payload"):
         visit.require("payloads")
-        payload = masked(json.loads(history.event.event_envelope)["payload"], operator.settings.display.masked_fields)
+        payload = shown_payload(history.event.event_envelope, operator.settings.display.masked_fields)
         _log.info(LogEvent.PAYLOAD_VIEWED, actor=visit.user.name, event_id=history.event.event_id)
     return visit.render("outbox/event.html", history=history, event=history.event, payload=payload)

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import asdict, replace
 from itertools import groupby
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
@@ -24,7 +24,7 @@ from psycopg.errors import InsufficientPrivilege
 
 from seapost import runtime
 from seapost.django import project
-from seapost.django._task_events import unpacked
+from seapost.django.admin._calls import call_text, retry_limits
 from seapost.django.admin._counts import FILTERS, count_table, query_of
 from seapost.django.admin.models import Delivery
 from seapost.model.causes import advice_for, cause_of, in_words
@@ -32,7 +32,7 @@ from seapost.model.deliveries import DeliveryFilter
 from seapost.model.errors import SeapostError
 from seapost.model.redelivery import RedeliveryOptions, Selection
 from seapost.model.task_names import split_class, task_name
-from seapost.runtime.masking import masked
+from seapost.runtime.masking import shown_payload
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.error_details import class_and_place
 from seapost.telemetry.logging import get_logger
@@ -99,6 +99,8 @@ class DeliveryAdmin(admin.ModelAdmin):
         task, destination = request.GET.get("task", ""), request.GET.get("destination", "")
         states, key = FILTERS.get(state, [state]), f"{task}/" if task else None
         where = DeliveryFilter(states=states, destination=destination or None, key=key)
+        if "retire_all" in request.POST:
+            return self._retire_all(request, operator, where)
         if request.method == "POST":
             return _retry_all(request, operator, where) if "retry_all" in request.POST else self._act(request, operator)
         page = async_to_sync(operator.deliveries)(
@@ -116,10 +118,10 @@ class DeliveryAdmin(admin.ModelAdmin):
     def _show(self, request: _Request, operator: Operator, destination: str, event_id: UUID) -> HttpResponse:
         found = async_to_sync(operator.delivery)(event_id, destination, messages=True)
         event, payload, attempts = async_to_sync(operator.event)(event_id).event, None, []
-        task, stored = task_name(event.event_type, event.aggregate_kind), json.loads(event.event_envelope)["payload"]
+        task = task_name(event.event_type, event.aggregate_kind)
+        fields = shown_payload(event.event_envelope, operator.settings.display.masked_fields)
         if _may(request, "view_payload"):
-            fields = masked(unpacked(stored) if task else stored, operator.settings.display.masked_fields)
-            payload = json.dumps(fields, indent=2, ensure_ascii=False)
+            payload = call_text(fields) if task else json.dumps(fields, indent=2, ensure_ascii=False)
             get_logger("seapost.console").info(LogEvent.PAYLOAD_VIEWED, actor=operator.actor, event_id=event_id)
         for one in reversed(found.attempts):
             cause = cause_of(code := one.normalized_error_code, one.sanitized_error_ref)
@@ -127,8 +129,24 @@ class DeliveryAdmin(admin.ModelAdmin):
             trace, _ = split_class(one.error_traceback)
             advice = "" if "\n" in trace else advice_for(code, cause).replace("`", "")  # one line is only a place
             attempts.append(asdict(one) | {"error": error, "error_traceback": payload and trace, "advice": advice})
-        title = task or event.event_type
-        return self._render(request, "show", title=title, delivery=found.delivery, attempts=attempts, payload=payload)
+        about: dict[str, Any] = {
+            "title": task or event.event_type,
+            "task": task,
+            "limits": task and retry_limits(fields),
+        }
+        return self._render(request, "show", delivery=found.delivery, attempts=attempts, payload=payload, **about)
+
+    def _retire_all(self, request: _Request, operator: Operator, where: DeliveryFilter) -> HttpResponse:
+        """Confirm the count first. Events that are newer than all of those stay."""
+        if not _may(request, "retire_delivery"):
+            raise PermissionDenied
+        if case := request.POST.get("reason", "").strip():
+            for name, ids in _failed(request, operator, where):
+                if counted := [one for one in ids if str(one) <= request.POST.get("newest", "")]:
+                    messages.add_message(request, *async_to_sync(_change)(operator, "retire", name, counted, case))
+        elif ids := [one for _, part in _failed(request, operator, where) for one in part]:
+            return self._render(request, "retire", title="Retire deliveries", count=len(ids), newest=max(ids))
+        return HttpResponseRedirect(request.get_full_path())
 
     def _act(self, request: _Request, operator: Operator) -> HttpResponse:
         from seapost.runtime.operator.arguments import check_uuid  # noqa: PLC0415 - it loads much of a worker
@@ -143,29 +161,34 @@ class DeliveryAdmin(admin.ModelAdmin):
         if not selected:
             messages.warning(request, "Select at least one delivery.")
         elif not case:
-            return self._render(request, "retire", title="Retire deliveries", ticked=ticked)
+            return self._render(request, "retire", title="Retire deliveries", ticked=ticked, count=len(ticked))
         for destination, event_ids in selected.items():
             messages.add_message(request, *async_to_sync(_change)(operator, action, destination, event_ids, case))
         return HttpResponseRedirect(request.get_full_path())
 
 
 def _retry_all(request: _Request, operator: Operator, where: DeliveryFilter) -> HttpResponse:
-    """Retry the failed deliveries that match. The cursor only advances, so one that fails again is not met twice."""
     if not _may(request, "retry_delivery"):
         raise PermissionDenied
+    for name, ids in _failed(request, operator, where):
+        messages.add_message(request, *async_to_sync(_change)(operator, "retry", name, ids, "admin retry"))
+    return HttpResponseRedirect(request.get_full_path())
+
+
+def _failed(request: _Request, operator: Operator, where: DeliveryFilter) -> Iterator[tuple[str, list[UUID]]]:
+    """The failed deliveries that match. The cursor only advances, so one that fails again is not met twice."""
     where, cursor, is_empty = replace(where, states=_FAILED & {*where.states}), None, True
     while True:
         page = async_to_sync(operator.deliveries)(
             where, limit=_SELECTION_MAX, cursor=cursor, search_seconds=_SEARCH_SECONDS
         )
         for name, items in groupby(page.items, lambda one: one.destination):
-            ids, is_empty = [one.event_id for one in items], False
-            messages.add_message(request, *async_to_sync(_change)(operator, "retry", name, ids, "admin retry"))
+            is_empty = False
+            yield name, [one.event_id for one in items]
         if (cursor := page.next) is None:
             break
     if is_empty:
         messages.warning(request, "No retrying or quarantined delivery matches.")
-    return HttpResponseRedirect(request.get_full_path())
 
 
 async def _change(operator: Operator, action: str, destination: str, ids: list[UUID], case: str) -> tuple[int, str]:

@@ -172,7 +172,8 @@ def _failures(seen: Evidence) -> Diagnosis | None:
         return _diagnosis("blocked_key", severity, text, next(known, Failure(key.event_id, key.error_code, None)))
     if seen.overdue is not None and not (seen.failure and seen.is_stalled):
         event_id, place, host, process = seen.overdue
-        text = f"A function is overdue, still at {place} after ten minutes; process {process} on {host} holds it."
+        place += "" if " after " in place else " after ten minutes"  # the consumer names any other limit
+        text = f"A function is overdue, still at {place}; process {process} on {host} holds it."
         return Diagnosis("overdue", "warning", text, event_id, advice=OVERDUE_ADVICE)
     if seen.failure is None:
         return None

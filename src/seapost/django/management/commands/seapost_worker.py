@@ -22,7 +22,7 @@ from django.db import connections
 from seapost import runtime
 from seapost.adapters.django import THREADS, DjangoTransactions
 from seapost.django import project
-from seapost.django._celery_apps import has_transport, names_transport, relay_destination, relaying_app, require_broker
+from seapost.django._celery_apps import has_transport, names_transport, relay_destination, relaying_app
 from seapost.django._task_logs import watch_failures
 from seapost.django.deploy import command_errors
 from seapost.inbox.inbox import Inbox
@@ -84,7 +84,9 @@ def _start_celery(inboxes: list[Inbox]) -> None:
     """Prepare the relay's queue, or import Celery's tasks if this worker runs them."""
     celery = sys.modules.get("celery")
     if app := relaying_app():
-        require_broker(app)
+        from seapost.django._celery_start import start_relay  # noqa: PLC0415 - Celery is optional
+
+        start_relay(app)
         for inbox in inboxes:
             if isinstance(inbox, TaskQueue) and inbox.destination == relay_destination():
                 inbox.backoff_max_seconds = RELAY_BACKOFF_MAX_SECONDS
