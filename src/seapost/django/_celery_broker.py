@@ -13,7 +13,8 @@ from itertools import count
 from typing import Any, Final
 
 from amqp.exceptions import ChannelError, MessageNacked
-from kombu import Exchange, Producer, Queue, binding
+from kombu.entity import Exchange, Queue, binding
+from kombu.messaging import Producer
 
 from seapost.django._celery_apps import App
 from seapost.django._task_results import PAUSE_SECONDS_MAX

@@ -14,8 +14,10 @@ from celery.backends.rpc import RPCBackend
 from celery.utils.functional import noop
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connections
-from kombu import Connection, Producer, Queue
 from kombu.common import Broadcast
+from kombu.connection import Connection
+from kombu.entity import Queue
+from kombu.messaging import Producer
 from kombu.transport import virtual
 
 from seapost.adapters._django.routing import project_alias
@@ -92,7 +94,7 @@ class Relay(AMQP):
     def _is_direct(self, headers: dict[str, Any]) -> bool:
         """Celery's workers need the outbox only inside `atomic`. A retry would be rolled back there."""
         task = self.app.current_worker_task
-        is_in_task = task is not None and not task.request.is_eager
+        is_in_task = bool(task) and not task.request.is_eager
         if SENDER.get() is not None or not (is_in_task or _IN_CELERYS_WORKER.is_set()):
             return False
         is_successor = is_in_task and Sender(vars(task.request)).is_succeeded_by(headers)
