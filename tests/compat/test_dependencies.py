@@ -16,7 +16,7 @@ from tests.kit.tree import ROOT
 
 PRIVATE = re.compile(r"_(?!_.*__$)\w+")
 DOCUMENTED = {"_asdict", "_fields", "_make", "_replace", "_exit", "_current_frames"}  # named tuples, os and sys
-LISTED = {"_max_overflow"}  # under "Undocumented interfaces" in ARCHITECTURE.md; without it, a pool has no limit
+LISTED = {"_max_overflow", "_get_active_apps"}  # under "Undocumented interfaces" in ARCHITECTURE.md
 FORKS = """
 import os, seapost
 seapost.new_event_id()

@@ -21,7 +21,7 @@ from kombu.messaging import Producer
 from kombu.transport import virtual
 
 from seapost.adapters._django.routing import project_alias
-from seapost.django._celery_apps import RELAY_QUEUE, relaying_app, require_broker
+from seapost.django._celery_apps import RELAY_QUEUE, App, relaying_app, require_broker
 from seapost.django._celery_messages import SENDER, Sender, addressed, send
 
 _IN_CELERYS_WORKER: Final = Event()
@@ -55,10 +55,12 @@ class Relay(AMQP):
     Pass it as `Celery("shop", amqp="seapost.django.celery:Relay")`. Control, events and results do not pass through it.
     """
 
+    app: App
+
     @cached_property
     def send_task_message(self) -> Any:  # noqa: ANN401 - Celery's  # pyright: ignore[reportIncompatibleVariableOverride]
         """Called by Celery, which routes, serializes and signals as usual."""
-        return partial(self._send, self._create_task_sender())
+        return partial(self._send, AMQP.send_task_message.func(self))  # `super()` would cache it on this object
 
     def as_task_v2(self, *arguments: Any, **options: Any) -> Any:  # noqa: ANN401 - as above
         """Called by Celery. Its Redis and RPC backends would connect next, and so fail `delay` in an outage."""
