@@ -43,6 +43,7 @@ class Outage(TransactionTestCase):
         user.user_permissions.add(Permission.objects.get(codename="retire_delivery"))
         refuse.enqueue("Reject")  # it fails after the count
         self.assertContains(asked := self.client.post(page, {"retire_all": ""}), "Give up 5 retrying or quarantined")
+        self.assertContains(asked, "jobs.tasks.refuse: 5")
         run_until_idle()
         self.assertEqual(self.counts()["refuse"], "6 6 0 0 0")
         form = dict(re.findall(r'name="(newest|retire_all)" value="(.*?)"', asked.content.decode()))

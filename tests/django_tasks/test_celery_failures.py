@@ -87,6 +87,10 @@ class Failures(TransactionTestCase):
         order = r'(?s)<h1>jobs.tasks.invite.*chord.s callback.*KeyError at jobs.*invite\(\s+"Ada",\s+\)'
         self.assertRegex(self.page(), order)
         self.assertNotIn("rejected the event", self.page())
+        self.assertNotIn("KeyError: KeyError", self.page())
+        invite.apply_async(["Ada"], retries=2)
+        run_until_idle()
+        self.assertIn("Celery's retry 2", self.page())
 
     def test_retry_of_an_expired_task(self):
         result = invite.apply_async(["Ada"], expires=3600)

@@ -84,6 +84,9 @@ def test_a_failure_is_one_event_and_shows_its_task_exception_and_line(site):
         worker.logged("dispatcher.delivery_quarantined")
         failure = worker.logged("inbox.handler_rejected")
         assert (failure["task"], failure["error"][0]["type"]) == ("jobs.tasks.broken", "builtins.KeyError")
+        assert [(failure["celery_id"],)] == [
+            *connection.execute("select task_id from django_celery_results_taskresult")
+        ]
         assert failure["error"][0]["frames"][-1] == "jobs.tasks:broken:14"
         assert re.search(r"(?s)KeyError at jobs/tasks.py:14.*jobs.tasks.broken", site.manage("seapost", "status"))
         assert "KeyError at jobs/tasks.py:14" in site.manage("seapost", "delivery", "list")

@@ -88,7 +88,7 @@ def start() -> None:
     for name in (one for one in dir(signals) if one.startswith(_SIGNALS)):
         for _, receiver in getattr(signals, name).receivers:
             module = getattr(receiver() if isinstance(receiver, ref) else receiver, "__module__", "celery")
-            if module.partition(".")[0] not in {"celery", "sentry_sdk"}:
+            if module.partition(".")[0] not in {"celery", "seapost", "sentry_sdk"}:
                 _warn(f"the receiver of {name} in {module}", "If it is still needed, call it in AppConfig.ready.")
 
 

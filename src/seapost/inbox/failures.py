@@ -149,6 +149,8 @@ def _traceback(error: BaseException) -> str | None:
     with suppress(BaseException):  # formatting runs code of the application's exception, which may raise anything
         if (trace := application_traceback(error)) is not None:
             parts = traceback.format_exception(type(error), error, trace, limit=-FRAMES_MAX)
+            name = type(error).__name__  # the reason of Celery's final failure begins with it
+            parts[-1] = parts[-1].replace(f"{name}: {name}", name, 1)
             return "\n".join(message_of(part).removesuffix("\n") for part in parts)
     return None
 

@@ -21,6 +21,7 @@ PARAMETERS: Final[set[Callable[[str], list[str]]]] = set()
 """Each gives the names of a task's positional parameters, by its path. Only a Django project has one."""
 BACKOFF_MAX_SECONDS: Final = 3_600.0
 _KIND: Final = re.compile(rb'{"aggregate":{"id":"[^"]*","kind":"([\w.-]+)"')
+_CELERY_ID: Final = re.compile(rb'"delivery_tag":"([0-9a-f-]{36})"')
 _CLASS: Final = "Exception class: "
 
 
@@ -42,8 +43,10 @@ def task_name(event_type: str | None, key: str | None) -> str | None:
 
 def task_fields(event_type: str, envelope: bytes, attempt: int) -> dict[str, object]:
     """What a log record adds if its event is a task. A canonical envelope begins with its aggregate."""
-    match = event_type.startswith(TYPE_PREFIX) and _KIND.match(envelope)
-    return {"task": match[1].decode(), "attempt": attempt} if match else {}
+    if not (match := event_type.startswith(TYPE_PREFIX) and _KIND.match(envelope)):
+        return {}
+    celerys = {"celery_id": found[1].decode()} if (found := _CELERY_ID.search(envelope)) else {}
+    return {"task": match[1].decode(), "attempt": attempt, **celerys}
 
 
 def with_class(trace: str | None, error: BaseException) -> str:

@@ -5,7 +5,7 @@
 from __future__ import annotations
 
 import json
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import asdict, replace
 from itertools import groupby
@@ -133,6 +133,7 @@ class DeliveryAdmin(admin.ModelAdmin):
             "title": task or event.event_type,
             "task": task,
             "limits": task and retry_limits(fields),
+            "retries": task and fields.get("retries"),
         }
         return self._render(request, "show", delivery=found.delivery, attempts=attempts, payload=payload, **about)
 
@@ -144,8 +145,9 @@ class DeliveryAdmin(admin.ModelAdmin):
             for name, ids in _failed(request, operator, where):
                 if counted := [one for one in ids if str(one) <= request.POST.get("newest", "")]:
                     messages.add_message(request, *async_to_sync(_change)(operator, "retire", name, counted, case))
-        elif ids := [one for _, part in _failed(request, operator, where) for one in part]:
-            return self._render(request, "retire", title="Retire deliveries", count=len(ids), newest=max(ids))
+        elif found := [one for _, part in _failed(request, operator, where) for one in part.items()]:
+            ids, names = [one for one, _ in found], Counter(name for _, name in found).most_common()
+            return self._render(request, "retire", title="Retire all", count=len(ids), newest=max(ids), names=names)
         return HttpResponseRedirect(request.get_full_path())
 
     def _act(self, request: _Request, operator: Operator) -> HttpResponse:
@@ -171,12 +173,12 @@ def _retry_all(request: _Request, operator: Operator, where: DeliveryFilter) -> 
     if not _may(request, "retry_delivery"):
         raise PermissionDenied
     for name, ids in _failed(request, operator, where):
-        messages.add_message(request, *async_to_sync(_change)(operator, "retry", name, ids, "admin retry"))
+        messages.add_message(request, *async_to_sync(_change)(operator, "retry", name, [*ids], "admin retry"))
     return HttpResponseRedirect(request.get_full_path())
 
 
-def _failed(request: _Request, operator: Operator, where: DeliveryFilter) -> Iterator[tuple[str, list[UUID]]]:
-    """The failed deliveries that match. The cursor only advances, so one that fails again is not met twice."""
+def _failed(request: _Request, operator: Operator, where: DeliveryFilter) -> Iterator[tuple[str, dict[UUID, object]]]:
+    """The failed deliveries that match, with their names. The cursor only advances, so none is met twice."""
     where, cursor, is_empty = replace(where, states=_FAILED & {*where.states}), None, True
     while True:
         page = async_to_sync(operator.deliveries)(
@@ -184,7 +186,7 @@ def _failed(request: _Request, operator: Operator, where: DeliveryFilter) -> Ite
         )
         for name, items in groupby(page.items, lambda one: one.destination):
             is_empty = False
-            yield name, [one.event_id for one in items]
+            yield name, {one.event_id: task_name(one.event_type, one.key) or one.event_type for one in items}
         if (cursor := page.next) is None:
             break
     if is_empty:

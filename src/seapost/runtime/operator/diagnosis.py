@@ -188,6 +188,8 @@ def _failures(seen: Evidence) -> Diagnosis | None:
             f"Once it runs, {skipping}"
         )
         return replace(_diagnosis("backing_off", "warning", text, seen.failure), advice=advice)
+    elif cause_of(seen.failure.error_code, seen.failure.error_ref) == CELERY_BROKER:
+        text = "The relay cannot publish tasks, and keeps trying"
     elif seen.failure.error_ref == "delivery_set_unregistered":
         text = "The consumer does not know these routes; register them with `seapost routes apply --consumer`"
     found = _diagnosis("backing_off", "warning", text, seen.failure)
