@@ -115,16 +115,19 @@ async def test_rabbitmq(tmp_path, caplog):
     aio_pika = pytest.importorskip("aio_pika", reason="the rabbitmq extra is not installed")
 
     async def others_read_cloudevents(stream):
-        """Nothing is confirmed before a queue is bound."""
-        (result,) = await stream.publisher.publish([EVENT], timeout_seconds=30)
+        """Nothing is confirmed before a queue is bound, not even one of several simultaneous copies."""
+        copies = await asyncio.gather(*(stream.publisher.publish([EVENT], timeout_seconds=30) for _ in range(5)))
+        (result,) = {one for (one,) in copies}
         assert (result.kind, "no subscriber" in result.reason, result.is_sent) == ("unavailable", True, False)
-        await stream.subscribe("other")
-        await stream.publish([EVENT])
+        await stream.subscribe("other")  # with the empty binding key, as in every release
+        await stream.publish([EVENT, EVENT])
         arguments = {"x-queue-type": "quorum", "x-delivery-limit": 2**31 - 1}
         queue = await channel.declare_queue(f"seapost.{stream.name}:other", durable=True, arguments=arguments)
-        raw = await queue.get(no_ack=True)
-        message = rabbitmq.RabbitMQMessage(raw.headers, raw.content_type, raw.body)
-        assert_is_the_event(rabbitmq.from_binary(message, JSONFormat()))
+        for _ in range(2):
+            raw = await queue.get(no_ack=True)
+            assert (raw.message_id, raw.routing_key) == ("id 1", "order.placed")
+            message = rabbitmq.RabbitMQMessage(raw.headers, raw.content_type, raw.body)
+            assert_is_the_event(rabbitmq.from_binary(message, JSONFormat()))
 
     async def logs_in(stream):
         """TLS verifies the server, a wrong password is explained, and a second server is tried."""
@@ -209,8 +212,8 @@ async def test_kafka(monkeypatch):
         return
     module = import_module("seapost.transport.brokers.kafka_subscription")
     monkeypatch.setattr(module, "Consumer", servers.consumer_that_finds_times())
-    monkeypatch.setitem(module.CONSUMER, "session.timeout.ms", 4_000)  # the mock's rebalances take as long
-    monkeypatch.setitem(module.CONSUMER, "heartbeat.interval.ms", 200)
+    monkeypatch.setitem(module.CLASSIC, "session.timeout.ms", 4_000)  # the mock's rebalances take as long
+    monkeypatch.setitem(module.CLASSIC, "heartbeat.interval.ms", 200)
     cluster = servers.MockKafka()
     url = f"kafka://127.0.0.1:{cluster.port}"
     await conforms(partial(Stream, on_mock), others_read_cloudevents, a_new_cluster_takes_over)

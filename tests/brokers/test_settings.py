@@ -9,7 +9,7 @@ from seapost.errors import InvalidSetting
 from seapost.runtime.transports import open_broker
 from seapost.transport.brokers.interface import BrokerUnavailable
 from seapost.transport.brokers.settings import BrokerSettings
-from tests.brokers.conformance import Stream, numbered, until_lag
+from tests.brokers.conformance import Stream, numbered, read, until_lag
 from tests.brokers.servers import MockKafka
 from tests.kit import commands
 from tests.kit.broker import servers
@@ -18,7 +18,7 @@ from tests.kit.tls import self_signed
 confluent_kafka = pytest.importorskip("confluent_kafka", reason="the kafka extra is not installed")
 pytest.importorskip("aio_pika", reason="the rabbitmq extra is not installed")
 
-from seapost.transport.brokers import kafka, kafka_options  # noqa: E402 - needs the extra
+from seapost.transport.brokers import kafka, kafka_options, kafka_subscription  # noqa: E402 - needs the extra
 
 
 def connect(stream, url, **settings):
@@ -127,6 +127,26 @@ def test_own_kafka_options_override_the_defaults():
     settings = BrokerSettings(kafka_options=["security.protocol=sasl_ssl", "sasl.oauthbearer.config=a=b c=d"])
     options = kafka_options.client_options("kafka://one", settings, None)
     assert (options["security.protocol"], options["sasl.oauthbearer.config"]) == ("sasl_ssl", "a=b c=d")
+
+
+@pytest.mark.parametrize(("own", "protocol"), [([], "classic"), (["group.protocol=consumer"], "consumer")])
+async def test_kafkas_group_protocol_is_classic_unless_chosen(monkeypatch, own, protocol):
+    """The client refuses the classic protocol's timeouts under the other one."""
+    if own and confluent_kafka.libversion()[1] < 0x020C0000:
+        pytest.skip("the consumer protocol needs librdkafka 2.12")
+
+    def consumer(options):
+        used.add(options.get("group.protocol"))
+        return confluent_kafka.Consumer(options)
+
+    cluster, used = MockKafka(), set()
+    monkeypatch.setattr(kafka_subscription, "Consumer", consumer)
+    async with Stream(lambda name: connect(name, f"kafka://127.0.0.1:{cluster.port}", kafka_options=own)) as stream:
+        cluster.create(f"seapost.{stream.name}")
+        await stream.publish(numbered([1]))
+        await read(await stream.subscribe(), [1])
+    cluster.stop()
+    assert used == {protocol}
 
 
 def test_doctor_checks_every_broker(database, tmp_path):

@@ -34,13 +34,12 @@ POLL_SECONDS: Final = 0.2
 CONSUMER: Final = {
     "enable.auto.commit": False,
     "auto.offset.reset": "earliest",
-    "session.timeout.ms": 15_000,
-    "heartbeat.interval.ms": 2_000,
     "fetch.wait.max.ms": 100,
     "fetch.queue.backoff.ms": 20,
     "queued.max.messages.kbytes": 16_384,
     "topic.metadata.refresh.interval.ms": 30_000,
 }
+CLASSIC: Final = {"group.protocol": "classic", "session.timeout.ms": 15_000, "heartbeat.interval.ms": 2_000}
 
 _START: Final = "start"
 _PASSING: Final = frozenset(
@@ -61,6 +60,8 @@ class KafkaSubscription:
 
     def __init__(self, topic: str, group: str, options: dict[str, Any], since: datetime | None) -> None:
         self._topic, self._options, self._since = topic, {**CONSUMER, **options, "group.id": group}, since
+        if options.get("group.protocol", "classic").lower() == "classic":  # the other protocol refuses these times
+            self._options = CLASSIC | self._options
         self._thread = ThreadPoolExecutor(1, "seapost-kafka")
         self._problems, self._meter = Problems(), LagMeter(topic, self._options)
         self._consumer: Consumer | None = None

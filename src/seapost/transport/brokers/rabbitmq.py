@@ -14,6 +14,7 @@ from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
+from weakref import WeakValueDictionary
 
 import aio_pika
 from aio_pika import exceptions
@@ -180,6 +181,7 @@ class RabbitBroker:
     def __init__(self, address: _Address) -> None:
         self._address, self._link = address, _Link(address)
         self._bytes_max, self._limit_until = 0, 0.0
+        self._sending = WeakValueDictionary[str, asyncio.Lock]()
 
     async def publish(self, messages: Sequence[Message], *, timeout_seconds: float) -> list[Confirmed | Unconfirmed]:
         """Wait for the publisher confirm of each message, which follows its write to every bound queue's quorum."""
@@ -247,7 +249,9 @@ class RabbitBroker:
             if time.monotonic() < self._limit_until and (size := len(message.body)) > self._bytes_max:
                 return Unconfirmed("too_large", f"the message has {size} bytes; the server allows {self._bytes_max}")
             try:
-                await exchange.publish(_outgoing(message), routing_key="", mandatory=True)
+                # The client matches a return by `message_id`: of two returned copies, it would confirm the first.
+                async with self._sending.setdefault(message.id, asyncio.Lock()):
+                    await exchange.publish(_outgoing(message), message.headers.get("ce-type", ""), mandatory=True)
             except exceptions.ChannelPreconditionFailed as error:
                 if found := _TOO_LARGE.search(str(error)):
                     self._bytes_max, self._limit_until = int(found[1]), time.monotonic() + LIMIT_SECONDS
@@ -362,11 +366,12 @@ class _Subscription:
 
 
 def _outgoing(message: Message) -> aio_pika.Message:
-    """The client matches a returned message by `message_id`, so that is left to it: our IDs can repeat."""
     headers = message.all_headers()
     content_type = headers.pop(CONTENT_TYPE, None)
     persistent = aio_pika.DeliveryMode.PERSISTENT
-    return aio_pika.Message(message.body, headers=dict(headers), content_type=content_type, delivery_mode=persistent)
+    return aio_pika.Message(
+        message.body, headers=dict(headers), content_type=content_type, delivery_mode=persistent, message_id=message.id
+    )
 
 
 def _received(raw: AbstractIncomingMessage) -> Received:
