@@ -26,6 +26,7 @@ class Selection:
         undelivered: makes `replay` skip events that the destination has acknowledged.
         missed: makes `replay` take only events that the destination never got, also if their route has been removed.
         move_to: makes `retire` queue the unhandled events for this destination instead. It needs `event_types`.
+        tenant: makes `replay` take only the events of `organization/ID` or `user/ID`. A bare ID is an organization's.
     """
 
     destination: str | None = None
@@ -37,12 +38,13 @@ class Selection:
     undelivered: bool = False
     missed: bool = False
     move_to: str | None = None
+    tenant: str | None = None
 
     def to_json(self) -> dict[str, object]:
         """The stored form, which is the same for equivalent selections.
 
         Raises:
-            InvalidArgument: a list is a single value, an ID is not a UUID, or a time has no time zone.
+            InvalidArgument: a list is a single value, an ID is not a UUID, a time has no zone, or `tenant` is blank.
         """
         ids = _sorted("event_ids", self.event_ids)
         try:
@@ -59,6 +61,7 @@ class Selection:
             "undelivered": self.undelivered or self.missed or None,
             "missed": self.missed or None,
             "moveTo": self.move_to,
+            "tenant": None if self.tenant is None else _tenant(str(self.tenant)),
         }
         return {name: value for name, value in found.items() if value is not None}
 
@@ -67,6 +70,13 @@ def _sorted(name: str, values: Sequence[object] | UUID | None) -> list[str] | No
     if isinstance(values, str | UUID):
         raise InvalidArgument(f"{name} must be a list, not a single value.")
     return None if values is None else sorted({str(value) for value in values})
+
+
+def _tenant(text: str) -> str:
+    name = text if text.startswith(("organization/", "user/")) else f"organization/{text}"
+    if not name.partition("/")[2].strip():
+        raise InvalidArgument("tenant must have an ID, such as acme or user/17.")
+    return name
 
 
 def _utc(name: str, moment: datetime | None) -> str | None:

@@ -50,7 +50,7 @@ CaseOption = Annotated[
 ]
 KeyOption = Annotated[
     str | None,
-    typer.Option("--key", metavar="KEY", help="Idempotency key; repeating it resumes the job. Random by default."),
+    typer.Option("--key", metavar="KEY", help="The job's name, not a filter; repeat it to resume. Random by default."),
 ]
 DryRunOption = Annotated[bool, typer.Option("--dry-run", help="Show the preview and change nothing.")]
 YesOption = Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")]
@@ -123,6 +123,9 @@ def replay(
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
+    tenant: Annotated[
+        str | None, typer.Option("--tenant", metavar="ID", help="Only this tenant, such as acme or user/17.")
+    ] = None,
 ) -> ExitCode:
     """Send past events to a destination, from the database and from archives.
 
@@ -132,6 +135,7 @@ def replay(
         destination=destination,
         undelivered=undelivered,
         missed=missed,
+        tenant=tenant,
         event_ids=event_ids or None,
         event_types=event_types or None,
         since=since,
@@ -224,11 +228,12 @@ def _execute(jobs: Redelivery, kind: JobKind, selection: Selection, request: _Re
     is_empty = not has_work and request.key is None and kind != "retire" and request.case != SKIP_CASE
     if request.case is None or request.is_dry_run or is_empty:
         doubts = stored_problems(unanswered=preview.unanswered)
-        output.emit({"preview": preview.to_json(), "job": None, "notStopped": doubts}, *_describe(preview))
+        document = {"preview": preview.to_json(), "selection": selection.to_json(), "job": None, "notStopped": doubts}
+        output.emit(document, *_describe(preview, request.key))
         if kind == "reconcile" and has_work:
             return ExitCode.CHECK_FAILED
         return exit_code(preview.to_json(), counted_doubts(selection.to_json(), doubts))
-    for line in "".join(map(rendered, _describe(preview))).splitlines():
+    for line in "".join(map(rendered, _describe(preview, request.key))).splitlines():
         output.note(line)
     if not request.is_confirmed:
         confirm(output)
@@ -255,12 +260,28 @@ def confirm(output: Output, effect: str = "") -> None:
         raise SeapostError("Not confirmed, so nothing was changed. In a script, pass --yes.")
 
 
-def _describe(preview: RedeliveryPreview) -> list[str | Table]:
+def _in_words(selection: Selection) -> str:
+    stored = selection.to_json()
+    parts = (
+        f"destination {selection.destination}" if selection.destination else "all destinations",
+        f"tenant {stored['tenant']}" if selection.tenant else "all tenants",
+        f"type {' or '.join(selection.event_types)}" if selection.event_types else "all types",
+        selection.reasons and f"reason {' or '.join(selection.reasons)}",
+        selection.event_ids and f"only {len(set(selection.event_ids))} named with --event",
+        " ".join(f"{name} {stored[name]}" for name in ("since", "until") if name in stored) or "any time",
+        "only missed" if selection.missed else selection.undelivered and "only undelivered",
+    )
+    return ", ".join(str(part) for part in parts if part)
+
+
+def _describe(preview: RedeliveryPreview, key: str | None) -> list[str | Table]:
     rows = [(*group, count) for group, count in preview.groups.items()]
     action = "retire without a further attempt" if preview.kind == "retire" else "queue"
     action = f"move to {preview.selection.move_to}" if preview.selection.move_to else action
     archived = f", {preview.from_archives} of them from archives" if preview.from_archives else ""
     return [
+        f"Selection: {_in_words(preview.selection)}.",
+        *([f"--key {shlex.quote(key)} names the job; it is not a filter."] if key else []),
         *([Table(("destination", "event type", "state", "deliveries"), rows)] if rows else []),
         *(f"{count} left alone: {state}" for state, count in preview.skipped.items() if state not in preview.problems),
         *problem_lines(preview.to_json()),

@@ -43,10 +43,17 @@ class Scan:
             self._former = await store.former_routes(self._connection, self.scope.selection["destination"])
             members = {(one.definition_digest, one.event_type, one.schema_version): one.member_id for one in routes}
             if self._consumer is None:
-                found = [await self._replay(one, members) for one in found]
+                found = [await self._replay(one, members) for one in found if await self._may_match_tenant(one)]
             else:
                 found = await self._reconcile(self._consumer, routes, members, found)
         return event_ids[-1], found
+
+    async def _may_match_tenant(self, event: Candidate) -> bool:
+        """The database has filtered the stored events. A deleted one may have been any tenant's."""
+        if "tenant" not in self.scope.selection or event.archive_id in {None, deletion.ARCHIVE_ID}:
+            return True
+        tenant = orjson.loads((await self.archives.read(event))[0])["tenant"]
+        return f"{tenant['tenantKind']}/{tenant['tenantId']}" == self.scope.selection["tenant"]
 
     async def _replay(self, event: Candidate, members: dict[tuple[str, str, str], int]) -> Candidate:
         """An expired event that was acknowledged is no omission for a replay of undelivered events."""

@@ -7,7 +7,7 @@
 -- acknowledged. A replay or redelivery that the consumer's horizon would refuse is expired (RET-10). A
 -- replay or redelivery to a projection goes to the version that the active routes name. No job selects an event whose
 -- state is cancelled. With `missed`, a replay also uses a removed route, and takes only events that were never sent to
--- the destination and are not superseded there.
+-- the destination and are not superseded there. `tenant` excludes no purged event: only its archive has the envelope.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.redelivery_candidates_v1(
@@ -65,10 +65,10 @@ begin
         case when p_kind in ('replay', 'reconcile') then e.archive_id end, w.is_wanted and not x.is_expired
     from seapost.redelivery_state(v_ids, v_destinations) as s
     cross join lateral (
-        select e.event_type, e.schema_version, e.digest, null::int as archive_id from seapost.event as e
+        select e.event_type, e.schema_version, e.digest, null::int as archive_id, e.envelope from seapost.event as e
         where e.event_id = s.event_id
         union all
-        select k.event_type, k.schema_version, a.digest, a.archive_id
+        select k.event_type, k.schema_version, a.digest, a.archive_id, null
         from seapost.archived_event as a
         join seapost.archived_kind as k on k.kind_id = a.kind_id
         join seapost.archive as r on r.archive_id = a.archive_id and r.source_kind = 'event'
@@ -132,5 +132,6 @@ begin
         else s.event_id >= v_low and s.event_id < v_high
             and (m.member_id is not null or p_kind = 'reconcile' and s.member_id is not null
                 or split_part(e.event_type, '@', 1) = any (v_names)) end
+      and (not p_selection ? 'tenant' or e.envelope is null or seapost.tenant_of(e.envelope) = p_selection ->> 'tenant')
     order by s.event_id, s.destination;
 end $$;

@@ -1,5 +1,6 @@
 -- Purpose: creates and queues the next generation of a job's deliveries among these events, and returns their number.
--- An archived envelope is accepted only if it has the digest that the database kept (RTY-08).
+-- An archived envelope is accepted only if it has the digest that the database kept (RTY-08). Its tenant is checked
+-- here too, because a client of 0.8.0 that resumes the job supplies those of all tenants.
 -- Locks: the cancellation rows of events that can still be cancelled; the rows inserted;
 -- the caller holds the advisory lock "redelivery".
 -- Errors: SP071 an archived envelope is missing or altered.
@@ -27,7 +28,8 @@ begin
         select c.*, g.envelope
         from seapost.redelivery_candidates_v1(p_job.kind, p_job.selection, p_job.as_of, p_event_ids) as c
         left join given as g on g.digest = c.event_digest and c.archive_id is not null
-        where c.is_selected),
+        where c.is_selected and (not p_job.selection ? 'tenant' or g.envelope is null
+            or seapost.tenant_of(g.envelope) = p_job.selection ->> 'tenant')),
     opened as (
         insert into seapost.delivery_generation (event_id, destination, generation, job_id, authorization_id,
             member_id, created_at)
