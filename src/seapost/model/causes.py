@@ -104,7 +104,7 @@ _LABELS: Final = {
     "delivery_set_unregistered": "The consumer's database lacks this route version.",
     "disconnected": "The connection to the consumer broke during the call; check whether it crashed.",
     "earlier_event": "The event was leased in a run of its key, and released because an earlier event did not finish.",
-    "endpoint_waiting": "The event was not sent, because its endpoint is busy, failing or has asked for a pause.",
+    "endpoint_waiting": "The event was not sent, because its endpoint is busy or has asked for a pause.",
     "handler": "The handler raised `{}`. If its message and traceback are missing, set `log.error_details`, or "
     "`SEAPOST_LOG_ERROR_DETAILS=true`, in the process that runs the handler.",
     _TIMED_OUT: "The function did not finish in time; find what it waits for, or raise its own timeout or the inbox's "
@@ -134,6 +134,7 @@ _LABELS: Final = {
     "route_mismatch": "The destination's `url` or `nats_mode` does not match the kind of its route.",
     STALLED: "The dispatcher's own process could not send the request; see its log, and restart it if this lasts.",
     "stream_full": "Delivery resumes when the broker's stream has space.",
+    "timeout": _CODES["timeout"],
     "unknown_consumer": "The consumer's process has no inbox for this route.",
     "unreachable": "The dispatcher could not connect to the consumer; check that it runs, and the destination's `url`.",
     "unreachable-certificate": "The consumer's TLS certificate was refused; check its expiry, its host name and the "
@@ -255,7 +256,7 @@ def advice_for(error_code: str | None, cause: str | None) -> str:
     kind, _, name = (cause or "").partition("-")
     is_raised = kind == "handler" and cause not in {_TIMED_OUT, CELERY_BROKER}
     if is_raised and error_code == ErrorCode.HANDLER_REJECTED and name not in {"Reject", "Retire"}:
-        return _LABELS.get(cause or "", f"The function raised `{name}`, and is not retried automatically.")
+        return _LABELS.get(cause or "", f"No retry is left. {_LABELS[kind].format(name)}")
     if is_raised and error_code not in {"dependency_unavailable", "policy_max_attempts"}:
         return general  # the handler chose the code itself
     specific = _LABELS.get(cause or "", _LABELS.get(kind, "")).format(name)

@@ -10,6 +10,7 @@ import ssl
 from collections import deque
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, suppress
+from dataclasses import replace
 from typing import Final, Self, TypeVar
 from uuid import UUID
 
@@ -134,7 +135,7 @@ class WebhookTransport:
     async def _send(self, claim: Claim, call: Call, position: int) -> None:
         has_hung = claim.attempt_number > 1 and claim.fence.event_id in self._hung
         if has_hung and self._hung_slots.locked():
-            call.outcomes[position] = _WAITING
+            call.outcomes[position] = replace(_WAITING, reference=self._peer.outage or _WAITING.reference)
             return
         try:
             async with self._hung_slots if has_hung else nullcontext():

@@ -79,10 +79,12 @@ class Peer:
 
     Attributes:
         interruptions: how often the endpoint was unreachable, gone or asked for a pause.
+        outage: the reference of its latest request, if that failed for a cause that concerns every event.
     """
 
     def __init__(self, client: Client, on_gone: OnGone, name: str | None = None) -> None:
         self.interruptions = 0
+        self.outage: str | None = None
         self._client, self._on_gone, self._name = client, on_gone, name
         self._receipt = WEBHOOK_RECEIPT if name is None else ENDPOINT_RECEIPT
         self._throttle = Throttle()
@@ -111,6 +113,7 @@ class Peer:
         except asyncio.CancelledError:
             label = "" if post is None or post.is_attempted or self._name else STALLED
             reference, message = self._report(claim, "no response in time", label)
+            self.outage = reference if label else f"{ErrorCode.TIMEOUT}-{reference}"
             failure = Failure(Blame.DISPATCHER) if label else Failure(Blame.NETWORK, may_have_applied=True)
             outcomes[position] = Retryable(
                 ErrorCode.TIMEOUT, reference, counted=not label, failure=failure, message=message
@@ -124,6 +127,7 @@ class Peer:
             if is_own := is_exhaustion(error):
                 label = STALLED + SENT if reached else STALLED
             reference, message = self._report(claim, reason, label)
+            self.outage = reference
             outcomes[position] = Retryable(
                 ErrorCode.DEPENDENCY_UNAVAILABLE,
                 reference,
@@ -139,9 +143,11 @@ class Peer:
                 self._accepted_at = time.monotonic()
                 self._throttle.succeeded(call.running[position])
                 self._refusals.accepted()
+                self.outage = None
             else:
                 outcomes[position] = outcome = self._refused(claim, response, call, position)
                 self.interruptions += outcome.holds_destination or outcome.gone
+                self.outage = None if outcome.reached else outcome.reference
             await _discard_body(response)
 
     def _refused(self, claim: Claim, response: Response, call: Call, position: int) -> Retryable:

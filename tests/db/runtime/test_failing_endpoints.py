@@ -11,6 +11,7 @@ import seapost
 from seapost import runtime
 from seapost.database import open_pool
 from seapost.dispatcher import heartbeat
+from seapost.model.causes import advice_for, cause_of
 from seapost.runtime.monitor import outbox_sampler
 from seapost.telemetry.metrics import Metrics
 from tests.db.runtime.test_endpoints import LOOKUPS, declare, find, shop
@@ -79,6 +80,25 @@ async def test_dead_endpoints_get_a_warning_that_names_them(database, clock, ord
     shown = json.loads(commands.seapost("status", "--json", "--dsn", database.dsn, folder=tmp_path).stdout)
     listed = {one["endpoint"]: one["cause"] for one in shown["destinations"][0]["failingEndpoints"]}
     assert listed == {"dead": "http-404", None: "no_endpoint"}
+
+
+@pytest.mark.parametrize(("cause", "advice"), [("unreachable", "could not connect"), ("timeout", "in time")])
+async def test_what_waits_for_a_dead_endpoint_has_its_cause(database, clock, cause, advice):
+    """Also a delivery that was never sent, because the circuit breaker is open. It uses no attempt."""
+    async with shop(database, breaker_failures=1, breaker_open_seconds=300, timeout_seconds=3, **GUIDE) as site:
+        with socket.socket() as closed:
+            closed.bind(("127.0.0.1", 0))
+            site.add("dead", f"http://127.0.0.1:{closed.getsockname()[1]}" if cause == "unreachable" else None)
+            site.answers["dead"] = "hang"
+            for _ in range(2):
+                clock.advance(600)
+                site.notify("dead")
+                found, _, _ = await observe(database, site)
+        assert f"dead (2 waiting, {cause})" in found.message
+        errors = site.admin.execute("select last_error_code, last_error_ref from seapost.outbox_deliveries").fetchall()
+        assert [(code, cause_of(code, reference)) for code, reference in errors] == [("capacity_protected", cause)] * 2
+        assert site.one("select sum(failure_count) from seapost.delivery_ready") == 1
+    assert advice in advice_for("capacity_protected", cause)
 
 
 async def test_a_malformed_endpoint_is_named_and_a_postponed_lookup_is_not_late(database, clock, caplog):

@@ -196,7 +196,7 @@ class EndpointsTransport:
             if not (
                 turn and await peer.pace(lambda: batch.deadline.allows_another_request() and not gate.breaker.held)
             ):
-                batch.record(claim, _waiting(gate, "endpoint_waiting", name))
+                batch.record(claim, _waiting(gate, peer.outage or "endpoint_waiting", name))
                 return
             try:
                 await peer.send(claim, request, call, 0)
