@@ -2,40 +2,58 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
-from benchmarks.entrants import APPEND_ONE, LATENCY, PROCRASTINATE, SEAPOST
+from benchmarks.entrants import APPEND_ONE, LATENCY, PROCRASTINATE, SEAPOST, TASKS_DB
 from benchmarks.formatting import UNCONVERGED, paired, rough, table
-from benchmarks.handlers.against_celery import DELAY, DRAIN
+from benchmarks.handlers.against_celery import CPU, DELAY, DRAIN, REDIS, RELAY
 from benchmarks.results import Results
 
-ROWS: Final = (
+Row = tuple[str, str, str]
+"""The text, the workload and the contestant."""
+PGQUEUER_ROWS: Final = (
     ("Drain rate, handler inserts a row", "insert", "insert"),
     ("Drain rate, handler waits 200 ms in its transaction", "effect-200ms", "wait-200ms"),
-    ("Drain rate of Django's tasks, against django-tasks-db", "django-task", "django-task"),
     ("Append rate, 1 per transaction", APPEND_ONE, SEAPOST.name),
     ("Latency from append to handler, p50 (lower is better)", LATENCY, SEAPOST.name),
 )
-"""The text, the workload and the contestant."""
-BURST: Final = "Rate in a burst of one-second jobs on four workers; one run, against Procrastinate"
-CELERY_ROWS: Final = {
-    DRAIN: "Drain rate of Celery's tasks, against its prefork worker on Redis",
-    DELAY: "Rate of Celery's `delay`, against Redis",
-}
+TASKS_DB_ROWS: Final = (("Drain rate of Django's tasks", "django-task", "django-task"),)
+BURST: Final = "Rate in a burst of one-second jobs on four workers; one run"
+CELERY_ROWS: Final = (
+    ("Drain rate, without a broker", DRAIN, SEAPOST.name),
+    ("Rate of `delay`, without a broker", DELAY, SEAPOST.name),
+)
+RELAY_ROWS: Final = (
+    ("Drain rate, with the relay", DRAIN, RELAY),
+    ("Rate of `delay`, with the relay", DELAY, RELAY),
+    ("CPU per task of all processes, with the relay (lower is better)", CPU, RELAY),
+)
 
 
-def celery_rows(results: Results, note: str = "") -> list[tuple[str, str]]:
-    """The last rows of the table."""
-    return [(text + note, paired(results.rounds(name).ratio(SEAPOST.name))) for name, text in CELERY_ROWS.items()]
+def celery_rows(results: Results, note: str = "") -> list[tuple[str, ...]]:
+    """The last group of the table. It has the relay's rows if the run has any figure of the relay."""
+    has_relay = any(RELAY in rounds.samples for rounds in results.compared.values())
+    return _group(results, REDIS + note, CELERY_ROWS + RELAY_ROWS if has_relay else CELERY_ROWS)
 
 
 def summary(results: Results) -> str:
-    """Ratios only; the results page has the rest. No row is omitted, so that noise cannot hide a loss."""
-    rows = [(text, paired(results.rounds(workload).ratio(name))) for text, workload, name in ROWS]
+    """Ratios only; the results page has the rest. No measured row is omitted, so that noise cannot hide a loss."""
     rates = {name: sum(one.shares) / one.four_seconds for name, one in results.bursts.items()}
     ours, theirs = rates.get(SEAPOST.name), rates.get(PROCRASTINATE.name)
-    rows.append((BURST, rough(ours and theirs and ours / theirs, "×")))
-    rows += celery_rows(results)
+    rows = [
+        *_group(results, "PgQueuer", PGQUEUER_ROWS),
+        *_group(results, TASKS_DB.name, TASKS_DB_ROWS),
+        ("Procrastinate", BURST, rough(ours and theirs and ours / theirs, "×")),
+        *celery_rows(results),
+    ]
     note = f"; {UNCONVERGED} replaces one that did not converge" if any(UNCONVERGED in row for row in rows) else ""
-    other = "Unless the row says otherwise, the other queue is PgQueuer, and ratios are medians of paired rounds"
-    return f"{results.provenance} {other}{note}.\n\n{table(('Workload', 'Seapost ÷ other queue'), rows)}"
+    method = "Unless the row says otherwise, ratios are medians of paired rounds"
+    return f"{results.provenance} {method}{note}.\n\n{table(('Peer', 'Workload', 'Seapost ÷ peer'), rows)}"
+
+
+def _group(results: Results, peer: str, rows: Iterable[Row]) -> list[tuple[str, ...]]:
+    return [
+        ("" if number else peer, text, paired(results.rounds(workload).ratio(name)))
+        for number, (text, workload, name) in enumerate(rows)
+    ]

@@ -9,7 +9,7 @@ from typing import Final
 
 from benchmarks import capacity, headline, report
 from benchmarks.chart import chart
-from benchmarks.entrants import ROOT
+from benchmarks.entrants import CELERY_ON_REDIS, ROOT
 from benchmarks.formatting import UNCONVERGED, table
 from benchmarks.goals import goals_table
 from benchmarks.report import CHART
@@ -73,7 +73,7 @@ def publish_celery(built: Path, root: Path) -> list[Path]:
     if not heading:
         raise NothingToPublish(f"{page.name} has no figures of a full run; run `make bench` first")
     section = report.celery_section(results, is_separate=True)
-    kept = [one for one in _figures(readme).splitlines() if not any(map(one.count, headline.CELERY_ROWS.values()))]
+    kept = _figures(readme).partition(f"\n| {CELERY_ON_REDIS.name}")[0].splitlines()
     note = " ([separate run](docs/benchmarks/results.md#celerys-tasks))"
     rows = table((), headline.celery_rows(results, note)).splitlines()[2:]
     rows = [row.replace(UNCONVERGED, "did not converge") for row in rows]  # the table's opening may not explain it

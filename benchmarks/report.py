@@ -10,6 +10,7 @@ from benchmarks import burst
 from benchmarks.counters import COUNTERS
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, DRAIN_TWO, LATENCY, PGQUEUER, PROCRASTINATE, TASKS_DB
 from benchmarks.formatting import UNCONVERGED, paired, quantity, rough, table
+from benchmarks.handlers.against_celery import CPU
 from benchmarks.handlers.measure import REUSED
 from benchmarks.handlers.workloads import COMPARED, LONE, MEMORY, PROCRASTINATE_CONCURRENCY, STORAGE, WORKLOADS
 from benchmarks.results import Results
@@ -47,9 +48,11 @@ HANDLERS: Final = (
 )
 CELERY_HEADING: Final = "## Celery's tasks"
 CELERY: Final = (
-    "The same Celery task, which calls `update_or_create`, runs under `seapost_worker` and under Celery's prefork "
-    "worker on Redis. Each side runs four tasks at a time and keeps its database connections open. On Seapost, `delay` "
-    "waits for a durable commit; Redis, at its defaults, answers from memory."
+    "The same Celery task, which calls `update_or_create`, runs in three setups: under Celery's prefork worker on "
+    "Redis, under `seapost_worker` without a broker, and under that prefork worker behind Seapost's relay. Each runs "
+    "four tasks at a time and keeps its database connections open. With Seapost, `delay` waits for a durable commit; "
+    "Redis, at its defaults, answers from memory. The CPU of all processes covers the caller, the workers, Redis and "
+    "PostgreSQL."
 )
 BURST: Final = (
     "One transaction appends a burst of jobs that each take a second. Every worker runs four jobs at a time. Each time "
@@ -117,10 +120,13 @@ def celery_section(results: Results, *, is_separate: bool = False) -> str:
 
 def tables(workloads: Mapping[str, Rounds]) -> str:
     """One table for each workload, best first; a contestant without figures has its reason instead."""
-    return "\n\n".join(
-        (_latency_table if title == TITLES[LATENCY] else _rate_table)(title, rounds)
-        for title, rounds in workloads.items()
-    )
+    kinds = {TITLES[LATENCY]: _latency_table, CPU: _cpu_table}
+    return "\n\n".join(kinds.get(title, _rate_table)(title, rounds) for title, rounds in workloads.items())
+
+
+def _cpu_table(title: str, rounds: Rounds) -> str:
+    rows = [(name, *_cells(rounds, name, "µs")) for name in (*_ascending(rounds), *rounds.failures)]
+    return table((title, "CPU of all processes (lower is better)", *HEADS), rows)
 
 
 def _rate_table(title: str, rounds: Rounds) -> str:

@@ -1,4 +1,4 @@
-"""The same Celery task on Seapost and on Celery's prefork worker with Redis: the rates of a drain and of `delay`."""
+"""The same Celery task on Redis, on Seapost, and relayed by Seapost to Redis: its rates and its CPU time."""
 
 from __future__ import annotations
 
@@ -21,19 +21,23 @@ from benchmarks.handlers.measure import DRAIN_SECONDS_MAX, QUEUED, SEAPOST, SUCC
 from benchmarks.handlers.workers import Workers
 from benchmarks.handlers.workloads import CELERY, CELERY_CONCURRENCY, DJANGO_COLUMNS, RESET, SCHEMA
 from benchmarks.hosting import SystemFailed
-from benchmarks.rounds import Rounds, Sample, Say, Turns, alternate
+from benchmarks.rounds import NotRun, Rounds, Sample, Say, Turns, alternate
 from benchmarks.server import fresh_database
 from benchmarks.settings import Settings
 
 REDIS: Final = CELERY_ON_REDIS.name
+RELAY: Final = "seapost, relay to Redis"
 DRAIN: Final = "Drain of Celery's tasks"
 DELAY: Final = "`delay`, 1 per transaction"
+CPU: Final = "A task from `delay` to its row"
+SESSIONS_MAX: Final = {REDIS: CELERY_CONCURRENCY, RELAY: CELERY.events // 3}
+"""The relay's count includes Seapost's pools. Reconnecting for each task exceeds it in the first full turn."""
 SESSIONS: Final = "select sessions from pg_stat_database where datname = current_database()"
 
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """Both workloads, and a sentence on what ran, so that they can be published without the rest of a run."""
+    """The workloads, and a sentence on what ran, so that they can be published without the rest of a run."""
 
     conditions: str
     workloads: dict[str, Rounds]
@@ -47,14 +51,14 @@ def missing() -> str | None:
 
 
 def compare(settings: Settings, dsn: str, say: Say) -> Comparison:
-    """Measure both workloads in paired rounds."""
-    budgets = {SEAPOST: replace(settings.survey, seconds_max=min(settings.survey.seconds_max, CELERY.seconds_max))}
+    """Measure each workload in paired rounds."""
+    budget = replace(settings.survey, seconds_max=min(settings.survey.seconds_max, CELERY.seconds_max))
     workloads: dict[str, Rounds] = {}
     shape, before = machine.shape(), os.getloadavg()[0]
-    for name in (DRAIN, DELAY):
+    for name in (DRAIN, DELAY, CPU):
         say(name)
-        turns = {system: _turns(settings, dsn, name, system) for system in (SEAPOST, REDIS)}
-        workloads[name] = alternate(Rounds(REDIS), turns, budgets, say)
+        turns = {system: _turns(settings, dsn, name, system) for system in (SEAPOST, RELAY, REDIS)}
+        workloads[name] = alternate(Rounds(REDIS), turns, dict.fromkeys(turns, budget), say)
     banner = subprocess.run(["redis-server", "--version"], capture_output=True, text=True, check=True).stdout
     conditions = (
         f"on {shape['cores']} cores shared by all processes, with Python {shape['python']}, PostgreSQL "
@@ -67,15 +71,15 @@ def compare(settings: Settings, dsn: str, say: Say) -> Comparison:
 
 def _turns(settings: Settings, dsn: str, name: str, system: str) -> Turns:
     with ExitStack() as stack:
-        project = Project(stack, dsn, system, has_worker=name == DRAIN)
-        turn = project.drain if name == DRAIN else project.delay
+        project = Project(stack, dsn, system, has_worker=name != DELAY)
+        turn = {DRAIN: project.drain, DELAY: project.delay, CPU: project.cpu}[name]
         yield turn(settings.scaled(round(CELERY.events * WARM_UP_SHARE)))
         while True:
             yield turn(settings.scaled(CELERY.events))
 
 
 class Project:
-    """A Django project on one transport and a new database, with a process that calls its task."""
+    """A Django project in one setup, on a new database, with a process that calls its task."""
 
     def __init__(self, stack: ExitStack, dsn: str, system: str, *, has_worker: bool) -> None:
         database = stack.enter_context(fresh_database(dsn))
@@ -84,29 +88,28 @@ class Project:
         _ = self._database.execute(DJANGO_COLUMNS)
         self._workers = workers = Workers(stack, database, CELERY, database)
         self._system, self._succeeded = system, 0
-        self._ask = workers.start_celery(is_on_redis=system == REDIS, has_worker=has_worker)
+        self._ask = workers.start_celery(
+            is_on_redis=system != SEAPOST, is_on_seapost=system != REDIS, has_worker=has_worker
+        )
         self._meter = meters.CpuMeter(dsn, workers.process_ids)
 
     def drain(self, events: int) -> Sample:
         """One backlog. Raises SystemFailed when the worker fails, is too slow, reconnects or leaves wrong results."""
-        workers, progress = self._workers, self._workers.progress
-        _ = self._database.execute(RESET.encode())
-        progress.reset()
+        self._reset()
         _ = self._ask(f"hold {events}")
         self._meter.start()
         _ = self._ask("release")
-        workers.wait_for_start(lambda: progress.started_at)
-        if not workers.wait(lambda: progress.returns >= events and not self._queued(), DRAIN_SECONDS_MAX):
-            raise workers.failure(f"did not finish {events:,} tasks within {DRAIN_SECONDS_MAX:g} s")
-        sample = self._meter.sample(events, time.monotonic() - progress.started_at)
-        verify(self._database, CELERY, events)
-        self._succeeded += events
-        if self._system == SEAPOST:
-            if (succeeded := meters.scalar(self._database, SUCCEEDED[SEAPOST])) != self._succeeded:
-                raise SystemFailed(f"{succeeded} tasks are recorded as done, not {self._succeeded}")
-        elif (opened := meters.scalar(self._database, SESSIONS) - 1) > CELERY_CONCURRENCY:
-            raise SystemFailed(f"Celery opened {opened} database connections for {self._succeeded} tasks")
-        return sample
+        return self._finish(events)
+
+    def cpu(self, events: int) -> Sample:
+        """Calls while the workers run. The value is the CPU time of all processes, in microseconds per task."""
+        self._reset()
+        self._meter.start()
+        _ = self._ask(f"delay {events}")
+        sample = self._finish(events)
+        if sample.server_us is None or sample.client_us is None:
+            raise NotRun("needs Linux, and a server on this machine")
+        return replace(sample, value=sample.server_us + sample.client_us)
 
     def delay(self, events: int) -> Sample:
         """Calls outside any transaction, with no worker running. Raises SystemFailed unless each stored one task."""
@@ -117,7 +120,35 @@ class Project:
             raise SystemFailed(f"{stored} tasks were stored, not {events}")
         return sample
 
+    def _reset(self) -> None:
+        _ = self._database.execute(RESET.encode())
+        self._workers.progress.reset()
+
+    def _finish(self, events: int) -> Sample:
+        workers, progress = self._workers, self._workers.progress
+        workers.wait_for_start(lambda: progress.started_at)
+        if not workers.wait(lambda: progress.returns >= events and self._is_empty(), DRAIN_SECONDS_MAX):
+            raise workers.failure(f"did not finish {events:,} tasks within {DRAIN_SECONDS_MAX:g} s")
+        sample = self._meter.sample(events, time.monotonic() - progress.started_at)
+        verify(self._database, CELERY, events)
+        self._succeeded += events
+        if self._system != REDIS:
+            succeeded = meters.scalar(self._database, SUCCEEDED[SEAPOST])
+            if succeeded != self._succeeded:
+                raise SystemFailed(f"{succeeded} tasks are recorded as done, not {self._succeeded}")
+        if self._system != SEAPOST:
+            opened = meters.scalar(self._database, SESSIONS) - 1
+            if opened > SESSIONS_MAX[self._system]:
+                raise SystemFailed(f"{opened} database connections were opened for {self._succeeded} tasks")
+            if (received := int(self._ask("received"))) != self._succeeded:
+                raise SystemFailed(f"Celery's worker received {received} tasks, not {self._succeeded}")
+        return sample
+
+    def _is_empty(self) -> bool:
+        return not self._queued() and (self._system != RELAY or not int(self._ask("queued")))
+
     def _queued(self) -> float:
-        if self._system == SEAPOST:
-            return meters.scalar(self._database, QUEUED[SEAPOST])
-        return int(self._ask("queued"))
+        """Counts where `delay` stores its tasks."""
+        if self._system == REDIS:
+            return int(self._ask("queued"))
+        return meters.scalar(self._database, QUEUED[SEAPOST])

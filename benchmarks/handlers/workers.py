@@ -138,17 +138,19 @@ class Workers:
         self.wait_for_start(lambda: b"Ready to accept connections" in (self._folder / "log").read_bytes())
         return f"redis://127.0.0.1:{port}"
 
-    def start_celery(self, *, is_on_redis: bool, has_worker: bool) -> Callable[[str], str]:
-        """Start Celery's project on a Redis of its own, or on Seapost; returns how to ask its producer."""
+    def start_celery(self, *, is_on_redis: bool, is_on_seapost: bool, has_worker: bool) -> Callable[[str], str]:
+        """Start Celery's project on a Redis of its own, on Seapost, or on both; returns how to ask its producer."""
         self._environment = {name: one for name, one in self._environment.items() if not name.startswith("CELERY_")}
         self._environment["BENCH_BROKER_URL"] = self._start_redis() if is_on_redis else "memory://"
-        python = RIVAL_PYTHON if is_on_redis else sys.executable
-        if not is_on_redis:
+        python = sys.executable if is_on_seapost else RIVAL_PYTHON
+        if is_on_seapost and is_on_redis:
+            self._environment["BENCH_RELAY"] = "seapost.django.celery:Relay"
+        if is_on_seapost:
             self._environment["BENCH_TASKS_BACKEND"] = TASKS_BACKEND
             self._migrate(python, "seapost.django")
             if has_worker:
                 _ = self.start(python, "-m", "django", "seapost_worker")
-        elif has_worker:
+        if is_on_redis and has_worker:
             options = ("--pool=prefork", f"--concurrency={CELERY_CONCURRENCY}")
             _ = self.start(python, "-m", "celery", "--app", CELERY_APP, "worker", *options)
             _ = self._stack.callback(_stop, self._processes[-1])

@@ -1,4 +1,4 @@
-"""The task that Celery runs on both transports, and the process that calls it."""
+"""The task that Celery runs in every setup, and the process that calls it."""
 # pyright: basic
 # Celery and Django have no types of their own.
 
@@ -20,7 +20,7 @@ write: Any = app.task(store)
 
 
 def produce() -> None:
-    """Answer each line of standard input, `delay COUNT`, `hold COUNT` or `queued`, with one line."""
+    """Answer each line of standard input, `delay COUNT`, `hold COUNT`, `queued` or `received`, with one line."""
     for action, *counts in map(str.split, sys.stdin):
         print(_ACTIONS[action](*map(int, counts)), flush=True)
 
@@ -34,6 +34,11 @@ def _queued() -> int:
     return _redis().llen(app.conf.task_default_queue) + _redis().hlen("unacked")
 
 
+def _received() -> int:
+    (worker,) = app.control.inspect(timeout=30, limit=1).stats().values()
+    return sum(worker["total"].values())
+
+
 def _delay(count: int) -> float:
     started = time.monotonic()
     for number in range(count):
@@ -43,7 +48,7 @@ def _delay(count: int) -> float:
 
 def _hold(count: int) -> str:
     """Send a backlog, which the worker sees all at once after the next line of input."""
-    if hasattr(settings, "CELERY_BROKER_TRANSPORT"):
+    if "seapost.django" in settings.INSTALLED_APPS:
         with transaction.atomic(), connection.cursor() as cursor:  # pyright: ignore[reportGeneralTypeIssues]
             _delay(count)
             cursor.execute("analyze seapost.delivery_ready")
@@ -56,4 +61,4 @@ def _hold(count: int) -> str:
     return "released"
 
 
-_ACTIONS: dict[str, Any] = {"delay": _delay, "hold": _hold, "queued": _queued}
+_ACTIONS: dict[str, Any] = {"delay": _delay, "hold": _hold, "queued": _queued, "received": _received}

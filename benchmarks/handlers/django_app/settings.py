@@ -15,10 +15,11 @@ DATABASES = {
 }
 INSTALLED_APPS = [*os.environ.get("BENCH_DJANGO_APP", "").split(), "benchmarks.handlers.django_app"]
 if _backend := os.environ.get("BENCH_TASKS_BACKEND"):
-    TASKS = {"default": {"BACKEND": _backend}}
+    _queues = ["default", "celery"] if "BENCH_RELAY" in os.environ else ["default"]
+    TASKS = {"default": {"BACKEND": _backend, "QUEUES": _queues}}
     SEAPOST = {"MODULES": ()}  # without the inbox of the `django` workload
 if CELERY_BROKER_URL := os.environ.get("BENCH_BROKER_URL"):
     CELERY_IMPORTS = ["benchmarks.handlers.django_app.celery_tasks"]
     CELERY_DB_REUSE_MAX = 1_000_000  # Celery ignores CONN_MAX_AGE, and would reconnect for every task
-    if _backend:
+    if _backend and "BENCH_RELAY" not in os.environ:
         CELERY_BROKER_TRANSPORT = "seapost.django.celery:Transport"

@@ -121,7 +121,7 @@ def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
     assert not any("missed" in text for text in files.values())
     assert files["bench.svg"].startswith("<svg")
     assert "| Append rate, 1 per transaction | 0.86 × |" in files["README.md"]
-    assert "against Procrastinate | 0.75 × |" in files["README.md"]
+    assert "on four workers; one run | 0.75 × |" in files["README.md"]
     assert "| seapost | 60.0 s | 20.0 s | 3.00 × | 80, 60, 60, 40 |" in files["results.md"]
     assert re.findall("above|stale|below", files["README.md"]) == ["above", "below"]
 
@@ -148,8 +148,56 @@ def test_celerys_figures_are_published_alone(tmp_path):
     assert re.findall(r"Python 3\.\d|## .*|separate run|old", text) == [
         *("Python 3.1", "## Celery's tasks", "separate run", "Python 3.2", "## More workers", "old")
     ]
-    assert summary.startswith(f"{BEGIN}\n\nPython 3.1\n\n| old | 1 |\n| Drain rate of Celery's")
-    assert re.findall(r"separate run.* \| (.*) × \|", summary) == ["2", "0.25"]
+    assert summary.startswith(f"{BEGIN}\n\nPython 3.1\n\n| old | 1 |\n| Celery on Redis ([separate run]")
+    assert re.findall(r"([^ ]+)(?: ×)? \|\n", summary) == ["1", "2", "0.25"]
+
+
+def _with_relay() -> Results:
+    def rounds(alone, brokerless, relayed):
+        values = {against_celery.RELAY: relayed, "seapost": brokerless, against_celery.REDIS: alone}
+        return Rounds(against_celery.REDIS, samples={name: [Sample(one)] * 4 for name, one in values.items()})
+
+    workloads = {
+        against_celery.DRAIN: rounds(400, 240, 200),
+        against_celery.DELAY: rounds(1_000, 300, 250),
+        against_celery.CPU: rounds(4_000, 6_000, 8_800),
+    }
+    return replace(_results(), celery=against_celery.Comparison("here.", workloads))
+
+
+def test_the_readme_groups_its_rows_by_peer():
+    """Each peer is named once, and the relay has rows only if it has figures."""
+    rows = [line.split("|") for line in headline.summary(_with_relay()).splitlines()[4:]]
+    assert [(row[1].strip(), row[3].strip(" ×")) for row in rows] == [
+        *(("PgQueuer", "–"), ("", "–"), ("", "0.86"), ("", "1.5")),
+        ("django-tasks-db", "–"),
+        ("Procrastinate", "0.75"),
+        *(("Celery on Redis", "0.6"), ("", "0.3"), ("", "0.5"), ("", "0.25"), ("", "2.2")),
+    ]
+    assert "relay" not in headline.summary(_results())
+
+
+def test_the_relays_cost_is_published_against_celery_alone(tmp_path):
+    """CPU is a time, so the least comes first. Publishing twice adds no row, and a failed relay is refused."""
+    built, page, readme = tmp_path / "built", tmp_path / "docs/benchmarks/results.md", tmp_path / "README.md"
+    page.parent.mkdir(parents=True)
+    page.write_text(BEGIN + report.page(_results()) + END, encoding="utf-8")
+    readme.write_text(BEGIN + headline.summary(_results()) + END, encoding="utf-8")
+    write(results := _with_relay(), built)
+    for _ in range(2):
+        publish_celery(built, tmp_path)
+    text, summary = page.read_text(encoding="utf-8"), readme.read_text(encoding="utf-8")
+    assert "| seapost, relay to Redis | 200/s | 0.5 × |" in text
+    assert re.findall(r"^\| ([^|]+) \| (\S+) µs \| (\S+)", text, re.MULTILINE) == [
+        ("Celery on Redis", "4,000", "reference"),
+        ("seapost", "6,000", "1.5"),
+        ("seapost, relay to Redis", "8,800", "2.2"),
+    ]
+    assert re.findall(r"(\S+) ×", summary) == ["0.86", "1.5", "0.75", "0.6", "0.3", "0.5", "0.25", "2.2"]
+    results.rounds(against_celery.CPU).failures[against_celery.RELAY] = "failed: exited with 1"
+    write(results, built)
+    with pytest.raises(NothingToPublish, match="failed"):
+        publish_celery(built, tmp_path)
 
 
 def test_celery_is_skipped_without_redis(tmp_path, monkeypatch):
