@@ -245,7 +245,7 @@ def in_words(cause: str | None, error_code: str | None) -> str | None:
     """The cause as a page shows it. `no_results` would read as if a task had returned nothing."""
     if (cause or "").partition("-")[0] not in {NO_RESULTS, ErrorCode.WORKER_STOPPED}:
         return cause
-    return "the worker stopped" + " or did not answer" * (error_code != ErrorCode.WORKER_STOPPED)
+    return "the worker stopped" if error_code == ErrorCode.WORKER_STOPPED else "the worker stopped or did not answer"
 
 
 def advice_for(error_code: str | None, cause: str | None) -> str:
