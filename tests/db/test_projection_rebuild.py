@@ -207,15 +207,8 @@ def test_two_events_of_one_revision_are_poison(database: TestDatabase, kernel: K
 
 
 @pytest.mark.req("F39")
-def test_a_rebuild_refuses_a_role_that_could_append(database: TestDatabase) -> None:
-    """Nothing but the view changes in a replay: a session that may append events is not even begun."""
-    with pytest.raises(InvalidSetting, match="cannot append"):
-        _ = Rebuild(kit.accounts("2"), database.dsn, actor="tester").run()
-
-
-@pytest.mark.req("F39")
 def test_a_mutation_cannot_append_while_it_is_replayed(database: TestDatabase, kernel: Kernel) -> None:
-    """A fold that tries to say more is refused by the database, and nothing of its batch stays."""
+    """A fold that tries to say more is refused with any login, and nothing of its batch stays."""
     kernel.append(kit.moved("a", 1))
     projection = kit.accounts("3", many=False)
     extra = kit.moved("b", 1)
@@ -230,6 +223,8 @@ def test_a_mutation_cannot_append_while_it_is_replayed(database: TestDatabase, k
 
     with pytest.raises(Poisoned, match="InsufficientPrivilege"):
         _ = kit.rebuild(database, projection)
+    with pytest.raises(Poisoned, match="must not append"):
+        _ = Rebuild(projection, database.dsn, actor="tester").run()
     assert kernel.count("event") == 1
 
 

@@ -172,6 +172,17 @@ def test_one_command_switches_readers_and_routes_and_a_rollback_returns(site: Si
     assert site.total("2") == 1484
 
 
+def test_a_first_version_is_named_by_migrate_and_set_up_by_the_command(site: Site) -> None:
+    """It gets the events from before its route, and those that wait for a worker."""
+    (site.folder / "sums.py").write_text(VIEWS.replace('"totals"', '"sums"').replace("lines_", "lines_s"))
+    assert "version 1 of the projection sums is not registered" in site.run("migrate --app sums:to_first")
+    assert "Version 1 of sums is not registered" in site.run("status")
+    site.append(Placed(cents=7), "a")
+    site.run("projection cutover sums:first --consumer")
+    assert site.total("s1") == 507
+    assert "not registered" not in site.run("migrate --app sums:to_first") + site.run("status")
+
+
 def test_a_deployment_keeps_the_routes_with_the_readers(site: Site) -> None:
     """New code before the cutover and old code after it both deploy. Asking for such routes outright is refused."""
     assert "They stay with version 1" in site.run("migrate --app views:to_second")

@@ -2,16 +2,27 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from datetime import timedelta
 from functools import partial
 from typing import Annotated, Final
+from uuid import uuid4
 
 import psycopg
 import typer
 
-from seapost.cli.projection_producers import LocalOption, ProjectionArgument, connected, database_of, producers_of
-from seapost.model.errors import SeapostError, UnknownDeliverySet
+from seapost.cli.projection_producers import (
+    LocalOption,
+    ProjectionArgument,
+    connected,
+    database_of,
+    producers_of,
+    refuse_deleting,
+)
+from seapost.model.delivery_set import ProjectionTarget
+from seapost.model.errors import NotReady, SeapostError, UnknownDeliverySet
+from seapost.model.redelivery import Selection
 from seapost.projections.batch_reader import refusing_poison
 from seapost.projections.cutover import Cutover, CutoverSettings
 from seapost.projections.projection import Projection
@@ -19,15 +30,21 @@ from seapost.projections.rebuild import Progress, RebuildSettings
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, ConsumerOption, DsnOption, JsonOption, actor_name
 from seapost.runtime.cli.output import Bar, Fields, Output
-from seapost.runtime.databases import direct_dsn_of, dsn_of
-from seapost.runtime.settings import DatabaseSettings
+from seapost.runtime.databases import dsn_of
+from seapost.runtime.operator.client import Operator
+from seapost.runtime.settings import DatabaseSettings, load_settings
 from seapost.runtime.signals import stopping
 from seapost.runtime.user_code import load_projection
-from seapost.store import projection_cutover
+from seapost.store import projection_cutover, projection_routes
 from seapost.upkeep.new_version import NewVersion
 from seapost.upkeep.producers import Producers
 
 ROLLBACK_DAYS_MAX: Final = 366
+RETIRE_BATCH: Final = 1_000
+_NOT_MOVED: Final = (
+    "The routes of {} were not changed. Apply them, and then run `seapost projection rebuild`: until then, events of "
+    "a type that only this version handles are not delivered."
+)
 
 DeliverySetOption = Annotated[
     str | None,
@@ -72,8 +89,8 @@ def cutover(
 ) -> ExitCode:
     """Register, rebuild and prove a version, then atomically move readers and new events to it.
 
-    Also moves the routes of the producers that the settings name. If it is refused, the active version goes on. An
-    interrupted cutover resumes when run again.
+    Also sets up a first version, with the stored events, and moves the routes of the producers that the settings name.
+    If it is refused, the active version goes on. An interrupted cutover resumes when run again.
     """
     if not 0 <= rollback_days <= ROLLBACK_DAYS_MAX:
         raise typer.BadParameter(f"must be 0 to {ROLLBACK_DAYS_MAX}", param_hint="--rollback-days")
@@ -93,6 +110,8 @@ def cutover(
         with refusing_poison(found):
             _with_delivery_set(found, delivery_set, settings, actor, database).run(output.note)
     else:
+        is_ambiguous = not (consumer or dsn or load_settings(file=config).is_one_database)
+        _check_first(found, database, others, is_ambiguous=is_ambiguous)
         rebuild = RebuildSettings(workers=workers, rate=rate, role=database.role, behind_pooler=database.behind_pooler)
         with stopping() as stop, output.progress(f"building {found.target.name} {found.target.version}", 0) as bar:
             is_active = NewVersion(
@@ -101,7 +120,6 @@ def cutover(
                 dsn_of(database),
                 actor=actor_name(actor),
                 tell=output.note,
-                direct_dsn=None if database.direct_dsn is None else direct_dsn_of(database),
                 producers=others,
                 cutover=settings,
                 rebuild=rebuild,
@@ -113,12 +131,22 @@ def cutover(
             return ExitCode.INTERRUPTED
     emit(output, found, state="active")
     if delivery_set is not None and others.databases:
-        output.note(
-            f"The routes of {', '.join(others.databases)} were not changed. Apply them, and then run `seapost "
-            "projection rebuild`: until then, events of a type that only this version handles are not delivered."
-        )
+        output.note(_NOT_MOVED.format(", ".join(others.databases)))
     _warn_of_untraced(found, database, others, settings.producers, output)
     return ExitCode.DONE
+
+
+def _check_first(projection: Projection, database: DatabaseSettings, others: Producers, *, is_ambiguous: bool) -> None:
+    """A forgotten `--consumer` must not set up the projection in the outbox's database."""
+    with connected(database) as connection:
+        if projection_cutover.current(connection, name=projection.target.name) is not None:
+            return
+    if is_ambiguous:
+        raise NotReady(
+            f"No version of {projection.target.name} is registered in this database. If it belongs in the consumer's, "
+            "pass --consumer. Otherwise run `seapost projection register` first."
+        )
+    refuse_deleting(others, projection)
 
 
 def _warn_of_untraced(
@@ -152,8 +180,11 @@ def rollback(
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Cut over to the previous version, until it is retired."""
-    return cutover(
+    """Cut over to the previous version, until it is retired.
+
+    Also retires the failing deliveries to a version that is no longer served.
+    """
+    code = cutover(
         projection,
         delivery_set,
         producers=producers,
@@ -164,6 +195,35 @@ def rollback(
         config=config,
         as_json=as_json,
     )
+    settings = load_settings(file=config, flags={("consumer" if consumer else "database", "dsn"): dsn})
+    has_outbox = not consumer or settings.is_one_database or (settings.database.dsn and not local)
+    if code is ExitCode.DONE and has_outbox and delivery_set is None:
+        operator, output = Operator(settings=settings, actor=actor), Output(as_json=as_json)
+        database, target = database_of(consumer, dsn, config), load_projection(projection).target
+        try:
+            asyncio.run(_retire_unserved(operator, database, target, output))
+        except (psycopg.Error, SeapostError) as error:  # readers have moved, so this cannot fail the rollback
+            output.note(f"No deliveries to other versions were retired ({type(error).__name__}). See `seapost status`.")
+    return code
+
+
+async def _retire_unserved(
+    operator: Operator, database: DatabaseSettings, active: ProjectionTarget, output: Output
+) -> None:
+    """Code that was rolled back first can never acknowledge these. A later cutover applies their events."""
+    async with operator.readers.connection() as reading:
+        failing = await projection_routes.failing(reading, active.name, active.version)
+    with connected(operator.settings.database) as outbox, connected(database) as connection:
+        for version, destination in failing:
+            former = ProjectionTarget(active.name, version)
+            if projection_cutover.is_followed(connection, target=former):
+                continue
+            queued = projection_routes.backlog(outbox, former)
+            for start in range(0, len(queued), RETIRE_BATCH):
+                selection = Selection(destination=destination, event_ids=queued[start : start + RETIRE_BATCH])
+                preview = await operator.redelivery.preview("retire", selection)
+                _ = await operator.redelivery.run(preview, key=str(uuid4()), case="projection-rollback")
+                output.note(f"retired {preview.total} deliveries to version {version}, which no process serves")
 
 
 def abandon(

@@ -10,6 +10,7 @@ from contextlib import contextmanager, suppress
 from typing import TextIO
 
 import psycopg
+from django.apps import apps
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import CommandError
 from django.db.backends.base.schema import BaseDatabaseSchemaEditor
@@ -85,16 +86,27 @@ def after_migrate(
     if using != options.database or project.is_unused():
         return
     if project.is_testing():
-        if plan is None:
-            from seapost.django.testing import uses_test_database  # noqa: PLC0415 - not loaded in production
-            from seapost.testing.reset import delete_all_rows  # noqa: PLC0415 - as above
+        from seapost.django.testing import _prepare_database, uses_test_database  # noqa: PLC0415 - not in production
 
-            if not uses_test_database():
-                return
-            delete_all_rows(project.dsn())
-    elif plan is None or not options.apply_routes or any(backwards for _, backwards in plan):
-        return
-    _say(_apply_routes(), verbosity, stdout)
+        if uses_test_database():
+            _prepare_database(is_flushed=plan is None)
+        elif plan is None:
+            return
+        _say(_apply_routes(), verbosity, stdout)
+    elif plan is not None and options.apply_routes and not any(backwards for _, backwards in plan):
+        _say(_apply_routes() + _unregistered(), verbosity, stdout)
+
+
+def _unregistered() -> list[str]:
+    from seapost.projections.projection import Projection  # noqa: PLC0415 - a web process does not need it
+    from seapost.runtime.unregistered import unregistered  # noqa: PLC0415 - as above
+
+    targets = {}
+    names = {f"{app.name}.{name}" for app in apps.get_app_configs() for name in project.options().modules}
+    for name in sorted(names & sys.modules.keys()):
+        members = vars(sys.modules[name]).items()
+        targets |= {one.target: f"{name}:{key}" for key, one in members if issubclass(type(one), Projection)}
+    return [f"Seapost: {line}" for line in unregistered(project.settings(), project.discover().applications, targets)]
 
 
 def _say(lines: list[str], verbosity: int, stdout: TextIO | None) -> None:

@@ -20,13 +20,17 @@ from django.test import TestCase
 from seapost import testing
 from seapost.adapters._django import guard
 from seapost.adapters.django import DjangoTransaction, DjangoTransactions
+from seapost.contracts.delivery_set import projection_versions
 from seapost.contracts.receipt_registry import merged_receipts
 from seapost.django import project
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.transaction import Open
 from seapost.model.errors import InvalidSetting
+from seapost.projections.projection import ProjectionInbox
 from seapost.runtime.settings import DJANGO_VARIABLE
 from seapost.testing.databases import is_temporary
+from seapost.testing.projections import register_all
+from seapost.testing.reset import delete_all_rows
 from seapost.testing.rolled_back import Lent, link_of
 
 
@@ -60,12 +64,29 @@ def run_until_idle(
         return run(
             target,
             *found.applications,
-            *(consumers or found.inboxes),
+            *(consumers or _served(found)),
             attempts_max=attempts_max,
             receipts=merged_receipts([one.receipts for one in found.applications]),
             advance=advance,
             config=project.config_file(),
         )
+
+
+def _served(found: project.Discovered) -> list[Inbox]:
+    """Of a projection's versions, tests use the one that the routes name."""
+    routed = projection_versions(route for one in found.applications for route in one)
+    return [
+        one for one in found.inboxes if not (at := one.projection) or at.version in routed.get(at.name, [at.version])
+    ]
+
+
+def _prepare_database(*, is_flushed: bool) -> None:
+    """Empty Seapost's tables after a flush, and register the projections."""
+    if is_flushed:
+        delete_all_rows(project.dsn())
+    projections = [one.owner for one in _served(project.discover()) if isinstance(one, ProjectionInbox)]
+    if projections:
+        register_all(project.dsn(), projections, is_reset=is_flushed)
 
 
 @sync_to_async

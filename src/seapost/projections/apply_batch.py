@@ -116,7 +116,7 @@ class Fold:
         return FoldResult(len(done), len(gaps) + held, list(gaps))
 
     def _refuse_appends(self, connection: Connection[Any]) -> None:
-        """A replay must not append events again (F39). In a worker or single-role mode, no privilege prevents that."""
+        """A replay must not append events again (F39). With a single login, no privilege prevents that."""
         if self._may_append is None:
             self._may_append = feed_store.may_append(connection)
         if self._may_append and feed_store.has_appended(connection):

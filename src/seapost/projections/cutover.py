@@ -166,7 +166,7 @@ class Cutover:
                 return
             with connection.transaction(force_rollback=True):
                 _ = self._begin(connection)
-        if problems := _lasting_problems(self._prove(covered)):
+        if problems := lasting_problems(self._prove(covered)):
             raise NotReady(" ".join(["The version is not complete.", *problems]))
 
     def _advance(
@@ -323,7 +323,7 @@ def run_step(
     raise AssertionError  # the last attempt returns or raises
 
 
-def _lasting_problems(proof: Proof) -> list[str]:
+def lasting_problems(proof: Proof) -> list[str]:
     """The causes in a proof of a running projection that catching up would not remove."""
     if proof.is_complete:
         return []

@@ -47,6 +47,7 @@ from seapost.contracts.receipts import ProjectionAppliedReceipt
 from seapost.inbox.deciding import Arrived, Deciding, DecidingInbox, Prepare, Round
 from seapost.inbox.handler import raise_refusal, require_finished
 from seapost.inbox.inbox import HANDLER_TIMEOUT_SECONDS, EventT, TakesSecond
+from seapost.inbox.stray_writes import Watched
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import ContractError, InvalidSetting, Retry
 from seapost.projections.folded import Folded
@@ -150,8 +151,10 @@ class Projection:
         """
 
         def register(mutation: MutationT) -> MutationT:
+            watched = Watched(mutation, self.inbox.key)
+
             def apply(transaction: Connection[Any], event: Event, context: Deciding) -> Receipt | Retry:
-                result: object = mutation(transaction, event, context)
+                result: object = watched(transaction, event, context)
                 if isinstance(result, Retry):
                     return result
                 if result is not None:
@@ -180,7 +183,7 @@ class Projection:
 
         def register(mutation: ManyT) -> ManyT:
             for event in events:
-                self._register_many(event, mutation)
+                self._register_many(event, Watched(mutation, self.inbox.key))
             return mutation
 
         return register
@@ -210,6 +213,7 @@ class Projection:
 
         Requires the operator role. No event is applied before registration. The first version becomes `active`, and
         later ones `building`. `migration` runs in the same transaction, so the calling role owns the tables.
+        Events that are already stored need a rebuild; `seapost projection cutover` does both.
 
         Raises:
             ProjectionChanged: the version is registered with different events or tables; use a new version. Or one

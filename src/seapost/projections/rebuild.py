@@ -10,8 +10,8 @@ is granted or are rejected.
 
 Events are read in passes, in the order of their IDs across all sources. A pass applies the due events without a
 receipt; one that has to wait is read again by the next pass. The rebuild ends after a pass that finds less than a batch
-and leaves nothing waiting, and the version becomes a shadow. Only the view is changed: the session's role must not be
-able to append events (F39).
+and leaves nothing waiting, and the version becomes a shadow. Only the view is changed: a handler that appends an event
+is rejected (F39).
 """
 
 from __future__ import annotations
@@ -215,7 +215,6 @@ class Rebuild:
         Raises:
             ClaimFenced: another rebuild took the version over.
             Poisoned: an event cannot be applied, and the policy is to stop.
-            InvalidSetting: the session could append events.
             psycopg.Error: the database stayed unreachable.
         """
         self._started = time.monotonic()
@@ -229,11 +228,6 @@ class Rebuild:
             behind_pooler=settings.behind_pooler,
         ) as pool:
             with pool.connection() as connection:
-                if store.may_append(connection) and not store.is_single_role(connection):
-                    raise InvalidSetting(
-                        "A rebuild must run as a role that cannot append events; use a login with only the consumer "
-                        "role, or set SEAPOST_DATABASE_ROLE=seapost_consumer (with --consumer, SEAPOST_CONSUMER_ROLE)."
-                    )
                 token = store.claim(connection, target=self._projection.target, actor=self._actor)
                 expected = store.expected(connection, target=self._projection.target)
                 # The console shows progress against this total. A cursor of None would count as a finished pass.

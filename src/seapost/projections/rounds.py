@@ -11,10 +11,11 @@ from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
 from seapost.inbox.deciding import NOT_STARTED, RevisionAwaited
-from seapost.model.errors import Reject
+from seapost.model.errors import Reject, Retry
 from seapost.model.outcome import ErrorCode
 from seapost.projections.passing import Successors, advances
 from seapost.store import projections as store
+from seapost.store.projection_cutover import applied
 from seapost.store.projections import AggregateKey, Gap
 from seapost.telemetry import metrics
 
@@ -63,6 +64,9 @@ class Revisions:
         if revision == expected:
             return None
         if revision < expected:
+            event_ids = [self._items[position].received.event_id]
+            if applied(self._transaction, name=self._target.name, event_ids=event_ids) == (self._target.version, True):
+                return Retry("a rebuild has just applied the event; the next attempt finds its receipt")
             reason = "this revision of the aggregate was applied from another event, or waived"
             return Reject(reason, code=ErrorCode.IDENTITY_CONFLICT)
         if not self._successors.is_delayed_after(key, self._reached[key]):

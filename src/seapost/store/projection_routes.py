@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 
     import psycopg
 
+    from seapost.model.delivery_set import ProjectionTarget
+
 CUTOVER: Final = "cutover to "
 """How the source release of a delivery set begins if a cutover has derived it."""
 
@@ -35,6 +37,16 @@ _STOPPED: Final = (
 _STALLED: Final = (
     "select projection_name, stalled_event_id from seapost.projection_versions"
     " where is_current and stalled_event_id is not null"
+)
+_NEED: Final = "select seapost.projection_need_v1(%b, %b, %b::int)"
+_RETRY: Final = "select seapost.destination_retry_now_v1(%b, null, 1000000, %b)"
+_BACKLOG: Final = (
+    "select event_id from seapost.projection_backlog where projection_name = %b and projection_version = %b"
+    " order by 1 limit 1000000"
+)
+_FAILING: Final = (
+    "select distinct projection_version, destination from seapost.projection_backlog"
+    " where projection_name = %b and projection_version <> %b and failure_count > 0"
 )
 _MOVED: Final = """
 select distinct on (projection_name) projection_name, activated_at, source_release from (
@@ -82,6 +94,31 @@ def copy(connection: psycopg.Connection[Any], *, candidate: bytes, source_releas
 def activate(connection: psycopg.Connection[Any], *, version: str, digest: bytes, actor: str) -> None:
     """Activate a registered delivery set, after waiting for running appends."""
     _ = call(connection, _ACTIVATE, (version, digest, actor))
+
+
+def backlog(connection: psycopg.Connection[Any], target: ProjectionTarget) -> list[UUID]:
+    """The first million events with an unfinished delivery to this version, sorted."""
+    return [row[0] for row in call(connection, _BACKLOG, (target.name, target.version))]
+
+
+def retry_now(connection: psycopg.Connection[Any], *, destination: str, actor: str) -> None:
+    """End the backoff of a destination's deliveries."""
+    _ = call(connection, _RETRY, (destination, actor))
+
+
+def lacks_history(connection: psycopg.Connection[Any], target: ProjectionTarget) -> bool:
+    """Whether the version lacks an event of this database from before its routes."""
+    return call(connection, _NEED, (target.name, target.version, None))[0][0] == "rebuild"
+
+
+async def need(connection: psycopg.AsyncConnection[Any], name: str, version: str, limit: int) -> str | None:
+    """The step that the version's setup lacks: `register` or `rebuild`. It examines up to `limit` events."""
+    return (await call_async(connection, _NEED, (name, version, limit)))[0][0]
+
+
+async def failing(connection: psycopg.AsyncConnection[Any], name: str, besides: str) -> list[tuple[str, str]]:
+    """The other versions to which a delivery is failing, each with its destination."""
+    return [(row[0], row[1]) for row in await call_async(connection, _FAILING, (name, besides))]
 
 
 async def current(connection: psycopg.AsyncConnection[Any], names: Iterable[str]) -> dict[str, str]:

@@ -336,6 +336,7 @@ class LogEvent(StrEnum):
     STILL_RUNNING = "inbox.still_running"
     LIMIT_IGNORED = "inbox.max_attempts_ignored"
     WRITES_NOT_COMMITTED = "inbox.writes_not_committed"
+    PROJECTION_WRITES_APART = "inbox.projection_writes_apart"
     FOLLOWING_FAILED = "inbox.following_failed"
     DEFINITION_UNREADABLE = "routes.definition_unreadable"
     APPEND_NOT_COMMITTED = "outbox.append_not_committed"

@@ -14,13 +14,15 @@ from typing import TYPE_CHECKING, Final
 
 import psycopg
 
-from seapost.model.errors import InvalidSetting, NotReady, SeapostError, WrongPhase
+from seapost.model.errors import NotReady, SeapostError, WrongPhase
+from seapost.projections.backlog import Backlog
 from seapost.projections.batch_reader import refusing_poison
-from seapost.projections.cutover import Cutover, CutoverSettings, Phase, finish_if_followed, run_step
+from seapost.projections.completeness import prove
+from seapost.projections.cutover import Cutover, CutoverSettings, Phase, finish_if_followed, lasting_problems, run_step
 from seapost.projections.problems import producer_problems
-from seapost.projections.rebuild import Progress, Rebuild, RebuildReport, RebuildSettings
+from seapost.projections.rebuild import Progress, Rebuild, RebuildReport, RebuildSettings, Source
 from seapost.projections.routing import Rerouting, reroute, source_of
-from seapost.store import projection_cutover, projection_feed, projection_routes
+from seapost.store import projection_cutover, projection_routes
 from seapost.upkeep.archive.source import ArchiveSource, needed_archives
 from seapost.upkeep.producers import Connect, Connection, Producers
 
@@ -30,7 +32,6 @@ if TYPE_CHECKING:
 REBUILDS_MAX: Final = 3
 FOLLOWER_SECONDS_MAX: Final = 5.0
 PAUSE_SECONDS: Final = 0.2
-CONSUMER_ROLE: Final = "seapost_consumer"
 _SERVE_BOTH: Final = "Pass the inboxes of both versions to `seapost serve` or `seapost dispatch --app`"
 
 
@@ -41,7 +42,6 @@ class NewVersion:
     Attributes:
         connect: opens an autocommit session on the projection's database, as operator, consumer and verifier.
         dsn: that database again, for pools.
-        direct_dsn: the same, bypassing a pooler, so that the rebuild can assume the consumer role.
         producers: the other databases, as operator.
         stop: ends the run, though never while the active version is held back.
     """
@@ -51,7 +51,6 @@ class NewVersion:
     dsn: str
     actor: str
     tell: Callable[[str], None]
-    direct_dsn: str | None = None
     producers: Producers = field(default_factory=lambda: Producers({}))
     cutover: CutoverSettings = field(default_factory=CutoverSettings)
     rebuild: RebuildSettings = field(default_factory=RebuildSettings)
@@ -63,16 +62,13 @@ class NewVersion:
 
         Raises:
             NotReady: the version cannot become active, and the active one goes on. Or, as the message then says, it is
-                active, but a producer still routes to another version.
+                active, but is incomplete or a producer still routes to another version.
             WrongPhase: a cutover to another version is in progress.
         """
         target = self.projection.target
         with self.connect() as connection:
             if projection_cutover.current(connection, name=target.name) is None:
-                raise NotReady(
-                    f"No version of {target.name} is registered in this database. If it is in the consumer's, pass "
-                    "--consumer. A first version needs only `seapost projection register`."
-                )
+                self._require_routes()
             running = projection_cutover.under_way(connection, name=target.name)
             if running is not None and running.to_version != target.version:
                 if running.phase == Phase.SWITCHED:
@@ -95,22 +91,27 @@ class NewVersion:
             with refusing_poison(self.projection):
                 Cutover(self.projection, self.dsn, actor=self.actor, settings=settings).run(self.tell)
         with self.connect() as connection:
-            return self._finish(connection)
+            return self._finish(connection, is_proved=state != "active")
+
+    def _require_routes(self) -> None:
+        name = self.projection.target.name
+        routed = [self._try_routes(place, connect) for place, connect in self._places()]
+        if not any(routed) and not self.cutover.producers:
+            raise NotReady(
+                f"No database that the settings name routes events to {name}. Apply its routes with `migrate`, name "
+                "the producer's database in `database` or `maintenance.producer_dsns`, or pass `--producer NAME` and "
+                "move its routes yourself."
+            )
 
     def _prepare(self, connection: Connection, state: str) -> None:
         """Everything that can be done and checked while the active version runs."""
         name = self.projection.target.name
         before = projection_cutover.applied_by_current(connection, name=name)
-        routed = [self._try_routes(place, connect) for place, connect in self._places()]
-        if not any(routed) and not self.cutover.producers:
-            raise NotReady(
-                f"No database that the settings name routes events to {name}. Name the producer's database in "
-                "`database` or `maintenance.producer_dsns`, or pass `--producer NAME` and move its routes yourself."
-            )
+        self._require_routes()
         for attempt in range(1, REBUILDS_MAX + 1):
-            report = self._catch_up(connection, is_needed=state == "building")
+            report = self._catch_up(connection)
             # The cutover applies the events that await deliveries to the version. A former one may wait for them.
-            if report is None or state == "draining" or self.stop.is_set():
+            if state == "draining" or self.stop.is_set():
                 break
             if not (report.waiting or report.skipped or report.unread_archives):
                 break
@@ -154,23 +155,14 @@ class NewVersion:
                 "`--local --producer NAME` and move its routes yourself."
             ) from error
 
-    def _catch_up(self, connection: Connection, *, is_needed: bool) -> RebuildReport | None:
-        """Fetch the producers' events and apply what is missing; None if that must be left to the followers."""
+    def _catch_up(self, connection: Connection, *others: Source) -> RebuildReport:
+        """Fetch the producers' events and apply what is missing."""
         covered = self.producers.gather(connection, self.projection)
         if problems := [problem for producer in covered for problem in producer_problems(producer)]:
             raise NotReady(" ".join(problems))
         dsn, settings = self.dsn, self.rebuild
-        if projection_feed.may_append(connection) and not projection_feed.is_single_role(connection):
-            if settings.behind_pooler and self.direct_dsn is None:
-                if not is_needed:
-                    return None
-                raise InvalidSetting(
-                    f"direct_dsn: must be set, because the rebuild assumes the role {CONSUMER_ROLE}, which it cannot "
-                    "behind a pooler. Or run `seapost projection rebuild` first, with a login that cannot append."
-                )
-            dsn, settings = self.direct_dsn or dsn, replace(settings, role=CONSUMER_ROLE, behind_pooler=False)
         archives = needed_archives(connection, self.projection.target)
-        sources = [ArchiveSource(archives)] if archives else []
+        sources = [ArchiveSource(archives), *others] if archives else others
         rebuild = Rebuild(
             self.projection, dsn, actor=self.actor, sources=sources, settings=settings, stop=self.stop, is_fetched=True
         )
@@ -180,16 +172,34 @@ class NewVersion:
             self.tell(f"applied {report.applied} events")
         return report
 
-    def _finish(self, connection: Connection) -> bool:
+    def _complete(self, connection: Connection) -> None:
+        """Build and prove a version that was active already, as a first one is. No worker need serve it yet."""
+        for _ in range(REBUILDS_MAX):
+            queued = projection_routes.backlog(connection, self.projection.target)
+            report = self._catch_up(connection, *([Backlog(connection, queued)] if queued else []))
+            if queued:  # they may have failed while the version was not registered
+                projection_routes.retry_now(connection, destination=self.projection.inbox.destination, actor=self.actor)
+            if report.is_complete or self.stop.wait(PAUSE_SECONDS):
+                problems = [] if self.stop.is_set() else lasting_problems(prove(connection, self.projection))
+                break
+        else:
+            problems = prove(connection, self.projection).problems
+        if problems:
+            raise NotReady(" ".join(["The version is not complete.", *problems]))
+
+    def _finish(self, connection: Connection, *, is_proved: bool) -> bool:
         """Move the routes, then apply what was routed to the former version meanwhile."""
         target = self.projection.target
         try:
             for place, connect in self._places():
                 self._move_routes(connection, place, connect)
-            _ = self._catch_up(connection, is_needed=False)
+            if is_proved:
+                _ = self._catch_up(connection)
+            else:
+                self._complete(connection)
         except (psycopg.Error, SeapostError) as error:
             raise NotReady(
-                f"Readers see version {target.version}, but it may lack new events until this command has been run "
+                f"Readers see version {target.version}, but it may lack events until this command has been run "
                 f"again. {error if isinstance(error, NotReady) else _described(error)}"
             ) from error
         if self.stop.is_set():
@@ -198,7 +208,7 @@ class NewVersion:
         if (running := projection_cutover.under_way(connection, name=target.name)) is not None:
             for producer in sorted(set(running.producers) - set(running.activated)):
                 self.tell(f"apply the routes of {producer}, then run `seapost projection activated APP --producer ...`")
-        if not projection_cutover.is_followed(connection, target=target):
+        if is_proved and not projection_cutover.is_followed(connection, target=target):
             self.tell(f"No process was seen that serves two versions. {_SERVE_BOTH} until one is retired.")
         return True
 

@@ -26,6 +26,7 @@ from seapost.adapters._django.routing import is_write, keywords_of
 from seapost.database.forks import IN_CHILD
 from seapost.database.statement_monitor import Scope
 from seapost.inbox.link import Link
+from seapost.inbox.stray_writes import WATCHED
 from seapost.model.errors import InvalidSetting
 
 _COPY_FROM: Final = re.compile(r"\bfrom\s+stdin\b")
@@ -103,6 +104,8 @@ def _forbidding(connection: Any) -> _Handling | None:  # noqa: ANN401 - as above
 
 def _execute(execute: Callable[..., object], statement: object, *arguments: Any) -> object:
     connection = arguments[-1]["connection"]
+    if (handler := WATCHED.get()) and is_write(statement):
+        handler.report()
     if _forbidding(connection) and is_write(statement):
         refuse_write(connection)
     return execute(statement, *arguments)

@@ -98,12 +98,13 @@ def migrate(
     elif applications:
         from seapost.cli.route_plans import deploy_all  # noqa: PLC0415 - slow to import
         from seapost.runtime.deploy import readers_of  # noqa: PLC0415
+        from seapost.runtime.unregistered import unregistered  # noqa: PLC0415
 
         with output.progress("comparing the routes" if dry_run else "applying the routes"):
             document["routes"], routed = deploy_all(
                 applications, address, lock_timeout, readers_of(settings), dry_run=dry_run
             )
-        lines += routed
+        lines += [*routed, *unregistered(settings, applications, {})]
     output.emit(document, report.to_text().rstrip("\n"), *lines)
     return ExitCode.DONE
 

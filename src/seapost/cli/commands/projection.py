@@ -21,6 +21,7 @@ from seapost.cli.projection_producers import (
     refuse_deleting,
 )
 from seapost.cli.projection_proofs import prove, status, waive
+from seapost.database.advice import as_typed
 from seapost.database.pool import open_sync_pool
 from seapost.projections.batch_reader import BATCH_DEFAULT, OnPoison, refusing_poison
 from seapost.projections.cutover import finish_if_followed
@@ -33,7 +34,7 @@ from seapost.runtime.cli.output import Output, Table
 from seapost.runtime.databases import dsn_of
 from seapost.runtime.signals import stopping
 from seapost.runtime.user_code import load_projection
-from seapost.store import projection_cutover, projection_feed, projections
+from seapost.store import projection_cutover, projection_feed, projection_routes, projections
 from seapost.upkeep.archive.places import open_place
 from seapost.upkeep.archive.reading import Archive, places_at
 from seapost.upkeep.archive.source import ArchiveSource, needed_archives, registered_archives
@@ -82,13 +83,19 @@ def register(
 ) -> ExitCode:
     """Register a version and create its tables.
 
-    A projection's first version becomes active immediately.
+    A projection's first version becomes active immediately, without the stored events. `cutover` also applies those.
     """
-    found = load_projection(projection)
-    refuse_deleting(producers_of(consumer=consumer, dsn=dsn, config=config), found)
+    found, output = load_projection(projection), Output(as_json=as_json)
+    producers = producers_of(consumer=consumer, dsn=dsn, config=config)
+    refuse_deleting(producers, found)
     with connected(database_of(consumer, dsn, config)) as connection:
         state = found.register(connection, actor=actor_name(actor))
-    emit(Output(as_json=as_json), found, state=state)
+        is_lacking = state == "building" or projection_routes.lacks_history(connection, found.target)
+    emit(output, found, state=state)
+    if state != "retired" and (is_lacking or producers.databases):
+        events = "Stored events" if is_lacking else "Any earlier events of its producers"
+        command = f"seapost projection rebuild {projection}{' --consumer' * consumer}"
+        output.note(as_typed(f"{events} still need a rebuild: run `{command}`."))
     return ExitCode.DONE
 
 

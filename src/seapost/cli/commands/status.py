@@ -210,7 +210,7 @@ def _blocks(report: Status, tasks: Sequence[Mapping[str, object]]) -> list[Block
     for difference in (*report.route_notes, *report.route_differences):
         blocks += ["", f"routes: {difference.message}", as_typed(f"  {difference.advice}")]
     for notice in report.projection_notices:
-        blocks += ["", f"projections: {notice}"]
+        blocks += ["", as_typed(f"projections: {notice}")]
     for notice in report.overdue:
         blocks += ["", f"retention: {notice}"]
     if report.set_aside:

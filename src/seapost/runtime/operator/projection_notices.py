@@ -11,6 +11,7 @@ from seapost.runtime.databases import Session
 from seapost.runtime.operator.connections import UNREADABLE, Readers
 from seapost.runtime.settings import Settings
 from seapost.store import projection_routes as store
+from seapost.store.status import COUNT_CEILING
 
 _SAME_STEP: Final = timedelta(seconds=1)
 
@@ -59,9 +60,31 @@ async def read_notices(
         for name, version in stopped.items()
         if name in routed
     ]
+    for name, versions in routed.items():
+        notices += await _unfinished(connection, name, current.get(name, max(versions)), is_known=name in current)
     return notices + [
         f"The active version of {name} could not apply the event {event_id}; `seapost projection list` shows why. "
         "Fix its handler or waive the event, then run `seapost projection rebuild APP`."
         for name, event_id in stalled.items()
         if name in routed
     ]
+
+
+async def _unfinished(connection: Session, name: str, version: str, *, is_known: bool) -> list[str]:
+    """What remains of a setup or a rollback. `is_known`: one of the databases has this version, and it is active."""
+    notices = [
+        f"Deliveries to version {other} of {name} fail, and readers see version {version}. Serve both versions, or "
+        f"run `seapost projection rollback APP` with version {version}, which retires those deliveries."
+        for other, _ in (await store.failing(connection, name, version) if is_known else ())
+    ]
+    need = await store.need(connection, name, version, COUNT_CEILING)
+    if need == "rebuild":
+        notices.append(
+            f"Version {version} of {name} lacks stored events. Run `seapost projection cutover APP` to rebuild it."
+        )
+    elif need == "register" and not is_known:
+        notices.append(
+            f"Version {version} of {name} is not registered in a database that was read, and no delivery to it is "
+            "acknowledged. Run `seapost projection cutover APP` in its database."
+        )
+    return notices

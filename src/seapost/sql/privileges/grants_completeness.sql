@@ -18,3 +18,6 @@ grant execute on function seapost.completeness_prove_v2 to seapost_verifier;
 grant execute on function seapost.completeness_waive_v1 to seapost_operator;
 grant execute on function seapost.projection_fetched_v1, seapost.projection_held_after_v1,
     seapost.projection_newest_v1, seapost.projection_left_over_v1 to seapost_consumer;
+-- In either.
+grant execute on function seapost.projection_need_v1 to seapost_operator, seapost_auditor;
+grant select on seapost.projection_backlog to seapost_operator, seapost_auditor;
