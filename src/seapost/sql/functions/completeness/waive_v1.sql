@@ -91,8 +91,10 @@ begin
     select seapost.clock_now(), t.event_id, p_name, p_version, 'event', t.event_id, p_case_id, p_actor
     from seapost.archive as a
     join seapost.archived_event as t on t.archive_id = a.archive_id
-    join seapost.projection_source(p_name, p_version) as s on s.event_id = t.event_id
+    join seapost.archived_kind as k on k.kind_id = t.kind_id
     where p_kind = 'archive' and a.source_id = any (p_subjects)
+      and split_part(k.event_type, '@', 1) in (select unnest(seapost.projection_needed_types(p_name, p_version)))
+      and not exists (select from seapost.cancelled_events as c where c.event_id = t.event_id)
       and not exists (select from seapost.inbox_receipt as i where i.consumer = v_key and i.event_id = t.event_id)
       and not exists (select from seapost.event as e where e.event_id = t.event_id)
       and not exists (select from seapost.accepted_event as e where e.event_id = t.event_id)

@@ -2,7 +2,7 @@
 -- version must wait for, or `p_to`. It passes over a revision only if an event with it is known and none is of a type
 -- that the version needs, if the version waives that event or the revision, if it was cancelled, or if a restored
 -- producer skipped it. `is_delayed`: the awaited event is not due yet. `place` is the 1-based index into the arguments
--- (OPS-11).
+-- (OPS-11). A waiver of deleted history also covers the revisions that the horizon has made unknown.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.projection_awaited_v1(
@@ -60,7 +60,9 @@ begin
                 exit when not exists (
                     select from seapost.projection_waiver as w
                     where (w.projection_name, w.projection_version, w.kind) = (p_name, p_version, 'revision')
-                      and w.subject = concat_ws('/', v_range.producer, v_range.kind, v_range.id, revision));
+                      and w.subject = concat_ws('/', v_range.producer, v_range.kind, v_range.id, revision))
+                    and not (v_is_needed is null and seapost.completeness_is_waived_history(
+                        p_name, p_version, v_range.producer, v_range.kind, v_range.id, revision));
             end if;
             revision := revision + 1;
         end loop;
