@@ -126,3 +126,18 @@ def test_the_worker_prints_the_warnings(site):
         "seapost.W008",
         "destinations.unknown.url",
     ]
+
+
+@pytest.mark.req("RET-05")
+def test_deletion_beside_a_projection_gets_one_warning(site):
+    """After the code's rollback, only the database can tell."""
+    deleting = SETTINGS + "SEAPOST['SETTINGS'] = {'maintenance': {'delete_after_days': 30}}"
+    projection = "import seapost\ntotals = seapost.Projection('totals', '1', tables=('public.totals',))"
+
+    def warnings(settings, code):
+        site.write(settings, inbox=code)
+        return site.manage("check", "--database", "default").count("W011")
+
+    assert [warnings(deleting, ""), warnings(deleting, projection)] == [0, 1]
+    site.database.connect(autocommit=True).execute("select seapost.projection_register_v1('totals', '1', 'tester')")
+    assert [warnings(deleting, ""), warnings(deleting, projection), warnings(SETTINGS, "")] == [1, 1, 0]

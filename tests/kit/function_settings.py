@@ -2,6 +2,7 @@
 
 # Functions that run with their caller's rights; the calling function has the rights already.
 INVOKER_FUNCTIONS = {
+    "completeness_is_waived_history",
     *(f"schedule_{name}" for name in ("admit", "advance", "is_held", "next", "release")),
     "stream_addressees",
     *(f"incarnation_{name}" for name in ("gaps", "identity", "record")),

@@ -47,6 +47,7 @@ OPERATIONS = {
     "inbox_receipts",
     "projection_versions",
     "projection_aggregates",
+    "projection_backlog",
     "projection_gaps",
     "projection_rebuilds",
     "projection_switches",
@@ -73,7 +74,7 @@ COMPARISON = {
 RECONCILIATION = {"reconcile_events_v1", "reconcile_state_v1"}
 RETENTION = {"consumer_horizons", "legal_holds", "retained_events", "retention_runs", "retention_settings"}
 HORIZONS = {"retention_expirable_v1", "retention_holders_v1", "retention_holders_v2", "retention_horizons_v1"}
-HORIZONS |= {"retention_growth_v1", "retention_is_deleted_v1", "retention_overdue_v1"}
+HORIZONS |= {"retention_growth_v1", "retention_is_deleted_v1", "retention_overdue_v1", "retention_overdue_v2"}
 
 SELECT: dict[str, set[str]] = {
     "producer": READS_FOR_ALL | DEFINITIONS,
@@ -217,6 +218,7 @@ EXECUTE: dict[str, set[str]] = {
         "projection_wait_v1",
     },
     "operator": {
+        "projection_need_v1",
         "stream_states_v1",
         *("schedule_declare_v1", "schedule_remove_v1"),
         *(*PRODUCED, *COMPARISON, "completeness_envelopes_v1", "projection_unrouted_v1", "completeness_waive_v1"),
@@ -300,6 +302,7 @@ EXECUTE: dict[str, set[str]] = {
         "retention_status_v1",
     },
     "auditor": {
+        "projection_need_v1",
         "delivery_set_declared_v1",
         "delivery_set_stranded_v1",
         "stream_states_v1",
@@ -355,7 +358,7 @@ EXECUTE: dict[str, set[str]] = {
         "retention_owed_v1",
         *(
             f"retention_{name}_v1"
-            for name in ["awaited", "delete", "delete_after", "expire_records", "newest_receipts"]
+            for name in ["awaited", "delete", "delete_after", "expire_records", "newest_receipts", "note_refusal"]
         ),
         *(f"bootstrap_{name}_v1" for name in ["begin", "compare", "finish", "move", "set_aside", "stored", "take"]),
         *(f"bootstrap_{name}" for name in ["finish_v2", "reused_revisions_v1", "revision_holder_v1", "undelivered_v1"]),

@@ -7,6 +7,7 @@ from __future__ import annotations
 import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from importlib.util import find_spec
 from typing import Final
 
@@ -38,6 +39,7 @@ def check_project(**_: object) -> list[checks.CheckMessage]:
         return [checks.Error(str(error), id="seapost.E001")]
     found = project.discover()
     problems = [*_duplicates(found), *_routes(found, settings), *_transactions(found.inboxes)]
+    problems += _deletion(needs_history=_has_projection(found))
     return [*problems, *ignored_settings(found, settings), *_routers(found), *_driver(), *_relay(found)]
 
 
@@ -89,6 +91,21 @@ def _relay(found: project.Discovered) -> Iterator[checks.CheckMessage]:
             )
     except ImproperlyConfigured as error:
         yield checks.Warning(str(error), id="seapost.W010")
+
+
+def _has_projection(found: project.Discovered) -> bool:
+    targets = [route.projection_target.state for application in found.applications for route in application]
+    return "required" in targets or any(one.projection for one in found.inboxes)
+
+
+def _deletion(*, needs_history: bool) -> Iterator[checks.CheckMessage]:
+    if needs_history and project.settings().maintenance.delete_after_days is not None:
+        yield checks.Warning(
+            "maintenance.delete_after_days will be refused, because a projection or application needs the history.",
+            hint="Set SEAPOST['SETTINGS']['maintenance'] to {'archive_to': DIRECTORY_OR_S3_URL, 'keep_days': 30} "
+            "instead, and run `manage.py seapost maintain` daily.",
+            id="seapost.W011",
+        )
 
 
 def _duplicates(found: project.Discovered) -> Iterator[checks.CheckMessage]:
@@ -176,4 +193,7 @@ def _schema(connection: psycopg.Connection) -> list[checks.CheckMessage]:
         return [checks.Warning("Seapost's schema is out of date.", hint="Run manage.py migrate.", id="seapost.W003")]
     except (SeapostError, psycopg.errors.InsufficientPrivilege) as error:
         return [checks.Warning(str(error), id="seapost.W003")]
+    with suppress(ImproperlyConfigured, SeapostError, psycopg.errors.InsufficientPrivilege):  # E001 names bad settings
+        [(is_needed,)] = connection.execute("select needs_archives from seapost.retention_growth_v1()")
+        return list(_deletion(needs_history=is_needed and not _has_projection(project.discover())))  # after a rollback
     return []

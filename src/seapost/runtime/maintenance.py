@@ -15,7 +15,7 @@ from psycopg.errors import InsufficientPrivilege
 from seapost.database.pool import RoleTimeouts, check_dsn, part_dsn
 from seapost.database.sessions import SessionOptions, connect
 from seapost.database.urls import Dsn
-from seapost.model.errors import InvalidSetting, SeapostError
+from seapost.model.errors import InvalidSetting, RetentionBlocked, SeapostError
 from seapost.runtime.databases import direct_dsn_of
 from seapost.runtime.identity import actor_name
 from seapost.runtime.settings import DatabaseSettings, MaintenanceSettings, Settings, resolve_settings
@@ -30,6 +30,7 @@ __all__ = ["MaintenanceReport", "maintain", "maintaining", "maintenance_problems
 
 _TIMEOUTS: Final = RoleTimeouts(600.0, 1.0, 60.0)  # sealing an archive reads all of its rows
 _DELETE_SECONDS_MAX: Final = 43_200
+_PASS_SECONDS: Final = 600  # a refusal shows until the next pass is this late
 _log = get_logger("seapost.maintenance")
 
 
@@ -60,11 +61,11 @@ def maintain(
 async def maintaining(settings: Settings) -> AsyncGenerator[None]:
     """Run a pass in a thread now and at each interval. Leaving the block stops it after its current batch.
 
-    With `delete_after_days`, entering fails if that is refused or the login lacks `seapost_keeper`.
+    With `delete_after_days`, entering fails if the login lacks `seapost_keeper`. While a database needs its history,
+    each pass logs that and deletes nothing.
     """
     work, stop = _Pass(settings, "maintenance"), threading.Event()
-    with suppress(OperationalError):  # a database that this process does not deliver from may be down
-        await asyncio.to_thread(work.check)
+    _ = await asyncio.to_thread(work.refusal)
 
     def checkpoint(_: object) -> None:
         if stop.is_set():
@@ -73,7 +74,7 @@ async def maintaining(settings: Settings) -> AsyncGenerator[None]:
     def repeat() -> None:
         while not stop.is_set():
             try:
-                for section, report in work.run(checkpoint).items():
+                for section, report in work.run(checkpoint, work.refusal()).items():
                     if report.problems:
                         _log.error(LogEvent.MAINTENANCE_FAILED, section=section, reason="; ".join(report.problems))
                     else:
@@ -143,6 +144,7 @@ class _Pass:
             root, given.delete_after_days or given.keep_days, given.partition_days, given.horizon_days, drill_dsn
         )
         self._actor, self._role = actor, given.role
+        self._notice_seconds = given.every_seconds + _PASS_SECONDS
         self._producers = [check_dsn(one.get_secret_value()) for one in given.producer_dsns]
         self._databases: dict[str, str] = {}
         if settings.is_one_database or settings.database.dsn or settings.database.embedded:
@@ -158,14 +160,24 @@ class _Pass:
                     with self._connected(dsn) as connection, connection.transaction(force_rollback=is_trial):
                         deletion.choose(connection, self._policy.keep_days, actor=self._actor)
 
-    def run(self, checkpoint: Callable[[object], None]) -> dict[str, MaintenanceReport]:
+    def refusal(self) -> str | None:
+        """Like `check`, for a process that must go on delivering."""
+        try:
+            with suppress(OperationalError):  # a database that this process does not deliver from may be down
+                self.check()
+        except RetentionBlocked as error:
+            return str(error)
+        return None
+
+    def run(self, checkpoint: Callable[[object], None], refusal: str | None = None) -> dict[str, MaintenanceReport]:
         reports: dict[str, MaintenanceReport] = {}
         problems = [] if self._policy.root is None else policy_problems(self._policy.root, self._policy.drill_dsn)
         for section, dsn in self._databases.items():
             with self._connected(dsn) as connection:
+                deletion.note_refusal(connection, refusal, self._notice_seconds)
                 work = Maintenance(connection, self._policy, actor=self._actor, checkpoint=checkpoint)
-                reports[section] = work.run(self._outboxes)
-                reports[section].problems += problems
+                reports[section] = work.run(self._outboxes, is_refused=refusal is not None)
+                reports[section].problems += [refusal] if refusal else problems
         return reports
 
     @contextmanager

@@ -14,7 +14,7 @@ ARCHIVE_ID: Final = 0
 LOCATION: Final = "deleted:"
 """The ID and location of the archive that stands for deleted events."""
 
-_OVERDUE: Final = "select * from seapost.retention_overdue_v1()"
+_OVERDUE: Final = "select * from seapost.retention_overdue_v2()"
 
 
 class Overdue(NamedTuple):
@@ -24,6 +24,7 @@ class Overdue(NamedTuple):
     event_count: int
     event_id: UUID | None
     is_capped: bool = False
+    refusal: str | None = None
 
 
 class Growth(NamedTuple):
@@ -39,6 +40,11 @@ class Growth(NamedTuple):
 def choose(connection: Connection[Any], days: int, *, actor: str) -> None:
     """Store the policy, or raise `RetentionBlocked` if something needs the history."""
     _ = call(connection, "select seapost.retention_delete_after_v1(%s::int, %s)", (days, actor))
+
+
+def note_refusal(connection: Connection[Any], refusal: str | None, seconds: float) -> None:
+    """Have `status` show for this long why the policy is refused. None ends that."""
+    _ = call(connection, "select seapost.retention_note_refusal_v1(%s, %s::float8)", (refusal, seconds))
 
 
 def is_chosen(connection: Connection[Any]) -> bool:
@@ -89,7 +95,7 @@ def awaited(outbox: Connection[Any]) -> list[tuple[str, UUID | None]]:
 
 
 def overdue(connection: Connection[Any]) -> list[Overdue]:
-    """The events that the policy should have deleted by now; none without the policy."""
+    """The events that the policy should have deleted by now, and its refusal."""
     return [Overdue(*row) for row in call(connection, _OVERDUE)]
 
 

@@ -18,7 +18,7 @@ HORIZON_DAYS_MIN: Final = 30
 
 INTENDED: Final = ("legal_hold", "scheduled", "young", "recent")
 """Reasons that need no operator."""
-STALLED: Final = ("job", "reconcile", "stream", "not_deleted")
+STALLED: Final = ("job", "reconcile", "stream", "not_deleted", "refused")
 """Reasons for which `status` asks for attention. A backlog or a quarantine is judged at its destination."""
 
 _REASONS: Final = {
@@ -46,7 +46,7 @@ def describe(one: Overdue) -> str:
     count = f"{one.event_count}{'+' * one.is_capped}"
     oldest = f", from {one.event_id}" if one.event_id else ""
     kind = "waiting" if one.reason == "scheduled" else "overdue"
-    return f"{count} {kind} events{oldest}: {one.reason} ({_REASONS.get(one.reason, 'kept')})"
+    return one.refusal or f"{count} {kind} events{oldest}: {one.reason} ({_REASONS.get(one.reason, 'kept')})"
 
 
 def summary(connection: Connection[Any]) -> list[str]:

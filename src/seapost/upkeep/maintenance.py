@@ -94,12 +94,15 @@ class Maintenance:
         settings = RetentionSettings(patience_seconds=LOCK_WAIT_SECONDS)
         self._retention = Retention(connection, actor=actor, settings=settings, told=checkpoint)
 
-    def run(self, outboxes: Outboxes) -> MaintenanceReport:
+    def run(self, outboxes: Outboxes, *, is_refused: bool = False) -> MaintenanceReport:
         """Run every step. `outboxes` connects to every database that may deliver to this one's consumers."""
         if not self._retention.lead():
             return MaintenanceReport(skipped=True)
         steps: list[Callable[[], None]]
-        if (root := self._policy.root) is None:
+        root = self._policy.root
+        if is_refused:
+            steps = [self._retention.extend]  # every other step deletes something
+        elif root is None:
             assert self._policy.keep_days is not None  # noqa: S101 - it is delete_after_days
             deleted.choose(self._connection, self._policy.keep_days, actor=self._actor)
             steps = [self._delete, partial(self._expire_deleted, outboxes), self._rotate]

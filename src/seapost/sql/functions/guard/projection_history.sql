@@ -21,7 +21,8 @@ begin
         raise exception using errcode = 'SP060', message = format(
             'projection %s needs the history of its events, but database %s deletes it; remove '
             'maintenance.delete_after_days from every process, then run '
-            '`seapost retention set --keep-days 90 --receipt-days 180` there',
+            '`seapost retention set --keep-days 90 --receipt-days 180` there. To archive old events instead, set '
+            'maintenance.archive_to and keep_days, and run `seapost maintain` daily',
             v_name, current_database());
     end if;
     return new;

@@ -22,6 +22,6 @@ begin
     if v_name is not null then
         raise exception using errcode = 'SP060', message = format(
             'maintenance.delete_after_days is refused, because %s needs the history of database %s; '
-            'use archive_to and keep_days instead', v_name, current_database());
+            'use archive_to and keep_days instead, and run `seapost maintain` daily', v_name, current_database());
     end if;
 end $$;
