@@ -9,8 +9,8 @@ from typing import ClassVar
 from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember
 from seapost.model.route_difference import TYPE_ITSELF, RouteDifference
 from seapost.outbox import declarations
-from seapost.outbox.declarations import Declaration, DeclaredEvent, Pair
-from seapost.store import delivery_set, route_differences
+from seapost.outbox.declarations import Declaration, DeclaredEvent, Pair, type_name
+from seapost.store import delivery_set, route_differences, streams
 
 Route = tuple[str, str, str]
 """Event type, schema version and destination."""
@@ -77,6 +77,17 @@ def notes(
         else:
             lines.append(f"{start}; its events no longer go there. `seapost status` counts them and prints a replay")
     return lines
+
+
+async def skip_notes(connection: delivery_set.Connection, left: OldTypes, routes: set[DeliverySetMember]) -> list[str]:
+    """In a subscriber's database, names what `stream_dropped` will list. `routes` are those that are not old."""
+    targets = [one.projection_target for one in routes if one.projection_target.state == "required"]
+    needed = routes.union(one for one in left.routes if one.projection_target in targets)
+    old, taken = ({type_name(one.event_type) for one in some if one.mandatory} for some in (left.routes, needed))
+    if old <= taken or not await streams.subscriptions(connection):
+        return []
+    names = ", ".join(sorted(old - taken))
+    return [f"subscriptions skip {names}, which the code no longer routes; events already taken still need a handler"]
 
 
 async def stored_routes(connection: delivery_set.Connection) -> set[Route]:

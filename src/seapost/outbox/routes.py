@@ -192,6 +192,7 @@ async def _plan(
     after = new_members.difference(left.routes)
     renamed = renames.of_routes(before, after, (_read(one).members for one in retired))
     running = await route_differences.declared(connection) if keep and old_members - new_members else ()
+    notes = old_types.notes({*left.events} - was_old, old_members, new_members, running)
     found = RoutePlan(
         definition=definition,
         active_version=active.delivery_set_version if active else None,
@@ -208,7 +209,7 @@ async def _plan(
         unchecked=tuple(sorted((own_events & old_events) - declarations.comparable(own, application))),
         renames=tuple(sorted(renamed | renames.of_application(stored, application, exclusive=exclusive))),
         unseen=tuple(verdict.notes),
-        in_use=replace(left, notes=old_types.notes({*left.events} - was_old, old_members, new_members, running)),
+        in_use=replace(left, notes=notes + await old_types.skip_notes(connection, left, after)),
     )
     revise = declarations.withdrawn if exclusive else partial(declarations.yielded, application=application)
     declared = {name: revise(one) for name, one in stored.items()} | {application.name: left.added_to(declaration)}

@@ -11,7 +11,8 @@ with route as (
             where (r.destination, r.event_type, r.schema_version) = (m.destination, m.event_type, m.schema_version)
             union
             select o.destination from seapost.stream_chain as o where o.stream = m.published_to) as names
-    from seapost.stream_routes as m where m.published_to is distinct from m.stream and not m.is_withheld)
+    from seapost.stream_routes as m where m.published_to is distinct from m.stream and not m.is_withheld
+      and m.name not in (select d.name from seapost.stream_dropped as d))
 select r.stream, t.kind, r.destination, t.definition_id,
     greatest(t.first_at, (
         select to_timestamp(('x' || left(replace(h.event_id::text, '-', ''), 12))::bit(48)::bigint / 1000 + 2)

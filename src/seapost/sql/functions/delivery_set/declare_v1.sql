@@ -1,5 +1,5 @@
 -- Purpose: records the routes and payload schemas of one application, for later plans. Appends never read them.
--- Idempotent.
+-- Idempotent. The destinations of an old type begin with `~`; they are found as text, as in stream_names.
 -- Locks: the route_declaration row.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.delivery_set_declare_v1(p_application text, p_declaration text, p_actor text)
@@ -24,9 +24,12 @@ begin
         perform seapost.durability_barrier();
         return;
     end if;
-    insert into seapost.route_declaration as d (application, declaration, changed_at)
-    values (p_application, p_declaration, seapost.clock_now())
-    on conflict (application) do update set declaration = excluded.declaration, changed_at = excluded.changed_at
+    insert into seapost.route_declaration as d (application, declaration, changed_at, old_kinds)
+    values (p_application, p_declaration, seapost.clock_now(), array(
+        select array_to_string(m.pair, ' ')
+        from regexp_matches(p_declaration, '[[]"([^"]+)", "([^"]+)", [{]"destinations": [[]"~', 'g') as m (pair)))
+    on conflict (application) do update
+    set declaration = excluded.declaration, changed_at = excluded.changed_at, old_kinds = excluded.old_kinds
     where d.declaration <> excluded.declaration;
     if found then
         perform seapost.audit_append(p_actor, 'delivery_set.declare', p_application,

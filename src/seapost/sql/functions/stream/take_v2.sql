@@ -52,6 +52,8 @@ begin
     elsif v_subscription.event_types is not null or v_subscription.destinations is not null then
         v_kinds.names := seapost.stream_scope(v_subscription);
     end if;
+    v_kinds.names := array(
+        select unnest(v_kinds.names) except select d.name from seapost.stream_dropped as d order by 1);
     if (v_subscription.event_types is not null or v_subscription.destinations is not null)
        and exists (select from seapost.stream_routes as r where r.stream = p_stream and r.is_withheld) then
         v_withheld := array(select r.destination from seapost.stream_routes as r where r.stream = p_stream
