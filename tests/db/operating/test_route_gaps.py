@@ -80,6 +80,8 @@ async def test_a_removal_that_no_process_saw_is_replayed_exactly(database, tmp_p
         apply(database, NEW)
     missed = await notice(database)
     assert (missed.kind, missed.events) == ("missed", 6)
+    assert (await run(database, tmp_path, f"{missed.replay} --tenant acme --key acme --yes")).code == 0
+    assert await shown(database) == MISSED  # the other tenants still lack theirs
     assert (await run(database, tmp_path, f"{missed.replay} --yes")).code == 0
     assert await shown(database) == []
     assert (await run_until_idle_async(database, inbox("billing", Ordered))).acknowledged == 6
