@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+import sys
 from contextlib import AbstractContextManager
 from functools import cache, partial
 from typing import Annotated, Final
@@ -16,11 +17,13 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from seapost.adapters._django.routing import project_alias
 from seapost.adapters.django import DjangoTransactions
 from seapost.contracts.identifiers import NAME_LENGTH_MAX
-from seapost.django._task_events import call_of, name_of, queue_event, stored_name
+from seapost.django._task_events import TaskCall, call_of, name_of, queue_event, stored_name
+from seapost.django._task_logs import watch_failures
 from seapost.django._task_runs import declared, path_of, run
 from seapost.inbox.inbox import EFFECT_CONCURRENCY_MAX, HANDLER_TIMEOUT_SECONDS, TIMEOUT_SECONDS_MAX, Inbox
+from seapost.inbox.metadata import Received
 from seapost.model.errors import InvalidSetting, SeapostError
-from seapost.model.task_names import DESTINATION_PREFIX
+from seapost.model.task_names import CELERY_PREFIX, DESTINATION_PREFIX
 from seapost.outbox.application import Application
 from seapost.runtime.retries import TaskQueue
 
@@ -96,10 +99,21 @@ def _inbox(application: Application, alias: str, queue: str, options: _Options) 
     )
     application.route(event := queue_event(name), inbox)
     if is_atomic:
-        inbox.consumer(event)(partial(run, alias, queue))
+        inbox.consumer(event)(partial(_run, alias, queue))
     else:
-        inbox.effect(event, concurrency=concurrency, timeout_seconds=seconds)(partial(run, alias, queue, None))
+        inbox.effect(event, concurrency=concurrency, timeout_seconds=seconds)(partial(_run, alias, queue, None))
     return inbox
+
+
+def _run(alias: str, queue: str, connection: object, call: TaskCall, received: Received) -> None:
+    """A queue has the tasks of both Django and Celery."""
+    watch_failures()
+    if call.task.startswith(CELERY_PREFIX) and "celery" in sys.modules:
+        from seapost.django._celery_runs import run as run_celerys  # noqa: PLC0415 - Celery is optional
+
+        run_celerys(queue, call, received, is_atomic=connection is not None)
+    else:
+        run(alias, queue, connection, call, received)
 
 
 def _schedule(application: Application, alias: str, path: str, cron: str) -> None:

@@ -74,11 +74,11 @@ def store(task: Task, received: Received, returned: object) -> None:
     encoded = (None, None) if returned is None else _encoded(task, returned)
     if is_atomic and (monitor := monitor_of(connection.connection)) and monitor.scope > Scope.DATA:
         role = connection.settings_dict["OPTIONS"].get("assume_role")  # a tenant's role may not store results
-        before = _row(_SWAP_ROLE, role) or ()
-        _row(*statement, *encoded)
-        _row(_SWAP_ROLE, *before[:1])
+        before = one_row(_SWAP_ROLE, role) or ()
+        one_row(*statement, *encoded)
+        one_row(_SWAP_ROLE, *before[:1])
     else:
-        reconnecting(partial(_row, *statement, *encoded), waits=True)
+        reconnecting(partial(one_row, *statement, *encoded), waits=True)
 
 
 def reconnecting(write: Callable[[], object], *, waits: bool) -> object:
@@ -116,11 +116,12 @@ def read(result_id: object) -> Stored | None:
         event_id = UUID(str(result_id))
     except ValueError:
         return None
-    row = _row("select * from seapost.task_read_v1(%s)", event_id)
+    row = one_row("select * from seapost.task_read_v1(%s)", event_id)
     return Stored(*row) if row else None
 
 
-def _row(query: str, *arguments: object) -> tuple[Any, ...] | None:
+def one_row(query: str, *arguments: object) -> tuple[Any, ...] | None:
+    """The first row of a query in Seapost's database."""
     with translated_cause(), connections[project_alias()].cursor() as cursor:
         cursor.execute(query, arguments)
         return cursor.fetchone()

@@ -7,7 +7,6 @@ from __future__ import annotations
 import inspect
 import os
 import socket
-import sys
 from collections.abc import Awaitable
 from contextlib import suppress
 from functools import partial
@@ -20,14 +19,13 @@ from django.db import transaction
 from django.utils import timezone
 
 from seapost.django._task_events import TaskCall
-from seapost.django._task_logs import logging_failure, watch_failures
+from seapost.django._task_logs import logging_failure
 from seapost.django._task_packages import Task, package_of
 from seapost.django._task_results import changed, ready, store
 from seapost.inbox.failures import HandlerMissing
 from seapost.inbox.handler import raise_refusal, require_finished
 from seapost.inbox.metadata import Received
 from seapost.inbox.permits import CALLER
-from seapost.model.task_names import CELERY_PREFIX
 
 DECLARED: Final[dict[str, Task]] = {}
 """By path. After `later = task(function)`, the path leads to the plain function."""
@@ -51,11 +49,6 @@ def declared(path: str) -> Task:
 
 def run(alias: str, queue: str, connection: Any, call: TaskCall, received: Received) -> None:  # noqa: ANN401 - Django's
     """Call the task. `connection` has the receipt's transaction, or is None in an effect."""
-    watch_failures()
-    if call.task.startswith(CELERY_PREFIX) and "celery" in sys.modules:
-        from seapost.django import _celery_runs  # noqa: PLC0415 - Celery is optional
-
-        return _celery_runs.run(queue, call, received, is_atomic=connection is not None)
     task, now = declared(call.task).using(backend=alias, queue_name=queue), timezone.now()
     package, sender = package_of(task), type(task.get_backend())
     result = changed(
