@@ -94,7 +94,7 @@ def _project(dsn: str) -> tuple[Any, dict[str, Inbox]]:
         cursor.execute(f"alter database {connection.ops.quote_name(str(database['NAME']))} set timezone = 'UTC'")
     connections.close_all()
     task = import_module("django.tasks" if find_spec("django.tasks") else "django_tasks").task
-    parts = import_module("seapost.django._task_queues").parts_of("default")
+    parts = import_module("seapost.django._inboxes").parts_of("default")
     inboxes = {queue: next(one for one in parts if isinstance(one, Inbox) and queue in one.name) for queue in queues}
     return task(queue_name="plain")(query), inboxes
 

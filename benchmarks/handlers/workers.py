@@ -28,7 +28,7 @@ from benchmarks.handlers.workloads import (
     Workload,
 )
 from benchmarks.hosting import LOG_BYTES_MAX, SystemFailed
-from seapost.django._task_events import call_of
+from seapost.django._queues.calls import call_of
 from seapost.harness.nats_cluster import NatsCluster, find_nats_server
 from seapost.harness.scratch import free_port
 from seapost.outbox.append import EVENTS_PER_CALL_MAX

@@ -47,7 +47,7 @@ def newest():
         return cursor.fetchone()
 
 def tomorrow():
-    return patch("seapost.django._celery_runs.datetime", now=lambda zone: datetime.datetime.max.replace(tzinfo=zone))
+    return patch("seapost.django._celery.attempt.datetime", now=lambda zone: datetime.datetime.max.replace(tzinfo=zone))
 
 class Failures(TransactionTestCase):
     def setUp(self):

@@ -14,7 +14,7 @@ from django.db.models.signals import post_migrate, pre_migrate
 
 from seapost.adapters._django.cleaning import between_calls
 from seapost.django import checks, deploy, project
-from seapost.django._task_parameters import parameters_of
+from seapost.django._parameters import parameters_of
 from seapost.inbox.drivers import CLEAN_UPS
 from seapost.model.task_names import PARAMETERS
 

@@ -4,14 +4,17 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from importlib.util import find_spec
+from inspect import signature, unwrap
 from typing import Final
 
 import psycopg
+from django.conf import settings as django_settings
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.db import DEFAULT_DB_ALIAS, connections, router
@@ -21,8 +24,8 @@ from seapost.adapters._django.routing import routed_alias, routed_models
 from seapost.adapters.django import DjangoTransactions
 from seapost.database.borrowed import SEARCH_PATH
 from seapost.django import project
-from seapost.django._celery_apps import RELAY_QUEUE, relay_destination, relaying_app, require_broker
-from seapost.django._setting_checks import ignored_settings
+from seapost.django._celery.apps import RELAY_QUEUE, relay_destination, relaying_app, require_broker
+from seapost.django._queues.entries import task_entries
 from seapost.inbox.inbox import Inbox
 from seapost.model.errors import SchemaMissing, SeapostError
 
@@ -40,7 +43,7 @@ def check_project(**_: object) -> list[checks.CheckMessage]:
     found = project.discover()
     problems = [*_duplicates(found), *_routes(found, settings), *_transactions(found.inboxes)]
     problems += _deletion(needs_history=_has_projection(found))
-    return [*problems, *ignored_settings(found, settings), *_routers(found), *_driver(), *_relay(found)]
+    return [*problems, *_ignored_settings(found, settings), *_routers(found), *_driver(), *_relay(found)]
 
 
 def check_named(inboxes: Iterable[Inbox]) -> list[checks.CheckMessage]:
@@ -197,3 +200,59 @@ def _schema(connection: psycopg.Connection) -> list[checks.CheckMessage]:
         [(is_needed,)] = connection.execute("select needs_archives from seapost.retention_growth_v1()")
         return list(_deletion(needs_history=is_needed and not _has_projection(project.discover())))  # after a rollback
     return []
+
+
+def _ignored_settings(found: project.Discovered, settings: runtime.Settings) -> Iterator[checks.CheckMessage]:
+    """Only warnings, because a project with any of these mistakes starts."""
+    for place, hint in _ignored_keys():
+        yield checks.Warning(f"{place} is ignored.", hint=hint, id="seapost.W006")
+    local = {inbox.destination for inbox in found.inboxes}
+    local |= {name for one in found.applications for name, _ in one.endpoint_lookups}
+    for name, entry in settings.destinations.items():
+        if name not in local and entry.address.url is None:
+            yield checks.Warning(
+                f"The settings name the destination {name!r}, which has no task queue, inbox or URL.",
+                hint=f"This project's destinations are: {', '.join(sorted(local)) or 'none'}.",
+                id="seapost.W007",
+            )
+    for alias, entry in task_entries():
+        for path in filter(_needs_arguments, entry.get("OPTIONS", {}).get("SCHEDULES", ())):
+            yield checks.Warning(
+                f"TASKS[{alias!r}]['OPTIONS']['SCHEDULES'] calls {path} without the arguments that it needs.",
+                hint="Give them defaults, or schedule a task that passes them.",
+                id="seapost.W008",
+            )
+        for key, value in entry.get("OPTIONS", {}).items():
+            if any(one is True for one in (value.values() if isinstance(value, dict) else [value])):
+                text = f"TASKS[{alias!r}]['OPTIONS'][{key!r}] must be a number; True is read as 1."
+                yield checks.Warning(text, id="seapost.W009")
+
+
+def _ignored_keys() -> Iterator[tuple[str, str]]:
+    from seapost.runtime.settings import known_fields  # noqa: PLC0415 - a web process does not need it
+
+    for alias, entry in task_entries():
+        for key in (one for one in entry if one not in project.ENTRY_KEYS):
+            if key != "ENQUEUE_ON_COMMIT":
+                yield f"TASKS[{alias!r}][{key!r}]", project.meant(key, alias) or "Remove it."
+            elif not entry[key]:
+                yield f"TASKS[{alias!r}][{key!r}]", "A task always waits for its transaction to commit."
+    if "dsn" in project.options().settings.get("database", {}):
+        yield "SEAPOST['SETTINGS']['database']['dsn']", "Name one of DATABASES in SEAPOST['DATABASE']."
+    for one in known_fields():
+        if hasattr(django_settings, one.variable) and one.variable not in os.environ:
+            keys = "".join(f"[{name!r}]" for name in one.place)
+            yield f"The Django setting {one.variable}", f"Set it in the environment, or set SEAPOST['SETTINGS']{keys}."
+
+
+def _needs_arguments(path: str) -> bool:
+    from seapost.django._tasks.attempt import declared  # noqa: PLC0415 - it needs Django 6 or the backport
+
+    task = declared(":".join(path.rsplit(".", 1)))
+    # A decorator without `*args` supplies the arguments of the function that it wraps.
+    called = unwrap(task.func, stop=lambda one: "*" not in str(signature(one, follow_wrapped=False)))
+    try:
+        signature(called, follow_wrapped=False).bind(*[None] * task.takes_context)
+    except TypeError:
+        return True
+    return False

@@ -25,7 +25,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from seapost.adapters._django.routing import project_alias
 from seapost.database.borrowed import dsn_from_parameters
-from seapost.django._task_entries import is_testing, task_entries
+from seapost.django._queues.entries import is_testing, task_entries
 from seapost.inbox.inbox import Inbox
 from seapost.outbox.application import Application
 
@@ -82,7 +82,7 @@ def meant(key: object, alias: str = "default") -> str:
     places |= {name: f"SEAPOST[{name!r}]" for name in map(str.upper, Options.model_fields)}
     places |= {name: f"TASKS[{alias!r}][{name!r}]" for name in ENTRY_KEYS}
     with suppress(ImproperlyConfigured):  # neither Django 6 nor the backport
-        from seapost.django._task_queues import _Options
+        from seapost.django._inboxes import _Options
 
         places |= {name: f"TASKS[{alias!r}]['OPTIONS'][{name!r}]" for name in map(str.upper, _Options.model_fields)}
     return "".join(f"Did you mean {places[one]}?" for one in get_close_matches(str(key).upper(), places, 1, 0.75))
@@ -114,7 +114,7 @@ def _is_projection(member: object) -> bool:
 
 def _task_queues() -> Iterator[Application | Inbox]:
     for alias, entry in task_entries():
-        from seapost.django._task_queues import _Options, parts_of
+        from seapost.django._inboxes import _Options, parts_of
 
         given = entry.get("OPTIONS")
         for key in given if isinstance(given, dict) else ():

@@ -16,10 +16,11 @@ from django.utils import timezone
 from seapost.adapters._django.routing import project_alias
 from seapost.adapters.django import append_many
 from seapost.contracts.task_arguments import unpacked
-from seapost.django._task_events import call_of, stored_name
-from seapost.django._task_packages import DEFAULT, Package, Task, TaskResult, in_use, package_of
-from seapost.django._task_results import changed, progressed, read, ready
-from seapost.django._task_runs import DECLARED, declared, path_of
+from seapost.django._queues.calls import call_of, stored_name
+from seapost.django._queues.stored import read
+from seapost.django._tasks.attempt import DECLARED, declared, path_of
+from seapost.django._tasks.packages import DEFAULT, Package, Task, TaskResult, in_use, package_of
+from seapost.django._tasks.results import changed, progressed, ready
 from seapost.inbox.failures import HandlerMissing
 from seapost.model.task_names import DESTINATION_PREFIX
 from seapost.outbox.append import prepare

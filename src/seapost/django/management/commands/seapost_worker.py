@@ -22,8 +22,8 @@ from django.db import connections
 from seapost import runtime
 from seapost.adapters.django import THREADS, DjangoTransactions
 from seapost.django import project
-from seapost.django._celery_apps import has_transport, names_transport, relay_destination, relaying_app
-from seapost.django._task_logs import watch_failures
+from seapost.django._celery.apps import has_transport, names_transport, relay_destination, relaying_app
+from seapost.django._queues.logs import watch_failures
 from seapost.django.deploy import command_errors
 from seapost.inbox.inbox import Inbox
 from seapost.runtime import development
@@ -84,7 +84,7 @@ def _start_celery(inboxes: list[Inbox]) -> None:
     """Prepare the relay's queue, or import Celery's tasks if this worker runs them."""
     celery = sys.modules.get("celery")
     if app := relaying_app():
-        from seapost.django._celery_start import start_relay  # noqa: PLC0415 - Celery is optional
+        from seapost.django._celery.startup import start_relay  # noqa: PLC0415 - Celery is optional
 
         start_relay(app)
         for inbox in inboxes:
@@ -93,7 +93,7 @@ def _start_celery(inboxes: list[Inbox]) -> None:
     elif names_transport(getattr(django_settings, "CELERY_BROKER_TRANSPORT", None)) or (
         celery and has_transport(celery.current_app)
     ):
-        from seapost.django._celery_start import start  # noqa: PLC0415 - Celery is optional
+        from seapost.django._celery.startup import start  # noqa: PLC0415 - Celery is optional
 
         start()
 

@@ -16,8 +16,8 @@ from amqp.exceptions import ChannelError, MessageNacked
 from kombu.entity import Exchange, Queue, binding
 from kombu.messaging import Producer
 
-from seapost.django._celery_apps import App
-from seapost.django._task_results import PAUSE_SECONDS_MAX
+from seapost.django._celery.apps import App
+from seapost.django._queues.outages import PAUSE_SECONDS_MAX
 from seapost.model.errors import Retry
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger

@@ -15,10 +15,10 @@ from celery import signals
 from celery.app import trace
 from django.core.exceptions import ImproperlyConfigured
 
-from seapost.django._celery_apps import App, require_broker, task_entry
-from seapost.django._celery_logs import set_up_logs
-from seapost.django._celery_messages import APP, refuse_rpc
-from seapost.django.celery import Transport
+from seapost.django._celery.apps import App, require_broker, task_entry
+from seapost.django._celery.logs import set_up_logs
+from seapost.django._celery.send import APP, refuse_rpc
+from seapost.django._celery.transport import Transport
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 

@@ -8,7 +8,7 @@ from contextlib import suppress
 from inspect import signature
 from pkgutil import resolve_name
 
-from seapost.django._celery_apps import apps
+from seapost.django._celery.apps import apps
 from seapost.model.task_names import CELERY_PREFIX
 
 
@@ -20,7 +20,7 @@ def parameters_of(path: str) -> list[str]:
             task = next((one.tasks[name] for one in apps() if name in one.tasks), None) or resolve_name(name)
             function, skipped = task.run, 0
         else:
-            from seapost.django._task_runs import declared  # noqa: PLC0415 - it needs Django 6 or the backport
+            from seapost.django._tasks.attempt import declared  # noqa: PLC0415 - it needs Django 6 or the backport
 
             task = declared(path)
             function, skipped = task.func, int(task.takes_context)

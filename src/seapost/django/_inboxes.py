@@ -17,9 +17,9 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from seapost.adapters._django.routing import project_alias
 from seapost.adapters.django import DjangoTransactions
 from seapost.contracts.identifiers import NAME_LENGTH_MAX
-from seapost.django._task_events import TaskCall, call_of, name_of, queue_event, stored_name
-from seapost.django._task_logs import watch_failures
-from seapost.django._task_runs import declared, path_of, run
+from seapost.django._queues.calls import TaskCall, call_of, name_of, queue_event, stored_name
+from seapost.django._queues.logs import watch_failures
+from seapost.django._tasks.attempt import declared, path_of, run
 from seapost.inbox.inbox import EFFECT_CONCURRENCY_MAX, HANDLER_TIMEOUT_SECONDS, TIMEOUT_SECONDS_MAX, Inbox
 from seapost.inbox.metadata import Received
 from seapost.model.errors import InvalidSetting, SeapostError
@@ -109,7 +109,7 @@ def _run(alias: str, queue: str, connection: object, call: TaskCall, received: R
     """A queue has the tasks of both Django and Celery."""
     watch_failures()
     if call.task.startswith(CELERY_PREFIX) and "celery" in sys.modules:
-        from seapost.django._celery_runs import run as run_celerys  # noqa: PLC0415 - Celery is optional
+        from seapost.django._celery.attempt import run as run_celerys  # noqa: PLC0415 - Celery is optional
 
         run_celerys(queue, call, received, is_atomic=connection is not None)
     else:

@@ -15,7 +15,7 @@ from celery.app.log import TaskFormatter
 from celery.utils.log import logger_isa, task_logger
 from django.utils.log import AdminEmailHandler
 
-from seapost.django._celery_messages import APP, SENDER
+from seapost.django._celery.send import APP, SENDER
 from seapost.telemetry.forwarding import handlers_of, is_console, print_once
 from seapost.telemetry.logging import prints_details
 from seapost.telemetry.sink import SINK

@@ -15,7 +15,7 @@ from typing import Final
 
 from django.utils.log import AdminEmailHandler
 
-from seapost.django._task_events import name_of
+from seapost.django._queues.calls import name_of
 from seapost.inbox.failures import task_failure_level
 from seapost.inbox.metadata import Received, is_first_failure
 from seapost.model.errors import Reject

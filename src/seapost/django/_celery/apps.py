@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from django.core.exceptions import ImproperlyConfigured
 
-from seapost.django._task_entries import task_entries
-from seapost.django._task_events import stored_name
+from seapost.django._queues.calls import stored_name
+from seapost.django._queues.entries import task_entries
 from seapost.inbox.failures import HandlerMissing
 from seapost.model.task_names import DESTINATION_PREFIX
 

@@ -21,9 +21,9 @@ from kombu.utils.json import dumps
 from seapost.adapters._django.routing import project_alias
 from seapost.adapters.django import append_many
 from seapost.contracts.envelope import PreparedEvent
-from seapost.django._celery_apps import task_entry
-from seapost.django._task_events import call_of, stored_name
-from seapost.django._task_results import reconnecting
+from seapost.django._celery.apps import task_entry
+from seapost.django._queues.calls import call_of, stored_name
+from seapost.django._queues.outages import reconnecting
 from seapost.model.errors import LimitExceeded
 from seapost.model.task_names import CELERY_PREFIX
 from seapost.outbox.append import prepare

@@ -21,8 +21,8 @@ from kombu.messaging import Producer
 from kombu.transport import virtual
 
 from seapost.adapters._django.routing import project_alias
-from seapost.django._celery_apps import RELAY_QUEUE, App, relaying_app, require_broker
-from seapost.django._celery_messages import SENDER, Sender, addressed, send
+from seapost.django._celery.apps import RELAY_QUEUE, App, relaying_app, require_broker
+from seapost.django._celery.send import SENDER, Sender, addressed, send
 
 _IN_CELERYS_WORKER: Final = Event()
 signals.worker_init.connect(lambda **_: _IN_CELERYS_WORKER.set(), weak=False)

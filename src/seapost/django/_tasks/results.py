@@ -5,46 +5,28 @@
 from __future__ import annotations
 
 import json
-import time
-from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
-from typing import Any, Final, NamedTuple
-from uuid import UUID
+from typing import Any, Final
 
 from django.conf import settings
-from django.db import Error, InterfaceError, InternalError, OperationalError, connections
+from django.db import connections
 from django.utils import timezone
 
 from seapost.adapters._django.routing import project_alias
-from seapost.database.sqlstates import translated_cause
 from seapost.database.statement_monitor import Scope, monitor_of
-from seapost.django._task_packages import Missing, Task, TaskResult, package_of
+from seapost.django._queues.outages import reconnecting
+from seapost.django._queues.stored import Stored, one_row
+from seapost.django._tasks.packages import Missing, Task, TaskResult, package_of
 from seapost.inbox.metadata import Received
 from seapost.model.causes import advice_for, cause_of
 from seapost.model.error_text import bounded_message
 from seapost.model.task_names import split_class
-from seapost.telemetry.catalog import LogEvent
-from seapost.telemetry.logging import get_logger
 
 VALUE_BYTES_MAX: Final = 2**20
-PAUSE_SECONDS_MAX: Final = 1.0
-OUTAGES: Final = (InterfaceError, InternalError, OperationalError)  # the second is that of a read-only database
 _SWAP_ROLE: Final = "select current_setting('role'), set_config('role', %s, true)"
 _STATUSES: Final = {"pending": "READY", "leased": "RUNNING", "acknowledged": "SUCCESSFUL"}
-
-
-class Stored(NamedTuple):
-    """A row of `task_read_v1`."""
-
-    envelope: bytes
-    destination: str
-    status: str
-    finished_at: datetime | None
-    attempts: str
-    value: str | None
-    problem: str | None
 
 
 def ready(task: Task, args: object, kwargs: object) -> TaskResult:
@@ -81,24 +63,6 @@ def store(task: Task, received: Received, returned: object) -> None:
         reconnecting(partial(one_row, *statement, *encoded), waits=True)
 
 
-def reconnecting(write: Callable[[], object], *, waits: bool) -> object:
-    """Outside a transaction, repeat a failed write on a new connection: once, or with `waits` until an outage ends."""
-    connection = connections[project_alias()]
-    is_open = connection.in_atomic_block or (connection.connection is not None and not connection.autocommit)
-    failures = 0
-    while True:
-        try:
-            return write()
-        except Error as error:
-            if is_open or (failures and not (waits and isinstance(error, OUTAGES))):
-                raise
-            if failures.bit_count() == 1:  # ever less often
-                get_logger("seapost.inbox").warning(LogEvent.INBOX_UNAVAILABLE, exc_info=error)
-        connection.close()  # it may be broken, or stay read-only
-        time.sleep(min(failures / 10, PAUSE_SECONDS_MAX))
-        failures += 1
-
-
 def _encoded(task: Task, returned: object) -> tuple[str | None, str | None]:
     try:
         text = json.dumps(ready(task, [returned], {}).args[0], separators=(",", ":"))
@@ -108,23 +72,6 @@ def _encoded(task: Task, returned: object) -> tuple[str | None, str | None]:
     if len(text) > VALUE_BYTES_MAX:
         return None, f"its JSON has {len(text):,} bytes, and the limit is {VALUE_BYTES_MAX:,}"
     return text, None
-
-
-def read(result_id: object) -> Stored | None:
-    """The task with this ID, as the caller's transaction sees it."""
-    try:
-        event_id = UUID(str(result_id))
-    except ValueError:
-        return None
-    row = one_row("select * from seapost.task_read_v1(%s)", event_id)
-    return Stored(*row) if row else None
-
-
-def one_row(query: str, *arguments: object) -> tuple[Any, ...] | None:
-    """The first row of a query in Seapost's database."""
-    with translated_cause(), connections[project_alias()].cursor() as cursor:
-        cursor.execute(query, arguments)
-        return cursor.fetchone()
 
 
 def progressed(result: TaskResult, stored: Stored) -> TaskResult:

@@ -26,15 +26,16 @@ from kombu.connection import Connection
 from kombu.serialization import prepare_accept_content
 from kombu.utils.json import loads
 
-from seapost.django._celery_apps import publisher_of
-from seapost.django._celery_broker import publish
-from seapost.django._celery_messages import APP, IS_ATOMIC, SENDER, Sender, store
-from seapost.django._celery_start import HOSTNAME, import_tasks, warn_of_options
-from seapost.django._task_entries import is_testing
-from seapost.django._task_events import TaskCall
-from seapost.django._task_logs import failed_in_celery
-from seapost.django._task_results import OUTAGES, read, reconnecting
-from seapost.django.celery import Transport
+from seapost.django._celery.apps import publisher_of
+from seapost.django._celery.publish import publish
+from seapost.django._celery.send import APP, IS_ATOMIC, SENDER, Sender, store
+from seapost.django._celery.startup import HOSTNAME, import_tasks, warn_of_options
+from seapost.django._celery.transport import Transport
+from seapost.django._queues.calls import TaskCall
+from seapost.django._queues.entries import is_testing
+from seapost.django._queues.logs import failed_in_celery
+from seapost.django._queues.outages import OUTAGES, reconnecting
+from seapost.django._queues.stored import read
 from seapost.inbox.failures import HandlerMissing, stored_message
 from seapost.inbox.metadata import Received
 from seapost.inbox.permits import CALLER, Caller

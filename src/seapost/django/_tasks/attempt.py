@@ -18,10 +18,10 @@ from asgiref.sync import async_to_sync
 from django.db import transaction
 from django.utils import timezone
 
-from seapost.django._task_events import TaskCall
-from seapost.django._task_logs import logging_failure
-from seapost.django._task_packages import Task, package_of
-from seapost.django._task_results import changed, ready, store
+from seapost.django._queues.calls import TaskCall
+from seapost.django._queues.logs import logging_failure
+from seapost.django._tasks.packages import Task, package_of
+from seapost.django._tasks.results import changed, ready, store
 from seapost.inbox.failures import HandlerMissing
 from seapost.inbox.handler import raise_refusal, require_finished
 from seapost.inbox.metadata import Received

@@ -1,0 +1,1 @@
+"""Stores Celery's tasks, and runs or relays them."""

@@ -1,0 +1,1 @@
+"""What Django's tasks and Celery's both use."""

@@ -1,0 +1,1 @@
+"""Runs Django's `@task`, and reads its results."""
