@@ -96,9 +96,11 @@ class Attempt:
         return self.has_failed or self.is_cut_short or (self.has_own_events and not events)
 
     def finish(self) -> None:
-        """Report the call, once."""
+        """Report the call, once. One that has answered is billed or listed."""
         if not self.is_finished:
             self.is_finished = True
+            if self.has_answered and self.call.usage is None:
+                self.call.review = self.call.review or "the call was answered, but the provider's count was not seen"
             self.call.is_unanswered = self.call.usage is None and not self.has_answered
             self.report(self.call)
 
@@ -220,7 +222,6 @@ class Request:
     attempts: list[Attempt] = field(default_factory=list[Attempt])
     refusal: Refusal | None = None
     is_streaming: bool = False
-    has_hung_up: bool = False
     is_abandoned: bool = False  # the plug-in has stopped reading the stream
     hides_usage: bool = False  # only the plug-in has asked for the stream's count
 

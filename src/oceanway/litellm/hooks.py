@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Mapping
+from collections.abc import AsyncGenerator, AsyncIterable, Mapping
 from contextlib import suppress
 from contextvars import ContextVar
 from datetime import UTC, datetime
@@ -18,12 +18,11 @@ from importlib import import_module
 from typing import Any, Final
 from uuid import uuid4
 
-import anyio
 from fastapi import HTTPException
 
 from oceanway.client import AsyncClient
 from oceanway.contracts.providers.members import member
-from oceanway.litellm import requests, settings, watching
+from oceanway.litellm import relays, requests, settings, watching
 from oceanway.litellm.attempts import Attempt, Request, is_only_usage, was_not_served
 from oceanway.litellm.biller import Biller
 from oceanway.litellm.deployments import Deployment, bare
@@ -39,9 +38,7 @@ CustomLogger: Any = import_module("litellm.integrations.custom_logger").CustomLo
 MASTER_KEY: Final[str] = import_module("litellm.constants").LITELLM_PROXY_MASTER_KEY_ALIAS
 
 FREE: Final = frozenset({"aget_responses", "adelete_responses", "alist_input_items"})
-DRAIN_SECONDS_MAX: Final = 600
 _HOOKS: Final = ("async_pre_call_deployment_hook", "async_post_call_failure_deployment_hook")
-_END: Final = object()
 
 # A caller can write to a request's metadata, but not to these.
 _REQUEST: Final = ContextVar[Request | None]("oceanway_request", default=None)
@@ -61,6 +58,7 @@ def start() -> Billing:
     billing = Billing(biller, chosen)
     watching.watch_streams()
     watching.watch_answers()
+    relays.install(proxy, _relay)
     with suppress(RuntimeError):  # without a running loop, the first request starts it
         biller.start()
         billing.announcing = asyncio.get_running_loop().create_task(_announce(biller))
@@ -119,7 +117,7 @@ class Billing(CustomLogger):
         _REQUEST.set(request)
         if task := asyncio.current_task():
             logging = data.get("litellm_logging_obj")
-            task.add_done_callback(lambda _task: request.is_streaming or self._end(request, logging))
+            task.add_done_callback(lambda _task: request.is_streaming or _end(request, logging))
 
     async def async_pre_call_deployment_hook(self, kwargs: dict[str, Any], call_type: Any) -> dict[str, Any] | None:
         """Take the hold, at the prices of the deployment that the router has chosen."""
@@ -176,9 +174,12 @@ class Billing(CustomLogger):
     async def async_post_call_success_deployment_hook(self, request_data: Any, response: Any, call_type: Any) -> None:
         """Bill a whole response, before a guardrail can change or block it."""
         request, attempt = _REQUEST.get(), ATTEMPT.get()
-        if not request or not attempt or attempt.is_finished or request_data.get("stream"):
+        if not request or not request.attempts or request_data.get("stream"):
             return
         if not _is_billed(request, getattr(call_type, "value", "")) or requests.marks(request_data):
+            return
+        if not attempt or attempt.is_finished:  # if the context has lost its attempt, that one is still open
+            request.attempts[-1].has_answered |= not _is_side_call(request, attempt, request_data)
             return
         is_shell = not attempt.is_sent and attempt is not request.attempts[-1]  # its inner calls are billed
         if not is_shell and (attempt.is_sent or not _is_cache_hit(request_data.get("litellm_logging_obj"))):
@@ -211,50 +212,32 @@ class Billing(CustomLogger):
         return {"x-oceanway-run": request.attempts[-1].call.id} if request and is_admitted else None
 
     async def async_post_call_streaming_iterator_hook(
-        self, response: AsyncIterable[object], request_data: Any, **_: Any
+        self, response: AsyncIterable[object], **_: Any
     ) -> AsyncGenerator[object]:
-        """Relay a stream. If the caller hangs up, read the rest, because the provider's count comes last."""
-        request, chunks = _REQUEST.get(), aiter(response)
-        if request is None:
-            async for chunk in chunks:
+        """Hide a count that the caller has not asked for. Without any such hook, LiteLLM would skip the relay."""
+        request = _REQUEST.get()
+        async for chunk in response:
+            if not (request and request.hides_usage and is_only_usage(chunk)):
                 yield chunk
-            return
-        request.is_streaming = True
-        reading = asyncio.ensure_future(_next(chunks, request))
-        try:
-            while (chunk := await asyncio.shield(reading)) is not _END:
-                if not (request.hides_usage and is_only_usage(chunk)):
-                    yield chunk
-                reading = asyncio.ensure_future(_next(chunks, request))
-        except (asyncio.CancelledError, GeneratorExit):
-            request.has_hung_up = True
-            with anyio.move_on_after(DRAIN_SECONDS_MAX, shield=True) as drain, suppress(Exception):
-                chunk = await reading
-                while chunk is not _END:
-                    chunk = await _next(chunks, request)
-            request.is_abandoned = drain.cancelled_caught
-            raise
-        finally:
-            self._end(request, request_data.get("litellm_logging_obj"))
-
-    def _end(self, request: Request, logging: object) -> None:
-        """Decide the attempts that no hook has finished: streams, cache hits and cancelled calls."""
-        for attempt in request.attempts:
-            if attempt.is_finished:
-                continue
-            is_last = attempt is request.attempts[-1]
-            has_stream = is_last and not _is_cache_hit(logging) and (attempt.streams or attempt.final_events())
-            if not attempt.is_whole and (attempt.is_sent or has_stream):
-                watching.read_stream(attempt)
-                attempt.call.is_broken = bool(attempt.call.review) and attempt.is_broken and not request.is_abandoned
-            attempt.finish()
 
 
-async def _next(chunks: AsyncIterator[object], request: Request) -> object:
-    chunk = await anext(chunks, _END)
-    if chunk is not _END and request.attempts:
-        request.attempts[-1].see(chunk, is_relayed=not request.has_hung_up)
-    return chunk
+def _relay(stream: AsyncIterable[object], request_data: Mapping[str, object]) -> relays.Relay | None:
+    request = _REQUEST.get()
+    return request and relays.Relay(stream, request, lambda: _end(request, request_data.get("litellm_logging_obj")))
+
+
+def _end(request: Request, logging: object) -> None:
+    """Decide the attempts that no hook has finished: streams, cache hits and cancelled calls."""
+    for attempt in request.attempts:
+        if attempt.is_finished:
+            continue
+        has_stream = attempt is request.attempts[-1] and (attempt.streams or attempt.has_own_events)
+        if _is_cache_hit(logging) and not attempt.is_sent:
+            attempt.has_answered = False  # the output was the cache's
+        elif not attempt.is_whole and (attempt.is_sent or has_stream):
+            watching.read_stream(attempt)
+            attempt.call.is_broken = bool(attempt.call.review) and attempt.is_broken and not request.is_abandoned
+        attempt.finish()
 
 
 def _is_billed(request: Request, kind: str) -> bool:
