@@ -54,7 +54,7 @@ COST_MAX: Final = 10**15
 TOP_LEVEL: Final = 1
 ALL_COUNTS: Final = 2
 WHOLE_RESPONSE: Final = 3
-"""The reading rules that a price book version can have. A change to what a right program is billed needs new ones."""
+"""The reading rules that a price book version can have. Billing a right program for more needs new ones."""
 
 _READERS: Final[tuple[tuple[frozenset[str], Callable[[Fields], Counts]], ...]] = (
     (gemini.MARKERS, gemini.read),
@@ -118,6 +118,7 @@ def parse(usage: Mapping[str, Any], units: Collection[str], rules: int = ALL_COU
             counts.add_unknown(count)
         if others:
             beside.read(counts, Fields(others, f"usage.{beside.NAME}"))
+        gemini.drop_search_results(counts, units, own)
         found = in_units(counts, units, own)
         prompts = counts.prompts or [prompt_length(counts.tokens) + _prompt_units(own)]
     if not found:

@@ -135,6 +135,16 @@ def watch_streams() -> None:
     _watch_errors()
 
 
+def _add_grounding(usage: Any, grounding: list[object], providers_total: object) -> None:
+    """LiteLLM misses the searches of a chunk without the final count, and then adds their results to the prompt."""
+    if not member(usage.prompt_tokens_details, "web_search_requests"):
+        gemini.VertexGeminiConfig.set_grounding_usage_counters(usage, grounding)
+    details = usage.prompt_tokens_details
+    has_searched = member(details, "web_search_requests", "google_maps_grounding_requests")
+    if has_searched and usage.total_tokens == providers_total:
+        usage.prompt_tokens -= member(details, "tool_use_tokens") or 0
+
+
 def read_stream(attempt: Attempt) -> None:
     """Take the usage from what was seen of a stream."""
     attempt.has_failed |= any(hasattr(one, "oceanway_has_failed") for one in attempt.streams)
@@ -155,9 +165,9 @@ def read_stream(attempt: Attempt) -> None:
         attempt.break_off("the stream ended without the provider's final count", [one.usage for one in counted[-1:]])
         return
     merged = ChunkProcessor(counted).calculate_usage(counted, stream.model, "", count_prompt_tokens=lambda: 0)
-    if attempt.grounding and not member(merged.prompt_tokens_details, "web_search_requests"):  # in an uncounted chunk
-        gemini.VertexGeminiConfig.set_grounding_usage_counters(merged, attempt.grounding)
     final = as_dict(counted[-1].usage) or {}  # the merge drops the provider's total, and the fields it does not know
+    if attempt.grounding:
+        _add_grounding(merged, attempt.grounding, final.get("total_tokens"))
     usage = final | (as_dict(merged) or {}) | {"total_tokens": max(merged.total_tokens, final.get("total_tokens", 0))}
     tier = next((named for chunk in reversed(stream.chunks) if (named := getattr(chunk, "service_tier", None))), None)
     models = (member(hidden_params(chunk), "provider_response_model") for chunk in reversed(stream.chunks))

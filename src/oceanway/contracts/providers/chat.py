@@ -89,6 +89,8 @@ def _read_tool_prompts(counts: Counts, inputs: Sequence[Fields], total: Count) -
     prompts = count_in(inputs, "tool_use_tokens")
     if prompts and counts.surplus(total) == prompts.value:  # LiteLLM leaves Gemini's search results out of the input
         counts.add(INPUT, prompts)
+    elif any(one.has(SEARCHES, "google_maps_grounding_requests") for one in inputs):  # and out of a stream's total
+        return
     counts.add_part(INPUT, prompts, "tool_use_tokens")
 
 

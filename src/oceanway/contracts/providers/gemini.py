@@ -6,12 +6,21 @@ The prompt count includes cached tokens. Thoughts and the prompts of tools are a
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any, Final
 
 from oceanway.contracts.errors import InvalidValue
-from oceanway.contracts.providers.counts import CACHED, INPUT, OUTPUT, REASONING, SEARCHES, Counts
-from oceanway.contracts.providers.fields import ABSENT, Count, Fields
+from oceanway.contracts.providers.counts import (
+    CACHED,
+    INPUT,
+    OUTPUT,
+    PER_PROMPT,
+    REASONING,
+    SEARCHES,
+    Counts,
+    Quantities,
+)
+from oceanway.contracts.providers.fields import ABSENT, Count, Fields, snake_case
 
 
 def _spellings(*names: str) -> tuple[str, ...]:
@@ -57,6 +66,19 @@ def without_short_total(usage: Mapping[str, Any]) -> dict[str, Any]:
     others = fields.count(*_PROMPT).value + fields.count(*_spellings("tool_use_prompt_token_count")).value
     is_short = response.field and fields.count(*_TOTAL).value == response.value + others
     return {name: value for name, value in usage.items() if not (is_short and name in _TOTAL)}
+
+
+def drop_search_results(counts: Counts, units: Collection[str], own: Quantities) -> None:
+    """Google does not charge for what its search retrieves. All tools share one count, so a search frees all of it."""
+    used = {unit for extra in counts.extras for unit in extra.units} | {unit for unit in own if own[unit]}
+    results = next((part.tokens for part in counts.parts if "tool_use_tokens" in part.units), ABSENT)
+    if not results or "tool_use_tokens" in units or used.isdisjoint({*PER_PROMPT, *PER_PROMPT.values()}):
+        return
+    if results.value > counts.tokens.get(INPUT, 0):
+        raise InvalidValue(results.field, "must not exceed the input tokens")
+    counts.tokens[INPUT] -= results.value
+    # Their media go with them, as does LiteLLM's count of text, which has no unit and can include them.
+    counts.parts = [part for part in counts.parts if part.units and "tool_use" not in snake_case(part.tokens.field)]
 
 
 def _read_media(counts: Counts, usage: Fields) -> None:
