@@ -16,7 +16,7 @@ from pathlib import Path
 import httpx
 import openai
 
-from tests.gateway import breaks, calls, parity, processes
+from tests.gateway import breaks, calls, costs, parity, processes
 from tests.gateway.check import HOLD_SECONDS, Check, client_of, say
 from tests.oceanway.kit.stripe_events import event, signed
 
@@ -267,10 +267,10 @@ async def prove(check):
     say(f"oceanway prove exits with {result[0]}")
 
 
-async def streams(check):
-    """Only the comparison of streams with whole answers."""
+async def only(check, part):
+    """One of the comparisons."""
     await check.set_up()
-    await parity.compare(check)
+    await part.compare(check)
     await prove(check)
 
 
@@ -294,6 +294,7 @@ async def run(check, count):
     await dispute(check, client, billed)
     proxy.stop()
     await parity.compare(check)
+    await costs.compare(check)
     await asyncio.gather(misconfigured(check), tutorial(check))
     await prove(check)
     await latency(check)
@@ -304,13 +305,15 @@ def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--calls", type=int, default=1000)
-    parser.add_argument("--streams", action="store_true", help="only compare streams with whole answers")
+    part = {"dest": "part", "action": "store_const"}
+    parser.add_argument("--streams", **part, const=parity, help="only compare streams with whole answers")
+    parser.add_argument("--prices", **part, const=costs, help="only compare bills with LiteLLM's costs")
     options = parser.parse_args()
     say(f"seed {options.seed}; " + ", ".join(f"{one} {version(one)}" for one in ("litellm", "openai", "stripe")))
     check = Check(Path(tempfile.mkdtemp(prefix="gateway-")), options.seed)
     check.directory.chmod(0o755)  # as root, the embedded server runs as another user
     try:
-        asyncio.run(streams(check) if options.streams else run(check, options.calls))
+        asyncio.run(only(check, options.part) if options.part else run(check, options.calls))
     finally:
         for proxy in check.proxies:
             proxy.stop()

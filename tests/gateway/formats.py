@@ -15,6 +15,8 @@ class Served(NamedTuple):
         fresh: the input tokens that were neither read from the cache nor written to it.
         kept: those written to it for an hour.
         unnamed: the tokens that only the total has.
+        retrieved: the tokens that Gemini's search has found.
+        fetched: those from its other tools.
         option: what the request asked for, or how the provider differs from the usual.
     """
 
@@ -27,6 +29,8 @@ class Served(NamedTuple):
     reasoning: int = 0
     unnamed: int = 0
     searches: int = 0
+    retrieved: int = 0
+    fetched: int = 0
     option: str = ""
 
 
@@ -154,7 +158,9 @@ def gemini(served, body, *, has_count):
     early = {"promptTokenCount": prompt, "cachedContentTokenCount": served.cached, "totalTokenCount": prompt}
     early |= {"trafficType": "ON_DEMAND_FLEX"} if _tier(served) else {}
     final = early | {"candidatesTokenCount": served.output, "thoughtsTokenCount": served.reasoning}
-    final["totalTokenCount"] += served.output + served.reasoning
+    if tools := served.retrieved + served.fetched:
+        final["toolUsePromptTokenCount"] = tools
+    final["totalTokenCount"] += served.output + served.reasoning + tools
     early, final = ({"usageMetadata": one if has_count else {}} for one in (early, final))
     parts = [{"text": THOUGHT, "thought": True}] * (served.option == "reasoning") + [{"text": one} for one in "abcd"]
     if name := _tool(served, body):
@@ -218,7 +224,8 @@ def countable(write, served):
         gemini: ("written", "kept", "unnamed"),
         converse: ("reasoning", "unnamed", "searches"),
     }
-    return served._replace(**dict.fromkeys(lacking.get(write, ()), 0))
+    tools = () if write is gemini else ("retrieved", "fetched")
+    return served._replace(**dict.fromkeys((*lacking.get(write, ()), *tools), 0))
 
 
 WRITERS = {  # by the end of the path

@@ -18,6 +18,7 @@ PRICES = {  # per million fresh input, cached input and output tokens
 }
 FULL = {  # each kind of count, its unit, and the price of a million; the service tier flex costs half
     "fresh": ("input_tokens", 2),
+    "fetched": ("input_tokens", 2),
     "cached": ("cached_input_tokens", Decimal("0.2")),
     "written": ("cache_write_tokens", 3),
     "kept": ("cache_write_1h_tokens", 5),

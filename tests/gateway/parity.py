@@ -48,6 +48,7 @@ OTHERS = {
     "langflow": ("langflow/flow", {}),
     "guarded": ("anthropic/claude-sonnet-4-5", {"guardrails": ["tools"]}),
 }
+MODELS = PROVIDERS | REPLAYED | OTHERS
 SIMULATED = [  # LiteLLM asks the provider for a whole answer, and makes a stream of it
     ("chat", "o4-mini", "reasoning"),  # through OpenAI's SDK
     *product(APIS, ["groq"], ["schema"]),  # through LiteLLM's own client
@@ -67,7 +68,7 @@ ROWS = [
     *product(APIS, PROVIDERS, ["reasoning", "tools", "schema", "flex"]),
     *product(APIS, ["server", "vllm"], ["endless", "unnamed", "beside", "flat"]),
     *product(APIS, ["running"], ["", "endless"]),
-    *product(APIS, ["gemini"], ["late", "bare", "blocked", "unsafe"]),
+    *product(APIS, ["gemini"], ["late", "bare", "blocked", "unsafe", "url"]),
     *product(["chat"], ["azure", "xai"], ["endless", "beside"]),
     *product(APIS, ["guarded"], ["tools"]),  # the guardrail collects the stream, and simulates another
     *SIMULATED,
@@ -100,7 +101,7 @@ def _cases(random):
     """The calls of each row, with its answer. The rows take turns in how they break."""
     for row, way in zip(ROWS, cycle([*random.sample(BREAKS, len(BREAKS)), "ended", "cut"])):
         api, model, option = row
-        script, fates = _script(random, option), [("ok", False), ("ok", True), (way, True)]
+        script, fates = script_for(random, option), [("ok", False), ("ok", True), (way, True)]
         if model == "running":  # after its finish reason, a running count cannot be told from the final one
             fates.append(("ended", True))
         elif row not in SIMULATED:
@@ -110,12 +111,11 @@ def _cases(random):
         yield from ((Kind(api, model, fate, stream, option), script) for fate, stream in fates)
 
 
-async def _start(check):
-    book = {"model_info": {"oceanway_price_book": "full"}}
-    models = (PROVIDERS | REPLAYED | OTHERS).items()
+def proxy_for(check, name, deployments):
+    """A proxy with the guardrail and the tools that the rows use."""
     guardrail = {"guardrail": "tool_permission", "mode": "post_call", "default_action": "allow"}
     sections = {
-        "model_list": [processes.deployment(check.provider, name, *rest) | book for name, rest in models],
+        "model_list": deployments,
         "guardrails": [{"guardrail_name": "tools", "litellm_params": guardrail}],
         "router_settings": {"num_retries": 0, "disable_cooldowns": True},
         "litellm_settings": {
@@ -125,7 +125,13 @@ async def _start(check):
             "telemetry": False,
         },
     }
-    proxy = check.proxy("parity", {"hold_seconds": HOLD_SECONDS, "timeout_seconds": 30}, sections=sections)
+    return check.proxy(name, {"hold_seconds": HOLD_SECONDS, "timeout_seconds": 30}, sections=sections)
+
+
+async def _start(check):
+    book = {"model_info": {"oceanway_price_book": "full"}}
+    deployments = [processes.deployment(check.provider, name, *rest) | book for name, rest in MODELS.items()]
+    proxy = proxy_for(check, "parity", deployments)
     prices = dict(oracle.FULL.values())
     prices |= {f"{unit}__flex": Decimal(price) / 2 for unit, price in prices.items()}
     free = {"advisor_output_tokens": 0, "code_interpreter_sessions": 0}
@@ -136,10 +142,12 @@ async def _start(check):
     return proxy
 
 
-def _script(random, option):
+def script_for(random, option):
     """Every answer reads and writes the cache, and reasons."""
     counts = {name: random.randint(20, 900) for name in ("fresh", "cached", "output", "written", "kept", "reasoning")}
     counts["searches"] = random.randint(2, 4) * (option in {"tools", "late", "bare"})
+    counts["retrieved"] = random.randint(20, 9000) * bool(counts["searches"])
+    counts["fetched"] = random.randint(20, 9000) * (option == "url")
     return formats.Served("", unnamed=random.randint(20, 900) * (option == "unnamed"), option=option, **counts)
 
 
