@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Generator
-from contextlib import contextmanager
+from collections.abc import Generator, Sequence
+from contextlib import contextmanager, suppress
 from typing import Any, Final
 
 from alembic import context as environment
@@ -22,6 +22,8 @@ from seapost.model.errors import SeapostError, UnsupportedDatabase
 from seapost.outbox.application import Application
 from seapost.runtime.changes import route_changes, schema_changes
 from seapost.runtime.deploy import apply_after_migration, deploy_routes, migrator_settings
+from seapost.runtime.settings import load_settings
+from seapost.runtime.unregistered import unregistered
 
 __all__ = ["include_name", "run_migrations", "upgrade_seapost"]
 
@@ -53,6 +55,7 @@ def run_migrations(*applications: Application, dsn: Dsn | None = None) -> None:
         with _command_errors():
             for application in applications:
                 _say(route_changes(apply_after_migration(application, address, LOCK_TIMEOUT_SECONDS)))
+        _say_unregistered(applications, address)
 
 
 def upgrade_seapost(
@@ -80,7 +83,14 @@ def upgrade_seapost(
         settings = migrator_settings(dsn, LOCK_TIMEOUT_SECONDS)
         for application in applications:
             _say(route_changes(deploy_routes(application, settings)))
+    _say_unregistered(applications, dsn)
     return report
+
+
+def _say_unregistered(applications: Sequence[Application], dsn: str) -> None:
+    with suppress(SeapostError):  # a migration needs no valid settings
+        settings = load_settings(flags={("database", "dsn"): dsn})
+        _say([f"Seapost: {line}" for line in unregistered(settings, applications, {})])
 
 
 def _say(lines: list[str]) -> None:

@@ -62,7 +62,7 @@ def downgrade(): pass
 """
 
 
-def test_every_upgrade_applies_the_routes(empty_database, tmp_path):
+def test_every_upgrade_applies_the_routes(empty_database, tmp_path, caplog):
     """Also without a new revision, but neither in another command nor after a failed revision."""
     (tmp_path / "versions").mkdir()
     (tmp_path / "env.py").write_text(ENV)
@@ -81,6 +81,10 @@ def test_every_upgrade_applies_the_routes(empty_database, tmp_path):
         query = "select destination from seapost.delivery_set_members where status = 'active' order by 1"
         return [name for (name,) in connection.execute(query)]
 
+    views = seapost.Destination("views", projection=seapost.ProjectionTarget("orders", "1"))
+    with caplog.at_level("INFO", "alembic"):
+        routed_after(command.upgrade, "head", views)
+    assert "version 1 of the projection orders is not registered" in caplog.text
     assert routed_after(command.upgrade, "head", "billing") == ["billing"]
     assert connection.execute("select count(*) from orders").fetchone() == (0,)
     assert routed_after(command.upgrade, "head", "billing", "search") == ["billing", "search"]

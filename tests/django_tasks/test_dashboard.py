@@ -16,6 +16,13 @@ EVENT = FIRST[: FIRST.index("sales = ")]
 NONE = EVENT + "application = seapost.Application('store')\napplication.event(Sold)"
 BOTH = FIRST + FIRST.removeprefix(EVENT).replace("sales = ", "first = sales\nsales = ").replace("1", "2")
 WRITE = "    transaction.execute("
+FAILING = "select failure_count > 0 from seapost.projection_backlog"
+REFUNDED = "\nclass Refunded(seapost.Event, type='item.refunded@1'):\n    cents: int\n"
+ROUTE_REFUNDED = """
+sales.on(Refunded)(add)
+application.route(Refunded, seapost.Destination("sales", projection=sales.target))
+"""
+REFUND = "from jobs import inbox, sell; sell.transaction.atomic(sell.append)(inbox.Refunded(cents=1))"
 SELL = """
 from django.db import connection, transaction
 from jobs.inbox import Sold
@@ -38,6 +45,7 @@ class Committing(TransactionTestCase):
         drained = run_until_idle()
         assert (drained.acknowledged, drained.retried) == (1, 0), drained
         assert connection.cursor().execute(f"select cents from sales_{sales.target.version}").fetchall() == [(5,)]
+        connection.cursor().execute("select from sales_1")
 
     test_two = test_one
 
@@ -101,7 +109,7 @@ def test_a_dashboard_is_added_changed_and_rolled_back(shop):
     assert "not registered" not in _release(shop, FIRST)
     _sell(shop, 4)
     with _working(shop):
-        eventually(lambda: _column(shop, "select failure_count > 0 from seapost.projection_backlog") == [True])
+        eventually(lambda: _column(shop, FAILING) == [True])
     _run(shop, "cutover")
     assert "projection rollback" in shop.manage("seapost", "status")
     _run(shop, "rollback")
@@ -115,6 +123,54 @@ def test_a_dashboard_is_added_changed_and_rolled_back(shop):
     _release(shop, BOTH)
     _run(shop, "cutover")
     assert _column(shop, "select cents from sales_2") == [1, 2, 3, 4, 5]
+
+
+def test_one_refusal_names_every_class_whose_producer_would_change(site):
+    """Also one that the projection does not handle. Naming the application's producer ends it."""
+    other = REFUNDED + "application.event(Refunded)"
+    _release(site, NONE + other)
+    site.write(inbox=FIRST.replace(', producer="store"', "") + other)
+    said = site.manage("migrate", code=1)
+    assert all(part in said for part in ("aggregate kind", '"store" on Sold', '"store" on Refunded')), said
+    _release(site, FIRST.replace(', producer="store"', "", 1) + other)
+
+
+@pytest.mark.timeout(180)
+def test_status_advises_what_helps_while_workers_run(site):
+    """Version 2 handles another type, and fails on one event."""
+    _release(site, FIRST + REFUNDED + "application.event(Refunded)")
+    _sell(site, 1)
+    with _working(site):
+        eventually(lambda: _column(site, FAILING) == [True])
+        said = site.manage("seapost", "status")
+    assert "sales: Deliveries wait until version 1" in said
+    assert "retry-now" not in said
+    _run(site, "cutover")
+    faulty = "[1 // event.cents]".join(BOTH.rsplit("[event.cents]", 1))
+    _release(site, faulty + REFUNDED + ROUTE_REFUNDED)
+    with _working(site):
+        eventually(lambda: _column(site, "select kind from seapost.route_difference where kind = 'unapplied'"))
+        before = site.manage("seapost", "status")
+        _run(site, "cutover")
+        _sell(site, 0)
+        eventually(lambda: _column(site, FAILING) == [True])
+        rollback = ("seapost", "projection", "rollback", "jobs.inbox:first")
+        eventually(lambda: site.manage(*rollback) and "retired" in _states(site))  # a running attempt is left
+        site.manage("shell", "-c", REFUND)
+        after = site.manage("seapost", "status")
+    assert _column(site, "select cents from sales_1") == [0, 1]
+    assert "projection cutover APP" in before
+    assert not any(part in before + after for part in ("misse", "replay", "migrate --app", "projections:")), after
+
+
+def test_a_returned_dashboard_has_missed_nothing_after_its_cutover(site):
+    """The events in between have receipts, but no deliveries."""
+    _release(site, FIRST)
+    _release(site, NONE)
+    _sell(site, 1)
+    assert "has missed 1" in _release(site, FIRST)
+    _run(site, "cutover")
+    assert "missed" not in site.manage("seapost", "status")
 
 
 def test_an_incomplete_version_is_not_reported_as_done(shop):

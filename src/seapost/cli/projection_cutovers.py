@@ -182,7 +182,7 @@ def rollback(
 ) -> ExitCode:
     """Cut over to the previous version, until it is retired.
 
-    Also retires the failing deliveries to a version that is no longer served.
+    Also retires the failing deliveries to the other versions.
     """
     code = cutover(
         projection,
@@ -199,31 +199,26 @@ def rollback(
     has_outbox = not consumer or settings.is_one_database or (settings.database.dsn and not local)
     if code is ExitCode.DONE and has_outbox and delivery_set is None:
         operator, output = Operator(settings=settings, actor=actor), Output(as_json=as_json)
-        database, target = database_of(consumer, dsn, config), load_projection(projection).target
+        target = load_projection(projection).target
         try:
-            asyncio.run(_retire_unserved(operator, database, target, output))
+            asyncio.run(_retire_failing(operator, target, output))
         except (psycopg.Error, SeapostError) as error:  # readers have moved, so this cannot fail the rollback
             output.note(f"No deliveries to other versions were retired ({type(error).__name__}). See `seapost status`.")
     return code
 
 
-async def _retire_unserved(
-    operator: Operator, database: DatabaseSettings, active: ProjectionTarget, output: Output
-) -> None:
-    """Code that was rolled back first can never acknowledge these. A later cutover applies their events."""
+async def _retire_failing(operator: Operator, active: ProjectionTarget, output: Output) -> None:
+    """A faulty or removed version can never acknowledge these. A later cutover applies their events."""
     async with operator.readers.connection() as reading:
         failing = await projection_routes.failing(reading, active.name, active.version)
-    with connected(operator.settings.database) as outbox, connected(database) as connection:
+    with connected(operator.settings.database) as outbox:
         for version, destination in failing:
-            former = ProjectionTarget(active.name, version)
-            if projection_cutover.is_followed(connection, target=former):
-                continue
-            queued = projection_routes.backlog(outbox, former)
+            queued = projection_routes.backlog(outbox, ProjectionTarget(active.name, version))
             for start in range(0, len(queued), RETIRE_BATCH):
                 selection = Selection(destination=destination, event_ids=queued[start : start + RETIRE_BATCH])
                 preview = await operator.redelivery.preview("retire", selection)
                 _ = await operator.redelivery.run(preview, key=str(uuid4()), case="projection-rollback")
-                output.note(f"retired {preview.total} deliveries to version {version}, which no process serves")
+                output.note(f"retired {preview.total} deliveries to version {version}, which readers no longer see")
 
 
 def abandon(

@@ -84,7 +84,8 @@ def _prepare_database(*, is_flushed: bool) -> None:
     """Empty Seapost's tables after a flush, and register the projections."""
     if is_flushed:
         delete_all_rows(project.dsn())
-    projections = [one.owner for one in _served(project.discover()) if isinstance(one, ProjectionInbox)]
+    found = project.discover()
+    projections = {one.owner: one in _served(found) for one in found.inboxes if isinstance(one, ProjectionInbox)}
     if projections:
         register_all(project.dsn(), projections, is_reset=is_flushed)
 

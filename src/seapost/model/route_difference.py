@@ -20,6 +20,10 @@ SKIP_CASE: Final = "routes-skip"
 _APPLY: Final = "run `seapost migrate --app APP` with the latest code (in Django, `manage.py migrate`)"
 _APPLY_OR_SWITCH: Final = f"{_APPLY}, or `seapost projection cutover` for a projection's new version"
 _UNLESS: Final = "Unless a rollout is in progress or ended in the last minute"
+_SWITCH: Final = (
+    "If the code names a new version of the projection, run `seapost projection cutover APP` after its rollout; after "
+    "a `rollback`, roll back the code too. Other changes need `migrate`. This notice can outlast a rollout by a minute"
+)
 _WORDS: Final[dict[DifferenceKind, tuple[str, str]]] = {
     "unapplied": ("A process routes {0} to {1}, but the database does not, so {1} misses them", f"{_UNLESS}, {_APPLY}"),
     "missed": ("The database did not route {0} to {1} for a time, so {1} has missed {2}", ""),
@@ -49,6 +53,7 @@ class RouteDifference:
         replay_since: when that began; None if it is unknown.
         events: how many such events are stored; None if they were not counted.
         replay_until: for a route that is still removed, when the last process that declares it can have appended.
+        is_projection: whether `status` found that another version of a projection can explain it.
     """
 
     kind: DifferenceKind
@@ -60,6 +65,7 @@ class RouteDifference:
     replay_since: datetime | None = None
     events: int | None = field(default=None, compare=False)
     replay_until: datetime | None = field(default=None, compare=False)
+    is_projection: bool = field(default=False, compare=False)
 
     @property
     def bare(self) -> RouteDifference:
@@ -71,7 +77,7 @@ class RouteDifference:
         """What differs, in one sentence."""
         events = f"{self.event_type} events" if self.event_type else "events"
         count = f"at most {self.events}" if self.events and self.kind == "removed" else self.events or "some"
-        return _WORDS[self.kind][0].format(events, self.destination, count) + "."
+        return _WORDS["changed" if self.is_projection else self.kind][0].format(events, self.destination, count) + "."
 
     @property
     def replay(self) -> str | None:
@@ -87,7 +93,7 @@ class RouteDifference:
     @property
     def advice(self) -> str:
         """What to do, with commands in backticks."""
-        steps = [_WORDS[self.kind][1]]
+        steps = [_SWITCH if self.is_projection else _WORDS[self.kind][1]]
         if self.replay:
             steps.append(f"To send the missed events, run `{self.replay}`")
             if self.replay_since is None:

@@ -289,10 +289,18 @@ def _projected_kinds(found: RoutePlan, application: Application) -> set[str]:
 
 def _require_same_aggregates(found: RoutePlan, application: Application, kinds: set[str]) -> None:
     """Under a new producer name, a projection would wait for ever for the first revisions of each aggregate."""
-    for change in found.breaking:
-        kind = application.events.get(change.event_type, change.schema_version).aggregate_kind
-        if change.pointer == declarations.PRODUCER_POINTER and kind in kinds:
-            raise ContractError(f"A projection depends on the producer name: {change}", rule="producer_changed")
+    changes = [
+        f"\n  {one}"
+        for one in found.breaking
+        if one.pointer == declarations.PRODUCER_POINTER
+        and application.events.get(one.event_type, one.schema_version).aggregate_kind in kinds
+    ]
+    if changes:
+        raise ContractError(
+            "A projection depends on the producer name. Without producer= on the class or the Application, a route to "
+            f'a projection makes it "app" for every event of that aggregate kind, handled or not:{"".join(changes)}',
+            rule="producer_changed",
+        )
 
 
 async def register_at_consumer(

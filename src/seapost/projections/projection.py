@@ -121,7 +121,7 @@ class Projection:
         self.tables = tuple(_table(name) for name in tables)
         self.semantic_check = semantic_check
         self._make_receipt = make_receipt
-        self._migration: LiteralString | None = migration
+        self.migration: LiteralString | None = migration
         self._many: dict[type[Event], Many] = {}
         self.many: Mapping[type[Event], Many] = MappingProxyType(self._many)
         inbox = ProjectionInbox(
@@ -220,8 +220,8 @@ class Projection:
                 of its tables belongs to another version.
         """
         with connection.transaction():
-            if self._migration is not None and not store.is_registered(connection, target=self.target):
-                _ = connection.execute(self._migration)
+            if self.migration is not None and not store.is_registered(connection, target=self.target):
+                _ = connection.execute(self.migration)
             state = store.register(
                 connection,
                 target=self.target,

@@ -16,7 +16,16 @@ from seapost.runtime.databases import Session
 from seapost.runtime.operator.diagnosis import Evidence, diagnose, with_stranded
 from seapost.runtime.operator.endpoints import read_endpoints
 from seapost.runtime.operator.results import Status
-from seapost.store import health, inspection, quarantine, route_differences, schedules, status, streams
+from seapost.store import (
+    health,
+    inspection,
+    projection_routes,
+    quarantine,
+    route_differences,
+    schedules,
+    status,
+    streams,
+)
 from seapost.store.deletion import overdue_async
 from seapost.store.delivery_list import task_of
 from seapost.store.destination import blocked_keys
@@ -27,6 +36,7 @@ from seapost.upkeep import deletion
 DEFECTS_MAX: Final = 100
 BLOCKED_KEYS_MAX: Final = 20
 _KEYS_EXAMINED_MAX: Final = 200
+_SET_UP: Final = "Run `seapost projection cutover APP` in its database."
 _RECENT: Final = timedelta(minutes=2)
 
 
@@ -45,6 +55,14 @@ async def read_status(connection: Session, destinations: Sequence[str], *, audit
         for one in await route_differences.stranded(connection, name, seen.routed_types)
     ]
     diagnoses = {name: with_stranded(diagnose(one), one, stranded) for name, one in evidence.items()}
+    for name, version, destination in await projection_routes.routed(connection):
+        for index, one in enumerate(differences):
+            if one.destination == destination and one.kind in {"unapplied", "changed"} and not one.needs_replay:
+                differences[index] = replace(one, is_projection=True)
+        is_refused = destination in diagnoses and diagnoses[destination].cause == "database-InvalidArgument"
+        if is_refused and await projection_routes.need(connection, name, version, 1) == "register":
+            message = f"Deliveries wait until version {version} of the projection {name} is registered."
+            diagnoses[destination] = replace(diagnoses[destination], message=message, advice=_SET_UP)
     overdue = await overdue_async(connection)
     info = connection.info
     return Status(

@@ -73,8 +73,8 @@ async def read_notices(
 async def _unfinished(connection: Session, name: str, version: str, *, is_known: bool) -> list[str]:
     """What remains of a setup or a rollback. `is_known`: one of the databases has this version, and it is active."""
     notices = [
-        f"Deliveries to version {other} of {name} fail, and readers see version {version}. Serve both versions, or "
-        f"run `seapost projection rollback APP` with version {version}, which retires those deliveries."
+        f"Deliveries to version {other} of {name} fail, and readers see version {version}. Fix and serve version "
+        f"{other}, or run `seapost projection rollback APP` with version {version}, which retires those deliveries."
         for other, _ in (await store.failing(connection, name, version) if is_known else ())
     ]
     need = await store.need(connection, name, version, COUNT_CEILING)

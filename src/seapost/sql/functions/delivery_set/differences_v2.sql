@@ -3,7 +3,8 @@
 -- route. A replay of all that time ends `missed`, as does any later one with the case `routes-skip`. `replay_since` is
 -- null if the start is unknown. `events` is null if there are over 1,000, or over 100,000 of all types to search.
 -- A route that is still absent is `removed` for a week, with the events up to `replay_until`: a process that declares
--- it appends at most 40 seconds after the last report (SET-40).
+-- it appends at most 40 seconds after the last report (SET-40). A projection in this database lacks neither the events
+-- that its active version has applied nor the types that it does not handle.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.delivery_set_differences_v2()
@@ -22,6 +23,15 @@ as $$
     ), routed as (
         select m.destination, m.event_type, m.schema_version
         from seapost.delivery_set_member as m join active as a on a.definition_id = m.definition_id where m.mandatory
+    ), projected as materialized (  -- the destinations whose latest routes all name one active version
+        select m.destination, p.projection_name, p.projection_version, p.receipt_key
+        from (select distinct on (m.destination) m.destination,
+                  array_agg(distinct m.projection_name || '@' || m.projection_version) as targets
+              from seapost.delivery_set_member as m
+              join seapost.delivery_set_version as v on v.definition_id = m.definition_id and v.activated_at is not null
+              group by m.destination, v.activated_at order by m.destination, v.activated_at desc) as m
+        join seapost.projection_version as p
+            on p.state = 'active' and m.targets = array[p.projection_name || '@' || p.projection_version]
     ), live as (
         select d.kind, d.destination, d.event_type, d.schema_version, min(d.first_seen_at) as first_seen_at
         from seapost.route_difference as d
@@ -48,6 +58,11 @@ as $$
         where ((g.destination, g.event_type, g.schema_version) in (
                 table routed union all select d.destination, d.event_type, d.schema_version from live as d)
             or w.replay_until > greatest(g.started_at, seapost.clock_now() - interval '7 days'))
+          and not exists (
+            select from projected as p where p.destination = g.destination and not exists (
+                select from seapost.projection_support as u
+                where (u.projection_name, u.projection_version, u.event_type)
+                    = (p.projection_name, p.projection_version, g.event_type)))
           and not exists (
             select from seapost.redelivery_job as j
             where j.kind = 'replay' and j.state = 'finished' and j.as_of >= coalesce(g.ended_at, w.replay_until)
@@ -79,6 +94,9 @@ as $$
                                   where s.event_id = e.event_id and s.destination = g.destination)
                   and not exists (select from seapost.delivery_generation as s
                                   where s.event_id = e.event_id and s.destination = g.destination)
+                  and not exists (select from projected as p
+                                  join seapost.inbox_receipt as i on i.consumer = p.receipt_key
+                                  where i.event_id = e.event_id and p.destination = g.destination)
                   and (g.started_at is null or e.event_id not in (
                       select seapost.delivery_set_superseded(g.destination, g.started_at, g.until, 200000)))
                 limit 1001) as e) as c
