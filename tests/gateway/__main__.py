@@ -16,7 +16,7 @@ from pathlib import Path
 import httpx
 import openai
 
-from tests.gateway import breaks, calls, costs, parity, processes
+from tests.gateway import breaks, calls, costs, parity, processes, stops
 from tests.gateway.check import HOLD_SECONDS, Check, client_of, say
 from tests.oceanway.kit.stripe_events import event, signed
 
@@ -295,6 +295,7 @@ async def run(check, count):
     proxy.stop()
     await parity.compare(check)
     await costs.compare(check)
+    await stops.every_route(check)
     await asyncio.gather(misconfigured(check), tutorial(check))
     await prove(check)
     await latency(check)
