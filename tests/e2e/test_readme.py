@@ -19,7 +19,9 @@ LINES_MAX: Final = 30
 
 
 def _example() -> str:
-    blocks = re.findall(r"^```python\n(# app\.py.*?)^```$", README.read_text(encoding="utf-8"), re.MULTILINE | re.DOTALL)
+    blocks = re.findall(
+        r"^```python\n(# app\.py.*?)^```$", README.read_text(encoding="utf-8"), re.MULTILINE | re.DOTALL
+    )
     assert len(blocks) == 1, "the README has one example"
     return str(blocks[0])
 
