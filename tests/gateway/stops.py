@@ -53,7 +53,10 @@ async def _start(check):
         models.append((f"{way}.{name}", model, {"guardrails": ["words"]} if way == "filter" else {}))
     first, *others = (f"tests.gateway.saboteurs.{one}" for one in ("before", "after", "loss", "chunks"))
     sections = {
-        "model_list": [processes.deployment(check.provider, *one) for one in models],
+        "model_list": [  # an earlier step has published the book openai/gpt, which a new proxy would prefer
+            processes.deployment(check.provider, *one) | {"model_info": {"oceanway_price_book": one[1].split("/")[1]}}
+            for one in models
+        ],
         "guardrails": [{"guardrail_name": "words", "litellm_params": FILTER}],
         "router_settings": {"num_retries": 0, "disable_cooldowns": True},
         "litellm_settings": {
