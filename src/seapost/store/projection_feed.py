@@ -32,6 +32,10 @@ _PROGRESS: Final = "select seapost.projection_progress_v1(%b, %b, %b, %b, %b::bi
 _STALL: Final = "select seapost.projection_stall_v1(%b, %b, %b, %b, %b)"
 _EXPECTED: Final = "select seapost.projection_expected_v1(%b, %b)"
 _MAY_APPEND: Final = "select pg_catalog.has_function_privilege('seapost.outbox_append_v1(bytea[])', 'execute')"
+_IS_SINGLE_ROLE: Final = (
+    "select pg_catalog.pg_get_userbyid(nspowner) <> 'seapost_owner' from pg_catalog.pg_namespace"
+    " where nspname = 'seapost'"
+)
 _HAS_APPENDED: Final = (
     "select exists (select from pg_catalog.pg_locks where pid = pg_catalog.pg_backend_pid()"
     " and relation = 'seapost.event'::regclass and mode = 'RowExclusiveLock')"
@@ -176,6 +180,12 @@ def applied(connection: psycopg.Connection[Any], *, target: ProjectionTarget) ->
     """The number of events that the version has applied, according to its summary."""
     [(number,)] = call(connection, _APPLIED, (target.name, target.version))
     return number
+
+
+def is_single_role(connection: psycopg.Connection[Any]) -> bool:
+    """Whether the database is in single-role mode, where every session may append."""
+    [(found,)] = call(connection, _IS_SINGLE_ROLE)
+    return found
 
 
 def has_appended(connection: psycopg.Connection[Any]) -> bool:
