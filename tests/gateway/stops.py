@@ -32,7 +32,11 @@ async def every_route(check):
 
         async def caller():
             for case in pending:
-                await _be_stopped(check, http, *case)
+                number = len(check.made) + 1
+                try:
+                    await _be_stopped(check, http, *case)
+                except httpx.ReadTimeout:
+                    check.faults.append(f"{case} got no answer; the provider served {check.provider.served[number]}")
 
         await asyncio.gather(*(caller() for _ in range(CALLERS)))
     hang_ups = [Kind(*case, "hangup", stream=True) for case in product(APIS, [*MODELS, "after-raises.claude"])]
