@@ -96,7 +96,7 @@ def test_fast_imports_only_the_unit_tests_and_the_files_of_main_paths(tmp_path):
 
 
 def test_slow_runs_a_files_first_case_outside_the_budget_and_the_sample(tmp_path):
-    """The budget has room for one further case."""
+    """The budget allows one further case."""
     dear = json.dumps({"conformance/test_new.py": {"test_it": 1.4}})
     run = project(tmp_path, {"conformance/test_new.py": MATRIX, "costs.json": dear})
     (first,) = re.findall(r"\S+ PASSED", run("--suite=broad"))

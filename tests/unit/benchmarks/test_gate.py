@@ -71,6 +71,7 @@ def test_the_gate_names_what_failed(
     known.write_text(json.dumps(BASELINE), encoding="utf-8")
     monkeypatch.setattr(gate, "read_baseline", lambda: read_baseline(known))
     monkeypatch.setattr(gate, "measure", lambda: {"round_trips": 0.0334, "inbox_wal": 600.0})
+    monkeypatch.setattr(gate.logging, "configure", lambda _: None)  # the level would outlast this test
     assert gate.main([]) == 1
     assert "FAILED round_trips" in capsys.readouterr().out
 
