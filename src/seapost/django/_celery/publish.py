@@ -41,7 +41,9 @@ def publish(app: App, message: dict[str, Any]) -> None:
     for failures in count():
         broker, is_open = _connection(app)
         try:
-            is_open = is_open or _open(broker)
+            if not is_open:
+                _open(broker)
+                is_open = True
             _publish(app, Producer(broker, auto_declare=False), message)
         except Exception as error:
             is_refused = is_open and isinstance(error, ChannelError | MessageNacked)
@@ -65,12 +67,11 @@ def _connection(app: App) -> tuple[Any, bool]:
     return app.connection_for_write(transport_options=options, heartbeat=HEARTBEAT_SECONDS), False
 
 
-def _open(broker: Any) -> bool:  # noqa: ANN401 - Kombu's
+def _open(broker: Any) -> None:  # noqa: ANN401 - Kombu's
     """RabbitMQ in an alarm keeps what it does not confirm. So send nothing first, or each retry would leave a copy."""
     broker.ensure_connection(max_retries=len(broker.alt), interval_start=0)
     if broker.transport.driver_type == "amqp":
         Producer(broker).publish("", timeout=PATIENCE_SECONDS)
-    return True
 
 
 def _publish(app: App, producer: Producer, message: dict[str, Any]) -> None:
