@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, Literal
 from unittest.mock import patch
 
+import psycopg
 from asgiref.sync import async_to_sync, sync_to_async
 from django.apps import apps
 from django.db import connections, transaction
@@ -29,7 +30,7 @@ from seapost.model.errors import InvalidSetting
 from seapost.projections.projection import ProjectionInbox
 from seapost.runtime.settings import DJANGO_VARIABLE
 from seapost.testing.databases import is_temporary
-from seapost.testing.projections import register_all
+from seapost.testing.projections import follow, register_all
 from seapost.testing.reset import delete_all_rows
 from seapost.testing.rolled_back import Lent, link_of
 
@@ -42,7 +43,7 @@ def run_until_idle(
     """Deliver events until none is due. In a `TestCase`, handlers run inside the test's transaction.
 
     Args:
-        consumers: by default the project's inboxes and task queues. Other destinations are skipped.
+        consumers: by default the project's inboxes, task queues and projections. Other destinations are skipped.
         attempts_max: maximum attempts per delivery in this call. By default 3, or the limit that its inbox declares.
         advance: first shorten these consumers' delays and retry waits by this much, and append the periodic events
             of that time. `"tick"` advances to the next of those.
@@ -61,7 +62,7 @@ def run_until_idle(
     else:
         run, target = testing.run_until_idle, testing.TestDatabase(connection.settings_dict["NAME"], project.dsn())
     with patch.dict(os.environ, {DJANGO_VARIABLE: project.environment().get(DJANGO_VARIABLE, "")}):
-        return run(
+        drained = run(
             target,
             *found.applications,
             *(consumers or _served(found)),
@@ -70,10 +71,23 @@ def run_until_idle(
             advance=advance,
             config=project.config_file(),
         )
+    if not consumers:
+        _follow(connection, found)
+    return drained
+
+
+def _follow(connection: Any, found: project.Discovered) -> None:  # noqa: ANN401 - Django's connection wrapper
+    for inbox in found.inboxes:
+        if isinstance(inbox, ProjectionInbox) and inbox not in _served(found):
+            if connection.in_atomic_block:
+                follow(connection.connection, inbox.owner)
+            else:
+                with psycopg.connect(project.dsn(), autocommit=True) as own:
+                    follow(own, inbox.owner)
 
 
 def _served(found: project.Discovered) -> list[Inbox]:
-    """Of a projection's versions, tests use the one that the routes name."""
+    """Of a projection's versions, the one that the routes name is active and gets the deliveries."""
     routed = projection_versions(route for one in found.applications for route in one)
     return [
         one for one in found.inboxes if not (at := one.projection) or at.version in routed.get(at.name, [at.version])
