@@ -44,7 +44,7 @@ def test_an_inbox_a_delay_and_a_tenant_id(database):
 
 def test_what_is_still_wrong_is_named():
     """Before anything is sent."""
-    with pytest.raises(ContractError, match="must be an Inbox, a name or a Destination, not list"):
+    with pytest.raises(ContractError, match="must be an Inbox, a Projection, a name or a Destination, not list"):
         seapost.Application("shop").route(MailDue, ["mail"])
     with pytest.raises(ContractError, match="not_before must be"):
         seapost.prepare(MailDue(to=""), not_before=timedelta.max)

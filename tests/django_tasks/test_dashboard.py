@@ -20,7 +20,7 @@ FAILING = "select failure_count > 0 from seapost.projection_backlog"
 REFUNDED = "\nclass Refunded(seapost.Event, type='item.refunded@1'):\n    cents: int\n"
 ROUTE_REFUNDED = """
 sales.on(Refunded)(add)
-application.route(Refunded, seapost.Destination("sales", projection=sales.target))
+application.route(Refunded, sales)
 """
 REFUND = "from jobs import inbox, sell; sell.transaction.atomic(sell.append)(inbox.Refunded(cents=1))"
 SELL = """
@@ -29,9 +29,9 @@ from jobs.inbox import Sold
 from seapost.adapters.django import append
 
 @transaction.atomic
-def sell(*amounts):
+def sell(*amounts, key="a"):
     for cents in amounts:
-        append(Sold(cents=cents), key="a", revision="next")
+        append(Sold(cents=cents), key=key, revision="next")
 """
 TESTS = """
 from django.test import TestCase, TransactionTestCase
@@ -39,18 +39,33 @@ from jobs.inbox import sales
 from jobs.sell import connection, sell
 from seapost.django.testing import run_until_idle
 
+def column(query):
+    return [one for (one,) in connection.cursor().execute(query)]
+
 class Committing(TransactionTestCase):
     def test_one(self):
         sell(5)
         drained = run_until_idle()
         assert (drained.acknowledged, drained.retried) == (1, 0), drained
-        assert connection.cursor().execute(f"select cents from sales_{sales.target.version}").fetchall() == [(5,)]
-        connection.cursor().execute("select from sales_1")
+        for version in ("1", sales.target.version):
+            assert column(f"select cents from sales_{version}") == [5]
+        assert column("select seapost.projection_current('sales')") == [sales.target.version]
+        sell(6, 7)
+        run_until_idle()
+        assert column("select cents from sales_1 order by id") == [5, 6, 7]
 
     test_two = test_one
 
 class RolledBack(TestCase):
     test_one = test_two = Committing.test_one
+"""
+TEST_OF_A_FAILURE = """
+class Failing(TestCase):
+    def test_it(self):
+        sell(0, key="b")
+        sell(1)
+        assert run_until_idle().acknowledged == 2
+        assert column("select cents from sales_1") == [1]
 """
 UNTIL_A_DELIVERY_WAITS = """
     while not transaction.execute("select from pg_locks where pg_backend_pid() = any(pg_blocking_pids(pid))").rowcount:
@@ -126,13 +141,22 @@ def test_a_dashboard_is_added_changed_and_rolled_back(shop):
 
 
 def test_one_refusal_names_every_class_whose_producer_would_change(site):
-    """Also one that the projection does not handle. Naming the application's producer ends it."""
+    """Also one that the projection does not handle. Naming the producer ends it, as does the guide's route."""
     other = REFUNDED + "application.event(Refunded)"
     _release(site, NONE + other)
-    site.write(inbox=FIRST.replace(', producer="store"', "") + other)
+    by_target = FIRST.replace("(Sold, sales)", "(Sold, seapost.Destination('sales', projection=sales.target))") + other
+    site.write(inbox=by_target)
     said = site.manage("migrate", code=1)
     assert all(part in said for part in ("aggregate kind", '"store" on Sold', '"store" on Refunded')), said
-    _release(site, FIRST.replace(', producer="store"', "", 1) + other)
+    _release(site, by_target.replace('"store"', '"store", producer="store"'))
+    _release(site, FIRST + other)
+
+
+def test_a_route_to_the_inbox_keeps_the_producer_app(site):
+    """A change to the guide's route would restart its revisions."""
+    _release(site, FIRST.replace("(Sold, sales)", "(Sold, sales.inbox)"))
+    site.write(inbox=FIRST)
+    assert 'set producer="app" on Sold' in site.manage("migrate", code=1)
 
 
 @pytest.mark.timeout(180)
@@ -215,3 +239,9 @@ def test_djangos_tests_need_no_setup(site):
     for code, option in ((FIRST, "--keepdb"), (BOTH, "--keepdb"), (BOTH, "--noinput")):
         site.write(inbox=code, sell=SELL, tests=TESTS)
         assert "Ran 4 tests" in site.manage("test", "jobs", option)
+
+
+def test_in_tests_a_failure_of_a_followed_version_holds_only_its_aggregate(site):
+    """Its traceback is printed."""
+    site.write(inbox=BOTH.replace("[event.cents]", "[1 // event.cents]", 1), sell=SELL, tests=TESTS + TEST_OF_A_FAILURE)
+    assert "ZeroDivisionError" in site.manage("test", "jobs.tests.Failing")

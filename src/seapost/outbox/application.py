@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from seapost.contracts.receipt_registry import ReceiptRegistry
     from seapost.model.delivery_set import ProjectionTarget
     from seapost.outbox.periodic import Schedule
+    from seapost.projections.projection import Projection
 
 FAIR_LANES_MAX: Final = 256
 TENANT_CONCURRENCY_MAX: Final = 10_000
@@ -93,11 +94,12 @@ class Destination:
 
 
 def _destination_of(given: object) -> Destination:
+    given = getattr(given, "inbox", given)  # importing `Projection` would slow the start of every web process
     if isinstance(given, Inbox):
         receipt = given.receipts.receipt_type, given.receipts.schema_version
         return Destination(given.destination, consumer=given.name, receipt=receipt, projection=given.projection)
     if not isinstance(given, str | Destination):
-        message = f"A destination must be an Inbox, a name or a Destination, not {type(given).__name__}"
+        message = f"A destination must be an Inbox, a Projection, a name or a Destination, not {type(given).__name__}"
         raise ContractError(message, pointer="/destination", rule="wrong_type")
     return Destination(given) if isinstance(given, str) else given
 
@@ -113,8 +115,8 @@ class Application:
     Args:
         name: identifies the application's routes among those of a database.
         receipts: the receipt types that routes may expect.
-        producer: the producer of events whose class names none. Defaults to `name`, but to `app` for aggregates with a
-            projection, whose stored revisions are keyed by producer.
+        producer: the producer of events whose class names none. Defaults to `name`, but to `app` for an aggregate
+            kind that is routed to a `Destination` with `projection`, or to a projection's `inbox`.
     """
 
     def __init__(self, name: str, *, receipts: ReceiptRegistry | None = None, producer: str | None = None) -> None:
@@ -196,8 +198,8 @@ class Application:
         default = UNNAMED_PRODUCER if event.aggregate_kind in self._projected else self.name
         return event.event_producer or self._producer or default
 
-    def route(self, event: type[Event], *destinations: str | Destination | Inbox) -> None:
-        """Route every event of this class to `destinations`: inboxes, their names, or `Destination`s (SET-07).
+    def route(self, event: type[Event], *destinations: str | Destination | Inbox | Projection) -> None:
+        """Route this class's events to `destinations`: inboxes, their names, projections or `Destination`s (SET-07).
 
         Raises:
             ContractError: a name is invalid, the receipt type is not registered, or the destination is already declared
@@ -217,7 +219,8 @@ class Application:
             if isinstance(destination.webhook, EndpointLookup):
                 self.endpoint_lookups[destination.name, event] = destination.webhook
             route_check.declare(self.name, self._members)
-            if destination.projection is not None:
+            # Programs with these two forms of a route have stored their revisions under `app`.
+            if destination.projection is not None and isinstance(given, Destination | Inbox):
                 self._projected.add(event.aggregate_kind)
                 siblings = (one for one in self.events if one.aggregate_kind == event.aggregate_kind)
                 DEFAULT_PRODUCERS.update({one: self.producer_of(one) for one in siblings})

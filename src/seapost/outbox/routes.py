@@ -297,8 +297,9 @@ def _require_same_aggregates(found: RoutePlan, application: Application, kinds: 
     ]
     if changes:
         raise ContractError(
-            "A projection depends on the producer name. Without producer= on the class or the Application, a route to "
-            f'a projection makes it "app" for every event of that aggregate kind, handled or not:{"".join(changes)}',
+            "A projection depends on the producer name. Without producer= on the class or the Application, "
+            'Destination(projection=...) or a projection\'s inbox makes it "app" for the whole aggregate kind, while '
+            f"route(Event, projection) keeps the application's name:{''.join(changes)}",
             rule="producer_changed",
         )
 
