@@ -5,9 +5,8 @@ from __future__ import annotations
 import traceback
 import warnings
 from collections.abc import Mapping
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from copy import copy
-from types import SimpleNamespace
 from typing import Any
 
 import psycopg
@@ -20,6 +19,7 @@ from seapost.projections.projection import Projection
 from seapost.store.projection_feed import claim
 from seapost.store.projections import is_registered
 from seapost.testing.reset import delete_all_rows
+from seapost.testing.rolled_back import Lent
 
 
 def register_all(dsn: str, projections: Mapping[Projection, bool], *, is_reset: bool) -> None:
@@ -59,7 +59,7 @@ def follow(connection: psycopg.Connection[Any], projection: Projection) -> None:
     """Give a version the events that were routed to another, as a worker does. Print its first failure and go on."""
     if not is_registered(connection, target=projection.target):
         return
-    pool: Any = SimpleNamespace(connection=lambda: nullcontext(connection))
+    pool: Any = Lent(connection)
     token = claim(connection, target=projection.target, actor="test")
     try:
         Feed(projection, pool, token).catch_up()
