@@ -284,10 +284,10 @@ async def test_endpoints_in_trouble_hold_only_themselves(database):
         assert site.one("select count(distinct lane) from seapost.delivery_ready") > 1  # tenants take turns
         await site.delivered(site.notify("good", 30))
         waiting = """select count(*) >= 14 from seapost.outbox_deliveries
-            where event_id = any(%s) and last_error_ref ~ '^(endpoint|lookup)_waiting|^http-' and failure_count = 0"""
-        for name in ("limited", "down", "hung-0"):  # any 6 of the 20 may have been sent
-            await eventually_async(
-                lambda ids=backlog[name]: site.admin.execute(waiting, [ids]).fetchone()[0], deadline_seconds=60
+            where event_id = any(%s) and last_error_ref ~ ('^(endpoint|lookup)_waiting' || %s) and failure_count = 0"""
+        for name, cause in (("limited", "|^http-429"), ("down", "|^http-503"), ("hung-0", "")):
+            await eventually_async(  # any 6 of the 20 may have been sent
+                lambda args=(backlog[name], cause): site.admin.execute(waiting, args).fetchone()[0], deadline_seconds=60
             )
         await site.delivered(site.notify("good", 30))
         assert all(1 <= len(site.sent(name)) <= 6 for name in site.answers)
