@@ -8,7 +8,7 @@ from contextlib import suppress
 from inspect import signature
 from pkgutil import resolve_name
 
-from seapost.django._celery.apps import apps
+from seapost.django._celery.discovery import apps
 from seapost.model.task_names import CELERY_PREFIX
 
 

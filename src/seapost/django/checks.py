@@ -24,7 +24,7 @@ from seapost.adapters._django.routing import routed_alias, routed_models
 from seapost.adapters.django import DjangoTransactions
 from seapost.database.borrowed import SEARCH_PATH
 from seapost.django import project
-from seapost.django._celery.apps import RELAY_QUEUE, relay_destination, relaying_app, require_broker
+from seapost.django._celery.discovery import RELAY_QUEUE, relay_destination, relaying_app, require_broker
 from seapost.django._queues.entries import task_entries
 from seapost.inbox.inbox import Inbox
 from seapost.model.errors import SchemaMissing, SeapostError

@@ -16,7 +16,7 @@ from amqp.exceptions import ChannelError, MessageNacked
 from kombu.entity import Exchange, Queue, binding
 from kombu.messaging import Producer
 
-from seapost.django._celery.apps import App
+from seapost.django._celery.discovery import App
 from seapost.django._queues.outages import PAUSE_SECONDS_MAX
 from seapost.model.errors import Retry
 from seapost.telemetry.catalog import LogEvent

@@ -21,7 +21,7 @@ from kombu.messaging import Producer
 from kombu.transport import virtual
 
 from seapost.adapters._django.routing import project_alias
-from seapost.django._celery.apps import RELAY_QUEUE, App, relaying_app, require_broker
+from seapost.django._celery.discovery import RELAY_QUEUE, App, relaying_app, require_broker
 from seapost.django._celery.send import SENDER, Sender, addressed, send
 
 _IN_CELERYS_WORKER: Final = Event()

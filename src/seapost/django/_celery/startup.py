@@ -15,7 +15,7 @@ from celery import signals
 from celery.app import trace
 from django.core.exceptions import ImproperlyConfigured
 
-from seapost.django._celery.apps import App, require_broker, task_entry
+from seapost.django._celery.discovery import App, require_broker, task_entry
 from seapost.django._celery.logs import set_up_logs
 from seapost.django._celery.send import APP, refuse_rpc
 from seapost.django._celery.transport import Transport

@@ -22,7 +22,7 @@ from django.db import connections
 from seapost import runtime
 from seapost.adapters.django import THREADS, DjangoTransactions
 from seapost.django import project
-from seapost.django._celery.apps import has_transport, names_transport, relay_destination, relaying_app
+from seapost.django._celery.discovery import has_transport, names_transport, relay_destination, relaying_app
 from seapost.django._queues.logs import watch_failures
 from seapost.django.deploy import command_errors
 from seapost.inbox.inbox import Inbox
