@@ -34,6 +34,8 @@ class Caller:
     is_overdue: bool = False
     must_finish: bool = False
     """No timeout may repeat the call, as when a task's own function has returned."""
+    timed_out_at: float = 0.0
+    """When its attempt failed by a timeout, if it has."""
 
     @contextmanager
     def waiting(self) -> Generator[None]:
