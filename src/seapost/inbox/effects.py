@@ -175,6 +175,8 @@ class Effects:
         caller.is_overdue = True  # the next call needs a connection too
         if (isinstance(seconds, DefaultSeconds) or caller.must_finish) and not isinstance(ended, asyncio.Task):
             self._ownership.mark_overdue(run.event, caller.thread, seconds)
+        else:
+            caller.timed_out_at = monotonic()
         self._ended(queue, run, ended)
 
     def _ended(self, queue: FunctionQueue, run: Run, ended: Ended) -> None:
