@@ -19,10 +19,12 @@ from seapost.django._celery.discovery import App, require_broker, task_entry
 from seapost.django._celery.logs import set_up_logs
 from seapost.django._celery.send import APP, refuse_rpc
 from seapost.django._celery.transport import Transport
+from seapost.runtime.retries import TaskQueue
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
 HOSTNAME: Final = f"celery@{socket.gethostname()}"
+RELAY_BACKOFF_MAX_SECONDS: Final = 30.0
 _NO_LIMIT: Final = (
     "A thread cannot be interrupted, so give the task's own calls a timeout. Or keep Celery's workers, with the relay: "
     "Celery(amqp='seapost.django.celery:Relay')."
@@ -98,6 +100,11 @@ def start_relay(app: App) -> None:
     if any(map(find_spec, _LOCKING)):
         app.loader.import_default_modules()
         _warn_of_locks(app)
+
+
+def set_up_relay_queue(queue: TaskQueue) -> None:
+    """Give the relay's own queue its defaults."""
+    queue.backoff_max_seconds = RELAY_BACKOFF_MAX_SECONDS
 
 
 def _warn_of_locks(app: App) -> None:
