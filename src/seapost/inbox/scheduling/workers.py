@@ -140,7 +140,8 @@ class Workers:
     def _ended(self, queue: _Queue, ended: Ended, error: BaseException | None) -> None:
         if queue in self._threads:
             # Threads that already have a connection of their own are used first.
-            self._idle.insert(0 if isinstance(error, NotOpened) else len(self._idle), queue)
+            has_none = isinstance(error, NotOpened) or ended in self._abandoned
+            self._idle.insert(0 if has_none else len(self._idle), queue)
         ended.set_result(error)
 
 
