@@ -7,6 +7,7 @@ that they can be read in the repository, and a test fails when they are stale.
 from __future__ import annotations
 
 import inspect
+import os
 import re
 import tomllib
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -64,10 +65,15 @@ def pages() -> dict[str, str]:
 
 
 def on_pre_build(**_: object) -> None:
-    """Write only the pages that changed, because `mkdocs serve` rebuilds after every write."""
+    """Write only the pages that changed, because `mkdocs serve` rebuilds after every write.
+
+    In CI a stale page is an error, because a rewritten one would pass the test that looks for it.
+    """
     for name, text in pages().items():
         path = PAGES / name
         if not path.is_file() or path.read_text(encoding="utf-8") != text:
+            if os.environ.get("CI"):
+                raise SystemExit(f"{path.resolve().relative_to(ROOT)} is stale; run `make generate` and commit it")
             _ = path.write_text(text, encoding="utf-8")
 
 
