@@ -59,16 +59,11 @@ test-changed: venv ## Run all tests of the packages and directories that differ 
 		$(PYTEST) -m 'not alone' --sample=behaviours $(PYTEST_ARGS) $$paths || (($$? == 5)); \
 		$(PYTEST) -n 0 -m alone --sample=behaviours $(PYTEST_ARGS) $$paths || (($$? == 5))
 
-test-slow: venv ## Run the variations of each feature, and a selection of the scenarios
+test-slow: venv ## Run the variations of each feature, with crashes and the getting-started pages
 	@$(PYTEST) --suite=slow --trace-json=build/trace-slow.json $(PYTEST_ARGS)
 
 test-alone: venv ## Run the tests that need real time, one after another
 	@$(PYTEST) -n 0 --suite=alone --trace-json=build/trace-alone.json $(PYTEST_ARGS)
-
-costs: venv ## Measure the tests for tests/costs.json, which decides their suites (PYTEST_ARGS=PATH)
-	@$(PYTEST) -m 'not alone' --sample=behaviours --measure --trace-json=build/costs.json \
-		$(addprefix --ignore=tests/,browser newest prometheus) $(PYTEST_ARGS)
-	@$(BIN)/python -m tests.kit.costs build/costs.json
 
 check: venv ## Lint, format, types, import layers, sizes and SQL syntax
 	@$(BIN)/ruff check .

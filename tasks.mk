@@ -127,7 +127,7 @@ oceanway-demo: runtime # Meter and bill a day's runs while killing processes, th
 
 # Checks ----------------------------------------------------------------------------------------------
 
-test-scenarios: venv ##verify Run all heavy tests: fault runs, executed guides and the stored data of every release
+test-scenarios: venv ##verify Run the tests marked `scenario`, and the stored data of the releases that the gate omits
 	@$(PYTEST) --suite=scenarios --trace-json=build/trace-scenarios.json $(PYTEST_ARGS)
 
 test-pg: venv ##verify Run the database tests on the server SEAPOST_TEST_DSN, or else on the system's PostgreSQL 15

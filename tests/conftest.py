@@ -27,7 +27,6 @@ pytest_plugins = [
     "tests.orbit.kit.schema_histories",
     "tests.orbit.kit.sdk_flavours",
     "tests.kit.pgbouncer",
-    "tests.kit.meter",
     "tests.kit.suites",
     "tests.kit.sessions",
     "tests.kit.sql_files",

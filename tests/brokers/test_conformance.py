@@ -42,6 +42,7 @@ async def test_memory():
     await conforms(partial(Stream, broker))
 
 
+@pytest.mark.scenario
 async def test_nats(tmp_path, monkeypatch):
     """A cluster of three nodes, which is wiped and then loses one of them."""
     monkeypatch.setattr(jetstream, "ACK_WAIT_SECONDS", 3)
@@ -109,6 +110,7 @@ async def a_queue_made_in_advance_is_read(channel, stream):
 
 
 # aio-pika tries to close a connection that never opened, in whichever thread collects it.
+@pytest.mark.scenario
 @pytest.mark.filterwarnings("ignore:coroutine 'Connection.close' was never awaited")
 async def test_rabbitmq(tmp_path, caplog):
     """One node. Its wipe deletes the exchange and the queue while every connection is cut."""
@@ -170,6 +172,7 @@ async def test_rabbitmq(tmp_path, caplog):
     assert "hunter2" not in caplog.text
 
 
+@pytest.mark.scenario
 async def test_kafka(monkeypatch):
     """The mock cluster, or the real one whose URL is in `SEAPOST_TEST_KAFKA`, which is not wiped."""
     library = pytest.importorskip("confluent_kafka", reason="the kafka extra is not installed")

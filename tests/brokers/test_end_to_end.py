@@ -34,6 +34,7 @@ def kafka(_folder):
     cluster.stop()
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-01", "STR-02", "STR-03")
 @pytest.mark.parametrize("broker", [nats, rabbitmq, kafka])
 async def test_a_subscriber_applies_each_key_in_order_once(database_server, tmp_path, broker):
@@ -57,6 +58,7 @@ async def test_a_subscriber_applies_each_key_in_order_once(database_server, tmp_
             service.close()
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-04")
 @pytest.mark.parametrize("broker", [nats, rabbitmq, kafka])
 async def test_a_restore_of_both_sides_is_repaired_or_reported(database_server, tmp_path, broker):
@@ -92,6 +94,7 @@ async def test_a_restore_of_both_sides_is_repaired_or_reported(database_server, 
             service.close()
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-02")
 async def test_a_kafka_subscriber_outlasts_a_long_rebalance(database_server, tmp_path):
     """A second process joins. The mock's rebalance lasts about a session timeout, which is longer than a call's."""

@@ -93,6 +93,7 @@ async def test_nats_names_the_limits_of_an_account(tmp_path):
         assert "max_streams of 1" in await verdict(url, nats_stream_bytes_max=100_000)
 
 
+@pytest.mark.scenario
 async def test_rabbitmq(tmp_path):
     """Each missing permission, before and after the objects exist; a queue made in advance; and an alarm."""
     aio_pika = pytest.importorskip("aio_pika", reason="the rabbitmq extra is not installed")

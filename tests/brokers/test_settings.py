@@ -149,6 +149,7 @@ async def test_kafkas_group_protocol_is_classic_unless_chosen(monkeypatch, own, 
     assert used == {protocol}
 
 
+@pytest.mark.scenario
 def test_doctor_checks_every_broker(database, tmp_path):
     """A stream that will be created is fine. One that will not be is a defect, and so is a wrong setting."""
     with servers(tmp_path / "nats") as server:

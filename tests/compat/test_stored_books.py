@@ -118,6 +118,7 @@ def _check_reviews_and_tax(site, pipeline, client):
     assert post(site, "price-books/choose", names=["preferred", "model"]) == ["model", "preferred"]
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("release", since("0.3.0"))
 def test_oceanway_keeps_the_books_and_continues_them(release):

@@ -30,6 +30,7 @@ def _returned(site, **statuses):
     return {name: json.loads(value) for name, value in site.rows("postgres", RETURNED)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("release", since("0.8.0"))
 def test_stored_messages_run_when_due_or_redelivered(release):
     """Arguments are exact, chains and retries go on, a distant countdown waits, and quarantine holds until asked."""

@@ -45,6 +45,7 @@ def shop(release):
         yield site
 
 
+@pytest.mark.slow
 def test_seapost_finishes_deliveries_in_every_state(shop):
     """The released application, settings and keys apply each order once; the quarantined one stays quarantined."""
     assert shop.rows("outbox", BILLING) == [
@@ -134,6 +135,7 @@ def _finish_open_run(site, pipeline):
     life.close()
 
 
+@pytest.mark.slow
 def test_oceanway_settles_runs_from_every_stage(release):
     """Each run is charged once, 0.02 for each token, and the upgrade keeps keys and passwords."""
     with restored("oceanway", release) as site:

@@ -48,6 +48,7 @@ def _dispatch(site, deliveries):
     return {parcel: sorted(numbers) for parcel, numbers in revisions.items()}
 
 
+@pytest.mark.slow
 def test_seapost_continues_generations_ordered_keys_delays_and_webhooks(release):
     """Each key is applied once and in order; a quarantined or delayed event blocks its key until its time comes."""
     with restored("seapost", release) as site:
@@ -128,6 +129,7 @@ def _upgrade_beside_an_old_process(site, *, has_obsolete):
     assert not site.rows("oceanway_core", left)
 
 
+@pytest.mark.slow
 def test_oceanway_bills_the_runs_of_an_api_tenant(release):
     """Keys keep their scopes, and each run is billed once, exactly, at the prices of its admission."""
     with restored("oceanway", release) as site:

@@ -16,6 +16,7 @@ FACTS = ("seapost.outbox_events", "seapost.outbox_deliveries", *(f"seapost.{name
 REASONS = "select error_message from seapost.delivery_attempt_finish where error_message is not null"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("release", since("0.4.0"))
 async def test_missed_ticks_and_waiting_events_come_once_and_cancelled_ones_never(release):
     """Names keep their meaning, the tenant at its limit goes on, and the reason of a rejection is still there."""

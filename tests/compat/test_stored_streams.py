@@ -13,6 +13,7 @@ from tests.kit.streams import Changed
 FACTS = ("seapost.outbox_events", "seapost.inbox_receipts", "seapost.stream_rejections")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("release", since("0.3.0"))
 async def test_a_subscriber_applies_each_event_once_and_its_gap_can_be_repaired(release):
     """The held key waits for its lost event. The rejected message, the ingested ID and the keys are remembered."""

@@ -21,6 +21,7 @@ def _worker(site):
     return Running("-m", "django", "seapost_worker", folder=site.folder, env=site.env, program=Path(sys.executable))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("release", since("0.6.0"))
 def test_stored_tasks_run_under_the_released_options(release):
     """Arguments are exact, the schedule ticks, and the atomic queue rolls a failure back on both attempts."""
@@ -45,6 +46,7 @@ def _results(site, script="read.py"):
     return dict(zip(ids, site.run(f"python {script} {' '.join(ids.values())}").document, strict=True))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("release", since("0.7.0"))
 def test_stored_results_read_as_they_did_and_unfinished_tasks_get_theirs(release):
     """Values, reasons for missing values, errors and times are the same after the migration, and after more work."""

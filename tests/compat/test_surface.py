@@ -53,6 +53,7 @@ async def test_released_routes_remain():
     assert _breaks("routes", await interfaces.routes()) == []
 
 
+@pytest.mark.slow
 def test_released_sql_objects_remain(database_server):
     """Released functions keep their exact signature, and views keep their columns."""
     assert _breaks("sql", interfaces.sql_objects(database_server)) == []

@@ -150,6 +150,7 @@ def test_without_an_active_delivery_set(producer: Producer, bare_shop: Shop) -> 
     assert bare_shop.kernel.count("event") == 0
 
 
+@pytest.mark.scenario(cases=10)
 def test_a_limit_of_the_destination_reaches_the_caller(producer: Producer, shop: Shop) -> None:
     """Back-pressure is an error of its own, and the business change is refused with the event."""
     shop.kernel.run("select seapost.backpressure_set_v1(%s, 1, 'refuse', 0, 'tester')", builders.BILLING)
@@ -162,6 +163,7 @@ def test_a_limit_of_the_destination_reaches_the_caller(producer: Producer, shop:
     assert (shop.numbers(), shop.business()) == ([1], [])
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("F04")
 def test_an_envelope_that_breaks_a_rule_is_named(producer: Producer, shop: Shop) -> None:
     """The database has the last word about the bytes, whoever wrote them."""
@@ -187,6 +189,7 @@ def test_autocommit_is_refused(make: MakeProducer, shop: Shop) -> None:
     assert shop.numbers() == []
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("F01")
 def test_many_at_once(producer: Producer, shop: Shop) -> None:
     """A thousand events are one call; none is no call."""
@@ -196,6 +199,7 @@ def test_many_at_once(producer: Producer, shop: Shop) -> None:
     assert shop.numbers() == list(range(1000))
 
 
+@pytest.mark.scenario(cases=10)
 def test_plain_and_prepared_events_mix(producer: Producer, shop: Shop) -> None:
     """Equal plain events are separate events, as with `append`."""
     if not producer.kind.translates:
@@ -232,6 +236,7 @@ def test_text_is_stored_as_it_is(producer: Producer, shop: Shop) -> None:
     assert shop.kernel.rows("select event_envelope from seapost.outbox_events") == [(event.envelope,)]
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("F04", "F11")
 @pytest.mark.parametrize("n", ["x\u0000y", "\ud83d"], ids=["nul", "half a pair"])
 def test_what_no_database_can_hold_is_refused_at_the_boundary(n: str, producer: Producer, shop: Shop) -> None:
@@ -259,6 +264,7 @@ def test_the_stored_bytes_are_those_of_the_event(producer: Producer, shop: Shop)
     assert digest == DIGEST
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("F03")
 def test_a_repeat_with_the_same_id_and_arguments_succeeds(producer, shop):
     """The default time differs between the calls. A plain SQL client has no defaults and sends the same bytes."""

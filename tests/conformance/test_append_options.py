@@ -13,6 +13,7 @@ from seapost.outbox.append import prepare
 from tests.conformance.test_append import Counted
 
 
+@pytest.mark.scenario(cases=11)
 @pytest.mark.req("KEY-07", "DLY-01")
 def test_revisions_are_assigned_and_delays_stored(producer, shop):
     """A repeat uses up no revision, options survive pickling, and a key that imitates the envelope stays text."""
@@ -65,6 +66,7 @@ class Region(str, Enum):  # noqa: UP042 - unlike a StrEnum, it is formatted by i
     NORTH = "north"
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("APP-03")
 @pytest.mark.parametrize("count", [1, 3])
 def test_header_columns_equal_the_envelope(producer, shop, count):

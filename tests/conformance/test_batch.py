@@ -41,6 +41,7 @@ FAILURES = {
 }
 
 
+@pytest.mark.scenario(cases=7)
 @pytest.mark.parametrize("library", [kind for kind in KINDS if kind not in {"deciding", "projection"}])
 async def test_each_event_of_a_batch_has_its_own_outcome(library, database, route):
     """Duplicates never reach the handler, and a failure affects only the event that causes it."""

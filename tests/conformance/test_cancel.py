@@ -29,6 +29,7 @@ def call(producer, function, *arguments, **options):
     return producer.call(lambda: getattr(module, function)(target, *arguments, **options))
 
 
+@pytest.mark.scenario(cases=11)
 def test_an_event_is_named_moved_and_cancelled(producer, shop):
     """Each follows the caller's transaction, and a name stays text."""
     if not producer.kind.refuses_autocommit:

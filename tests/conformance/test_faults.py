@@ -54,6 +54,7 @@ def assert_nothing_stays(shop: Shop) -> None:
     assert (shop.kernel.count("delivery"), shop.kernel.count("delivery_ready")) == (0, 0)
 
 
+@pytest.mark.scenario(cases=11)
 @pytest.mark.req("F01")
 def test_a_connection_lost_in_the_middle_of_an_append_leaves_nothing(producer: Producer, shop: Shop) -> None:
     """The server ends the session while the append runs: the library raises, and nothing is there."""
@@ -109,6 +110,7 @@ def test_a_snapshot_older_than_an_activation_is_a_serialization_failure(producer
     assert shop.kernel.count("delivery") == 2
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.parametrize("level", ["repeatable read", "serializable"])
 def test_stricter_isolation_levels_append_alike(level: str, producer: Producer, shop: Shop) -> None:
     """Without an activation in between, every isolation level appends."""
@@ -127,6 +129,7 @@ def test_a_read_only_transaction_cannot_append(producer: Producer, shop: Shop) -
     assert shop.numbers() == []
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("F03")
 @pytest.mark.parametrize("fate", ["commit", "rollback"])
 def test_two_sessions_with_one_event(fate: str, make: MakeProducer, shop: Shop) -> None:
@@ -145,6 +148,7 @@ def test_two_sessions_with_one_event(fate: str, make: MakeProducer, shop: Shop) 
     assert shop.numbers() == [1]
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("F03")
 def test_two_sessions_with_one_id_and_two_contents(make: MakeProducer, shop: Shop) -> None:
     """The second waits, and then is told of the conflict."""

@@ -131,6 +131,7 @@ WORK = {
 }
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.parametrize("work", WORK)
 @pytest.mark.parametrize("end", ["close", "in_transaction", "commit", "rollback"])
 def test_writes_left_in_another_session_are_reported(database, inbox, caplog, work, end):

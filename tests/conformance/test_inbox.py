@@ -93,6 +93,7 @@ async def test_effect_and_receipt_come_together_and_once(consumer: Consumer, lib
     assert consumer.kept() == ([colour_of(library)], 1)
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("F32", "NEG-46")
 @pytest.mark.parametrize("word", ["fail", "retry", "reject", "swallow", "late", "end", "undo", "commit", "die"])
 async def test_a_failing_handler_leaves_nothing(word: str, consumer: Consumer, library: Kind) -> None:

@@ -113,6 +113,7 @@ async def test_each_act_affects_only_its_own_event(rig):
             await check(rig, ["apply", word] * 2 + ["apply"], ["applied", outcome] * 2 + ["applied"], state)
 
 
+@pytest.mark.scenario(cases=4)
 async def test_all_acts_in_one_request_over_http(rig):
     """The outcomes are those that each act has in process."""
     async with rig.started(http=True):
@@ -128,6 +129,7 @@ async def test_session_state_does_not_outlive_its_event(kind, database):
         await check(rig, ["leak"] * 6, ["applied"] * 6, await rig.warm_up())
 
 
+@pytest.mark.scenario(cases=6)
 @pytest.mark.parametrize("act", [lambda handle: handle.hang(), sends("select pg_sleep(60)")], ids=["python", "server"])
 async def test_a_hanging_handler_holds_back_no_neighbour(rig, act, monkeypatch):
     """Its neighbours commit while it hangs, and closing the inbox ends the call without a receipt for it."""

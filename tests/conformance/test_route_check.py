@@ -16,6 +16,7 @@ def release(*destinations, name="shop"):
     return application
 
 
+@pytest.mark.scenario(cases=7)
 @pytest.mark.req("SET-07")
 def test_a_route_that_only_an_appender_knew_is_named_as_missed(make, bare_shop):
     """A rollback does not lose the report, and concurrent appends neither wait nor fail for it."""

@@ -7,6 +7,7 @@ from tests.kit.drivers.inboxes import INBOXES
 from tests.kit.proxy import Proxy, can_vanish
 
 
+@pytest.mark.scenario(cases=5)
 @pytest.mark.skipif(not can_vanish(), reason="needs socket filters: Linux, and on some kernels root")
 @pytest.mark.req("DLV-23")
 @pytest.mark.parametrize("kind", INBOXES)

@@ -12,6 +12,7 @@ from tests.kit.eventually import eventually_async
 from tests.kit.server_defaults import frozen
 
 
+@pytest.mark.scenario(cases=5)
 @pytest.mark.parametrize("kind", KINDS)
 async def test_an_inbox_started_during_a_freeze_defers_its_events(kind, database, monkeypatch):
     """The first delivery after the freeze succeeds, although the pools connected during it."""

@@ -15,6 +15,7 @@ def page(name):
     return (ROOT / "docs/spec" / name).read_text(encoding="utf-8")
 
 
+@pytest.mark.scenario
 @pytest.mark.req("REF-03")
 def test_the_documented_command_exports_every_structure(tmp_path):
     """The design's structures are those that the specification prints before its added definitions."""

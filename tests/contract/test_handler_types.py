@@ -4,6 +4,8 @@ import json
 import subprocess
 import sys
 
+import pytest
+
 PROGRAM = """
 from collections.abc import Sequence
 import seapost
@@ -38,6 +40,7 @@ REGISTRATIONS = [
 ]
 
 
+@pytest.mark.scenario
 def test_only_the_wrong_event_is_an_error(tmp_path):
     """Unannotated parameters, wider annotations and stacked decorators pass."""
     lines = PROGRAM.splitlines()

@@ -24,6 +24,7 @@ from seapost.testing import assert_appended
 from tests.kit.hosting import owned_databases
 
 
+@pytest.mark.scenario
 @pytest.mark.filterwarnings("ignore::sqlalchemy.exc.SAWarning")  # from reflecting our tables
 def test_a_revision_installs_and_autogenerate_sees_only_the_application(database_server, caplog):
     """With `include_schemas`, and whether or not the project passes `include_name`."""

@@ -168,6 +168,7 @@ def test_a_sound_database_reports_nothing(damaged: Kernel) -> None:
     assert statuses == {"pending", "leased", "acknowledged", "quarantined"}
 
 
+@pytest.mark.scenario(cases=20)
 @pytest.mark.req("F30", "NEG-01")
 @pytest.mark.parametrize("damage", DAMAGES)
 def test_each_defect_is_reported_by_its_name(damaged: Kernel, damage: str) -> None:

@@ -171,6 +171,7 @@ def test_stopping_the_active_version_waits_for_what_it_is_applying(database: Tes
     assert kernel.value("select phase from seapost.projection_cutover") == "draining_active"
 
 
+@pytest.mark.scenario
 @pytest.mark.req("REF-05", "F41")
 def test_going_back_is_a_switch_to_the_version_that_drains(database: TestDatabase, kernel: Kernel) -> None:
     """It needs a new delivery set, because no status goes back; readers lose nothing either way."""

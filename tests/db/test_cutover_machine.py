@@ -173,6 +173,7 @@ class SwitchMachine(RuleBasedStateMachine):
         return Feed(projection, self.pool, frozen.claim_token, is_bounded=True)
 
 
+@pytest.mark.scenario
 @pytest.mark.req("ORD-15", "ORD-16", "ORD-17", "ORD-18", "SET-31", "SET-32", "AMB-39", "F41")
 @pytest.mark.timeout(300)
 def test_a_switch_among_appends_loses_and_doubles_nothing(database: TestDatabase, kernel: Kernel) -> None:

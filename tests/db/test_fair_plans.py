@@ -19,6 +19,7 @@ LANES = 64
 LEASE = timedelta(hours=1)
 
 
+@pytest.mark.scenario(cases=4)
 @pytest.mark.parametrize("planner", PLANNERS)
 def test_every_plan_takes_the_same(lean_kernel: Kernel, planner: str) -> None:
     """Shares, leftovers, rotation and suspects are exact, with plans made on empty tables and after ANALYZE."""
@@ -73,6 +74,7 @@ def _index_rows_read(kernel: Kernel) -> int:
     )
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("backlogs", [(5_000,), (5_000, 5_000, 3, 1), (100,) * LANES, (2_000, 7, 40, 200, 1)], ids=str)
 def test_a_claim_reads_few_rows_more_than_it_takes(lean_kernel: Kernel, backlogs: tuple[int, ...]) -> None:
     """Whatever the backlogs of the lanes, a claim of 500 reads at most three times as many entries of its index."""
@@ -86,6 +88,7 @@ def test_a_claim_reads_few_rows_more_than_it_takes(lean_kernel: Kernel, backlogs
         assert _index_rows_read(lean_kernel) - before <= 3 * 500
 
 
+@pytest.mark.scenario
 def test_plans_made_on_empty_tables_stay_bounded_behind_a_backlog(lean_kernel: Kernel, database: TestDatabase) -> None:
     """A claim whose plans were made on empty, vacuumed tables touches as few pages behind 20,000 rows as behind 200."""
     stop_autovacuum(lean_kernel)
@@ -104,6 +107,7 @@ def test_plans_made_on_empty_tables_stay_bounded_behind_a_backlog(lean_kernel: K
     assert pages[1] <= pages[0] * 1.15 + 100 + LANES, pages
 
 
+@pytest.mark.scenario
 def test_dead_rows_behind_an_old_snapshot_are_skipped_in_each_lane(lean_kernel: Kernel, database: TestDatabase) -> None:
     """With 20,000 dead entries that no vacuum may remove, hints keep a claim as cheap as on a fresh table, although the
     loud lane lags behind the quiet one; without hints it pays for them.

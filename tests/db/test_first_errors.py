@@ -55,6 +55,7 @@ async def test_a_missing_route_or_inbox_is_named(database):
         await runtime.Worker(shop, dsn=database.dsn).__aenter__()
 
 
+@pytest.mark.scenario
 async def test_a_worker_waits_for_the_first_migration_and_its_login_can_look(empty_database, login, capsys, tmp_path):
     """The grant comes after the schema."""
     dsn, said = make_conninfo(empty_database.dsn, user=login), []

@@ -12,6 +12,7 @@ from benchmarks.handlers.workloads import SCHEMA, WORKLOADS
 from benchmarks.hosting import SystemFailed
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize(
     ("name", "events"), [("failing-5%", 40), ("memory-http", 2), ("django", 20), ("django-task", 20)]
 )
@@ -22,6 +23,7 @@ def test_one_worker_drains_backlog_after_backlog(empty_database, name, events):
         assert all(worker.drain(events).value > 0 for _ in range(2))
 
 
+@pytest.mark.scenario
 def test_celerys_backlog_is_drained_on_seapost(empty_database):
     """The producer holds each backlog back until it is whole, and each turn verifies its rows."""
     pytest.importorskip("celery")
@@ -30,6 +32,7 @@ def test_celerys_backlog_is_drained_on_seapost(empty_database):
         assert all(project.drain(20).value > 0 for _ in range(2))
 
 
+@pytest.mark.scenario
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the CPU clocks of other processes")
 def test_lone_events_share_no_transaction(empty_database):
     """Their figure is the CPU time of the worker and its sessions."""

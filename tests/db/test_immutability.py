@@ -106,6 +106,7 @@ def test_the_owner_is_stopped_by_the_trigger(facts: TestDatabase, table: str, st
     )
 
 
+@pytest.mark.scenario(cases=20)
 @pytest.mark.req("STO-28", "NEG-02", "NEG-03", "NEG-09", "SEC-03", "PUB-02", "SEC-02", "REF-14")
 @pytest.mark.parametrize("statement", STATEMENTS)
 @pytest.mark.parametrize("table", TABLES)

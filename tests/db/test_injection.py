@@ -94,6 +94,7 @@ async def _objects(database: TestDatabase) -> Objects:
     return (await snapshot_of(database.dsn)).objects
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.req("SEC-01", "SEC-03", "SEC-04")
 @pytest.mark.parametrize("text", hostile.STRINGS, ids=lambda text: repr(text[:24]))
 async def test_text_that_looks_like_sql_stays_text(strict_database: TestDatabase, text: str) -> None:
@@ -119,6 +120,7 @@ async def test_text_that_looks_like_sql_stays_text(strict_database: TestDatabase
     assert list(compare(before, await _objects(strict_database))) == []
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("SEC-01")
 @pytest.mark.parametrize("text", hostile.STRINGS[:-1], ids=lambda text: repr(text[:24]))
 def test_hostile_names_are_kept_or_refused_as_they_are(lean_kernel: Kernel, text: str) -> None:
@@ -139,6 +141,7 @@ def test_hostile_names_are_kept_or_refused_as_they_are(lean_kernel: Kernel, text
     assert stored <= {plain, envelope}
 
 
+@pytest.mark.scenario(cases=20)
 @pytest.mark.req("SEC-01")
 @pytest.mark.parametrize("text", hostile.STRINGS, ids=lambda text: repr(text[:24]))
 def test_a_hostile_name_goes_the_whole_way_or_is_refused(lean_kernel: Kernel, text: str) -> None:

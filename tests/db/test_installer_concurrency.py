@@ -42,6 +42,7 @@ def test_of_eight_installers_one_works(empty_database: TestDatabase) -> None:
         check_schema(connection)
 
 
+@pytest.mark.scenario
 @pytest.mark.req("F62")
 def test_databases_of_one_server_install_side_by_side(database_server: DatabaseServer) -> None:
     """Roles belong to the server and locks to a database; installers of several databases do not trip over that."""

@@ -63,6 +63,7 @@ def _assert_delivers(database, balances):
     assert accounts.balances(Kernel(database.connect(autocommit=True)), "1") == balances
 
 
+@pytest.mark.scenario
 @pytest.mark.usefixtures("database")  # the server has Seapost's roles, as if another tenant had created them
 def test_a_plain_owner_delivers_projects_and_drills(database_server, tmp_path):
     """The installation leaves the default privileges of the owner alone, and can be converted both ways."""
@@ -149,6 +150,7 @@ def test_a_plain_owner_runs_orbit(database_server, tmp_path):
         _assert_healthy(copy.dsn, "single", orbit_tree())
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("options", ["--no-owner", "--no-acl"])
 def test_migrate_repairs_a_restore(database, empty_database, options):
     """The runtime roles deliver the pending events afterwards. A dry run repairs nothing."""
@@ -161,6 +163,7 @@ def test_migrate_repairs_a_restore(database, empty_database, options):
     _assert_delivers(empty_database, balances)
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize(("attributes", "mode"), [("", "single"), ("in role seapost_owner", "separate")])
 def test_a_restore_needs_no_superuser(database, database_server, attributes, mode):
     """An owner that cannot use the roles falls back to single-role mode."""

@@ -24,6 +24,7 @@ def _backlog(kernel: Kernel, count: int) -> None:
         kernel.append(*(builders.envelope(SHIPPED) for _ in range(min(1000, count - start))))
 
 
+@pytest.mark.scenario(cases=6)
 @pytest.mark.req("CLM-01", "CLM-02", "CLM-07", "DLV-07")
 @pytest.mark.parametrize("planner", PLANNERS)
 def test_every_plan_does_the_same(lean_kernel: Kernel, planner: str) -> None:
@@ -90,6 +91,7 @@ def _leases(kernel: Kernel) -> list[Claim]:
     return [kernel.claim_of(BILLING, row) for row in found]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("CLM-01", "CLM-07", "DLV-07")
 def test_plans_made_on_empty_tables_stay_bounded_behind_a_backlog(lean_kernel: Kernel, database: TestDatabase) -> None:
     """The plans were made when the tables were empty and vacuumed; behind 20,000 rows each verb touches as few

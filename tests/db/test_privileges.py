@@ -14,6 +14,7 @@ from tests.kit.kernel import Kernel
 from tests.kit.privileges import EXECUTE, ROLES, SELECT
 
 
+@pytest.mark.scenario(cases=6)
 @pytest.mark.req("SEC-01", "SEC-02", "SEC-03", "SEC-06", "NEG-48", "GEN-07")
 @pytest.mark.parametrize("role", ROLES)
 def test_a_role_reads_exactly_its_views_and_runs_exactly_its_functions(shared_kernel: Kernel, role: str) -> None:
@@ -107,6 +108,7 @@ def test_functions_with_the_owners_rights_pin_their_search_path(shared_kernel: K
     assert not UNPINNED_FUNCTIONS - INVOKER_FUNCTIONS
 
 
+@pytest.mark.scenario(cases=6)
 @pytest.mark.req("NEG-48", "SEC-01", "SEC-04", "SEC-02")
 @pytest.mark.parametrize(
     "statement",

@@ -19,6 +19,7 @@ __all__ = ["two_versions"]
 ROUNDS = 12
 
 
+@pytest.mark.scenario
 @pytest.mark.req("OPS-11", "OPS-12", "ORD-02", "ORD-03", "SET-32")
 def test_any_order_of_appends_feeds_and_deliveries_ends_as_the_fold(database: TestDatabase) -> None:
     """Gaps heal by themselves; what a delivery brought is not fed again, and the reverse; each event counts once."""

@@ -114,6 +114,7 @@ def plant(kernel: Kernel, statement: LiteralString) -> None:
         assert kernel.connection.execute(statement).rowcount >= 1
 
 
+@pytest.mark.scenario(cases=5)
 @pytest.mark.req("ORD-05", "ORD-12", "REF-52", "REF-53")
 @pytest.mark.parametrize("fault", FAULTS_BY_NAME, ids=lambda fault: fault.name)
 def test_a_fault_is_noticed_by_whoever_reads_as_much(database: TestDatabase, kernel: Kernel, fault: Fault) -> None:

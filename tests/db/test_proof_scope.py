@@ -169,6 +169,7 @@ def route_names(kernel: Kernel) -> None:
     kernel.activate("3", candidate)
 
 
+@pytest.mark.scenario(cases=3)
 @pytest.mark.req("OPS-11")
 @pytest.mark.parametrize("is_separate", [True, False])
 @pytest.mark.parametrize("place", ["forgotten", "purged", "live"])

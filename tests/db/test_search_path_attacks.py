@@ -150,6 +150,7 @@ def _called(victim: _Victim) -> set[int]:
     return {int(row[0]) for row in found}
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.req("SEC-01", "SEC-03", "SEC-04")
 @pytest.mark.parametrize("path", traps.PATHS)
 def test_no_definer_function_steps_into_a_trap(victim: _Victim, path: LiteralString) -> None:
@@ -165,6 +166,7 @@ def test_no_definer_function_steps_into_a_trap(victim: _Victim, path: LiteralStr
     assert [name for oid, name in victim.rows(DEFINERS) if oid not in called] == []
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize("path", traps.PATHS)
 def test_the_traps_spring(victim: _Victim, path: LiteralString) -> None:
     """Without its search path, a definer function does step in: the test above would see it."""

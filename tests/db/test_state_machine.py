@@ -199,6 +199,7 @@ class Machine(RuleBasedStateMachine):
         assert self.kernel.defects() == []
 
 
+@pytest.mark.slow
 @pytest.mark.req("TST-33", "STO-24", "STO-25", "DLV-15", "CLM-05", "CLM-09", "NEG-10", "NEG-44", "AMB-06", "F14", "F30")
 def test_random_histories_agree_with_the_model(kernel: Kernel, clock: Clock) -> None:
     """Whatever the order of claims, settles, recoveries and stale words, database and model stay equal, at both

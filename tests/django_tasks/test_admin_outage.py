@@ -1,5 +1,7 @@
 """The admin after an outage."""
 
+import pytest
+
 from tests.django_tasks import test_admin_pages as admin
 from tests.django_tasks.test_task_results import SETTINGS, TASKS
 
@@ -52,6 +54,7 @@ class Outage(TransactionTestCase):
 """
 
 
+@pytest.mark.scenario
 def test_staff_count_filter_and_retry_all_that_match(site):
     """They retire them too. Over several selections, and without touching another task."""
     site.write(admin.SETTINGS + SETTINGS, urls=admin.URLS, tasks=TASKS, tests=TESTS)

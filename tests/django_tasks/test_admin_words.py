@@ -31,6 +31,7 @@ TESTS = """
 """
 
 
+@pytest.mark.scenario
 def test_the_pages_speak_plainly(site):
     """One word for failing tasks, whose earlier link still works; a stopped worker; why a traceback is missing."""
     site.write(admin.SETTINGS, urls=admin.URLS, inbox=admin.INBOX, tests=SET_UP + TESTS)

@@ -129,6 +129,7 @@ def status_with(site, words):
     )
 
 
+@pytest.mark.scenario
 def test_everything_but_the_commit_is_celerys(site, broker):
     """Results, `revoke`, `inspect`, time limits, chords, events and beat. A worker stores only inside `atomic`."""
     tick = {"task": "jobs.tasks.record", "args": ["ticks"], "schedule": 1}
@@ -149,6 +150,7 @@ def test_everything_but_the_commit_is_celerys(site, broker):
     assert {(one["retries"], one["shadow"]) for one in headers} == {(0, None)}
 
 
+@pytest.mark.scenario
 def test_an_outage_is_named_and_uses_no_attempt(site, broker):
     """The broker is silent, and is also the result backend. Django's own tasks go on."""
     port, url = broker
@@ -166,6 +168,7 @@ def test_an_outage_is_named_and_uses_no_attempt(site, broker):
     assert {one.payload[0][1] for one in drained(url.format(port), queue)} == {*range(20)}
 
 
+@pytest.mark.scenario
 def test_a_message_is_what_celery_would_have_sent_also_after_going_back(site, broker):
     """Celery without the relay is the oracle. The worker has lost the relay too, and still publishes."""
     url, routed = broker[1].format(broker[0]), uuid4().hex
@@ -181,6 +184,7 @@ def test_a_message_is_what_celery_would_have_sent_also_after_going_back(site, br
     assert relayed == direct
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("kind", ["classic", "quorum"])
 def test_rabbitmq_must_route_and_confirm(site, rabbit, kind):
     """One task has no binding yet, and the others overflow their queue."""
@@ -203,6 +207,7 @@ def test_rabbitmq_must_route_and_confirm(site, rabbit, kind):
     assert arrived == {*range(10)}
 
 
+@pytest.mark.scenario
 def test_an_alarm_of_rabbitmq_leaves_no_copies(site, rabbit):
     """It would take each unconfirmed attempt once the alarm has ended."""
     url = f"amqp://ada:hunter2@127.0.0.1:{rabbit[1]}//"
@@ -219,6 +224,7 @@ def test_an_alarm_of_rabbitmq_leaves_no_copies(site, rabbit):
     assert len(drained(url, queue)) <= 2  # the alarm can end during an attempt
 
 
+@pytest.mark.scenario
 @pytest.mark.skipif(celery.VERSION < (5, 5), reason="it has no delayed delivery")
 def test_a_countdown_waits_once_with_quorum_queues(site, rabbit):
     """Celery would send it through RabbitMQ's delay queues. Here the hour passes in PostgreSQL."""
@@ -237,6 +243,7 @@ def test_a_countdown_waits_once_with_quorum_queues(site, rabbit):
             eventually(lambda: "".join(worker.stderr).count("] received") >= 2, deadline_seconds=60)
 
 
+@pytest.mark.scenario
 def test_the_recipe_for_sqlalchemy(tmp_path, database):
     """The broker, which is also the result backend, is down at the commit."""
     port, env = free_port(), {"SEAPOST_DATABASE_DSN": database.dsn}

@@ -134,12 +134,14 @@ def rebuild(): pass
 """
 
 
+@pytest.mark.scenario
 def test_a_task_is_shown_as_a_masked_call_and_retry_tells_the_truth(site):
     """In the admin, `event show` and the console's preview."""
     site.write(admin.SETTINGS + SETTINGS, __init__=APP, urls=admin.URLS, tasks=TASKS, tests=TESTS)
     assert "Ran 5 tests" in site.manage("test", "jobs")
 
 
+@pytest.mark.scenario
 def test_tasks_can_be_called_during_the_first_migrate(site, empty_database):
     """From a migration and a receiver that both precede Seapost's."""
     site.env["DJANGO_SHOP_DSN"] = empty_database.dsn
@@ -151,6 +153,7 @@ def test_tasks_can_be_called_during_the_first_migrate(site, empty_database):
     assert {one["task"]: one["count"] for one in listed} == {"jobs.tasks.invite": 2, "jobs.tasks.djangos": 2}
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("has_relay", [False, True])
 def test_the_worker_warns_of_locks_and_boot_steps(site, has_relay):
     """With the relay, Celery's workers run the steps."""

@@ -68,6 +68,7 @@ def observed(site, worker):
     return re.findall(r"SAID_\w+|(?<!\(')PRIVATE", "".join(worker.stdout + worker.stderr)), mails
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("name", SET_UPS)
 def test_our_worker_prints_and_mails_what_celerys_does(site, name):
     """Each message once, also where Celery prints it twice."""

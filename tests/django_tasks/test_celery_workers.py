@@ -73,6 +73,7 @@ WITH_ADMIN = test_admin_pages.SETTINGS + "INSTALLED_APPS = INSTALLED_APPS[1:-1]\
 PAGE = (ROOT / "docs/guides/celery.md").read_text()
 
 
+@pytest.mark.scenario
 def test_a_failure_is_one_event_and_shows_its_task_exception_and_line(site):
     """In Sentry, the log and the commands. The worker first names what it ignores, and a retry runs the task again."""
     pytest.importorskip("sentry_sdk")
@@ -111,6 +112,7 @@ def test_a_failure_is_one_event_and_shows_its_task_exception_and_line(site):
     assert len(lines(site, "broken")) == 2
 
 
+@pytest.mark.scenario
 def test_a_retry_a_result_and_a_tick_wait_for_the_database(site, database_server):
     """The task fails in the outage, which outlasts the queue's timeout. Beat sends each tick once."""
     more = "OPTIONS['TIMEOUT_SECONDS'] = 1\nCELERY_BEAT_SCHEDULE = {'t': {'task': 'jobs.tasks.tick', 'schedule': 1}}"
@@ -170,6 +172,7 @@ def test_celerys_worker_names_the_command_to_use(site):
     assert (done.code, "manage.py seapost_worker" in done.stdout + done.stderr) == (1, True)
 
 
+@pytest.mark.scenario
 def test_the_page_moves_a_project_and_goes_back(site):
     """Its settings and its atomic task. Without the transport, a worker still finishes what is stored."""
     files = dict(re.findall(r"(?s)<!-- file: (\w+).py -->\n```python\n(.*?)```", PAGE))

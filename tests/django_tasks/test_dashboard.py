@@ -111,6 +111,7 @@ def shop(site):
     return site
 
 
+@pytest.mark.scenario
 @pytest.mark.timeout(180)
 def test_a_dashboard_is_added_changed_and_rolled_back(shop):
     """The code goes back first. Each version is whole when it returns."""
@@ -159,6 +160,7 @@ def test_a_route_to_the_inbox_keeps_the_producer_app(site):
     assert 'set producer="app" on Sold' in site.manage("migrate", code=1)
 
 
+@pytest.mark.scenario
 @pytest.mark.timeout(180)
 def test_status_advises_what_helps_while_workers_run(site):
     """Version 2 handles another type, and fails on one event."""
@@ -187,6 +189,7 @@ def test_status_advises_what_helps_while_workers_run(site):
     assert not any(part in before + after for part in ("misse", "replay", "migrate --app", "projections:")), after
 
 
+@pytest.mark.scenario
 def test_a_returned_dashboard_has_missed_nothing_after_its_cutover(site):
     """The events in between have receipts, but no deliveries."""
     _release(site, FIRST)
@@ -197,6 +200,7 @@ def test_a_returned_dashboard_has_missed_nothing_after_its_cutover(site):
     assert "missed" not in site.manage("seapost", "status")
 
 
+@pytest.mark.scenario
 def test_an_incomplete_version_is_not_reported_as_done(shop):
     """`register`, `status` and `cutover` say so until a rebuild has applied the history."""
     _release(shop, FIRST.replace(WRITE, f"    return seapost.Retry('later')\n{WRITE}"))
@@ -208,6 +212,7 @@ def test_an_incomplete_version_is_not_reported_as_done(shop):
     assert "rebuild" not in _run(shop, "register") + shop.manage("seapost", "status")
 
 
+@pytest.mark.scenario
 def test_a_delivery_that_meets_the_setup_is_a_duplicate(site):
     """It has found no receipt, and waits for the aggregate while the command applies its event."""
     _release(site, FIRST.replace(WRITE, UNTIL_A_DELIVERY_WAITS + WRITE))
@@ -221,6 +226,7 @@ def test_a_delivery_that_meets_the_setup_is_a_duplicate(site):
     assert (_states(site), _column(site, "select cents from sales_1")) == (["acknowledged"], [1])
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize(
     ("decorator", "statement", "reports"),
     [("on", "delete from sales_1", 1), ("on_many", "delete from sales_1", 1), ("on", "select 1", 0)],
@@ -234,6 +240,7 @@ def test_a_write_on_djangos_connection_is_reported_once(shop, decorator, stateme
     assert said.count("transaction.execute") == said.count("jobs.inbox.add") == reports
 
 
+@pytest.mark.scenario
 def test_djangos_tests_need_no_setup(site):
     """Also after a flush, and when a kept database has the previous version."""
     for code, option in ((FIRST, "--keepdb"), (BOTH, "--keepdb"), (BOTH, "--noinput")):
@@ -241,6 +248,7 @@ def test_djangos_tests_need_no_setup(site):
         assert "Ran 4 tests" in site.manage("test", "jobs", option)
 
 
+@pytest.mark.scenario
 def test_in_tests_a_failure_of_a_followed_version_holds_only_its_aggregate(site):
     """Its traceback is printed."""
     site.write(inbox=BOTH.replace("[event.cents]", "[1 // event.cents]", 1), sell=SELL, tests=TESTS + TEST_OF_A_FAILURE)

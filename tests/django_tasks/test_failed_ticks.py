@@ -91,6 +91,7 @@ FIRST_TICK = {  # what happens to it, and its state after the second tick
 }
 
 
+@pytest.mark.scenario(cases=7)
 @pytest.mark.parametrize("case", FIRST_TICK)
 async def test_only_a_failed_tick_that_waits_is_retired(database, case):
     """And only then is the schedule reported."""
@@ -181,6 +182,7 @@ async def test_ticks_of_release_0_7_0_retire_nothing_and_the_next_new_one_catche
     assert (await one.tick(), one.states()) == (True, ["retired", "retired", "pending"])
 
 
+@pytest.mark.scenario
 def test_status_names_an_entry_of_schedules_that_always_fails(site):
     """With a real worker, and a tick each minute."""
     site.write(SETTINGS, tasks=TASKS)

@@ -1,6 +1,7 @@
 """A project's tests on SQLite, and with blocked sockets."""
 
 import django
+import pytest
 
 from tests.django_tasks import test_admin_pages as admin
 
@@ -53,6 +54,7 @@ class Committing(TransactionTestCase):
 """
 
 
+@pytest.mark.scenario
 def test_sqlite_serves_while_nothing_needs_seapost(site):
     """Tests and `migrate` run; only the worker is refused."""
     site.write(SQLITE + IMMEDIATE, tasks=TASKS, tests=ON_SQLITE, urls=admin.URLS)
@@ -68,6 +70,7 @@ def test_sqlite_is_refused_for_a_queue_or_an_inbox(site):
         assert "(seapost.E001) Seapost needs PostgreSQL" in site.manage("check", code=1)
 
 
+@pytest.mark.scenario
 def test_run_until_idle_works_with_blocked_sockets(site):
     """As under pytest-socket with `--allow-unix-socket`, which replaces `socket.socket`. libpq opens its own."""
     site.write(SEAPOST, tasks=TASKS, tests=BLOCKED)

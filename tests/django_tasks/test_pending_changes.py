@@ -15,6 +15,7 @@ def export(): pass
 """
 
 
+@pytest.mark.scenario
 def test_the_check_notices_an_upgrade(site):
     """Releases up to 0.7.0 recorded only the first migration."""
     site.write()
@@ -27,6 +28,7 @@ def test_the_check_notices_an_upgrade(site):
     site.manage("migrate", "--check")
 
 
+@pytest.mark.scenario
 @pytest.mark.req("SET-40")
 @pytest.mark.parametrize("call", ["enqueue", "delay"])
 def test_a_queue_that_is_not_stored_asks_for_migrate(site, call):

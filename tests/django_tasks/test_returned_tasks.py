@@ -109,12 +109,14 @@ ENQUEUE = "from jobs.tasks import *\nfor one in ('default', 'Once'): send.using(
 CUT = "select pg_terminate_backend(pid) from pg_stat_activity where datname = %s"
 
 
+@pytest.mark.scenario
 def test_arguments_values_and_receivers_neither_fail_nor_repeat_a_task(site):
     """In both kinds of queue. A task that fails keeps its own exception."""
     site.write(SETTINGS, tasks=TASKS, tests=TESTS)
     assert "Ran 2 tests" in site.manage("test", "jobs")
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize(
     ("begin", "end"),
     [

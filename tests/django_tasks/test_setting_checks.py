@@ -128,6 +128,7 @@ def test_the_worker_prints_the_warnings(site):
     ]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("RET-05")
 def test_deletion_beside_a_projection_gets_one_warning(site):
     """After the code's rollback, only the database can tell."""

@@ -37,6 +37,7 @@ class Mails(TestCase):
 """
 
 
+@pytest.mark.scenario
 def test_the_admins_hear_of_the_first_and_last_failure_and_each_is_printed_once(site):
     """With both handlers on the root logger, where Django's records meet Seapost's."""
     site.write(SETTINGS + LOGGING, tasks=TASKS, tests=TESTS)

@@ -130,6 +130,7 @@ def by_task(texts):
     return Counter(re.search(r"jobs\.tasks\.(\w+)", one)[1] for one in texts)
 
 
+@pytest.mark.scenario(cases=4)
 @pytest.mark.parametrize(
     ("settings", "messages", "mails"),
     [
@@ -150,12 +151,14 @@ def test_the_first_and_last_failure_are_errors_and_nothing_comes_twice(site, set
     assert by_task(one for one in lines(site, "mails") if "delivery_quarantined" not in one) == mails
 
 
+@pytest.mark.scenario
 def test_djangos_record_is_printed_if_seaposts_is_not(site):
     """The level hides Seapost's warning."""
     settings = "SEAPOST['SETTINGS']['log'] = {'error_details': True, 'level': 'error'}\nLOGGING = on_root(CONSOLE)"
     assert run(site, settings, names=["raises"]).count("PRIVATE") == 3
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("details", ["", DETAILS], ids=["default", "details"])
 def test_sentry_hears_of_the_first_and_last_failure_and_tells_tasks_apart(site, details):
     """With cookiecutter-django's logging. Sentry groups events by their stack, or else by their format string."""
@@ -170,6 +173,7 @@ def test_sentry_hears_of_the_first_and_last_failure_and_tells_tasks_apart(site, 
     assert raised == ({"raises": 2, "atomic": 2, "rejects": 1} if details else {})
 
 
+@pytest.mark.scenario
 def test_the_first_failure_after_a_deployment_is_an_error(site):
     """The stop has used up the first attempt."""
     tasks = TASKS + "@task(takes_context=True)\ndef late(context):\n    context.attempt > 1 or hangs.call()\n    1 / 0"
@@ -182,6 +186,7 @@ def test_the_first_failure_after_a_deployment_is_an_error(site):
     assert printed_levels(run(site, "OPTIONS['MAX_ATTEMPTS'] = 5", tasks, names=[]))["late"][:2] == ["error", "warning"]
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("settings", ["", "LOGGING = on_root(MAIL, django={'handlers': []})"], ids=["default", "root"])
 def test_admins_get_ten_mails_about_one_function(site, settings):
     """The log has every failure, and another function has mails of its own."""
@@ -190,6 +195,7 @@ def test_admins_get_ten_mails_about_one_function(site, settings):
     assert by_task(lines(site, "mails")) == {"rejects": 10, "raises": 3 if settings else 2}
 
 
+@pytest.mark.scenario
 def test_admins_hear_of_a_failed_commit_callback(site):
     """The task has succeeded, so nothing else reports it."""
     tasks = (

@@ -156,6 +156,7 @@ def test_a_result_follows_its_task(site):
     assert "Ran 9 tests" in site.manage("test", "jobs")
 
 
+@pytest.mark.scenario
 def test_a_producer_reads_an_errors_class_but_not_its_message(site):
     """At the shipped settings, on a real worker."""
     site.write(SETTINGS, tasks=TASKS)

@@ -125,6 +125,7 @@ def compare(site, settings, cases):
     assert connection.execute(STATUSES).fetchall() == [("acknowledged",)]
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize(
     ("settings", "table"),
     [
@@ -141,6 +142,7 @@ def test_no_task_sees_the_session_of_another(site, settings, table):
     compare(site, settings, [(*one, tenant) for one in ways for tenant in (1, 2, 0)])
 
 
+@pytest.mark.scenario
 def test_close_old_connections_replaces_one_that_the_server_has_ended(site):
     """Whether the task keeps its connection or borrows it for each query."""
     compare(site, "", [(kind, "cut", "default", 1) for kind in ("default", "wide")])
@@ -158,6 +160,7 @@ def counted(site, file, count):
     return [json.loads(one) for one in lines(site, file)]
 
 
+@pytest.mark.scenario
 def test_a_hundred_waiting_tasks_share_connections(site):
     """They hold none while they wait."""
     start_waiting(site, "", ["wide"] * 100)
@@ -165,6 +168,7 @@ def test_a_hundred_waiting_tasks_share_connections(site):
         assert len({*counted(site, "waiting", 100)}) < 100
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize(
     ("settings", "queues"),
     [
@@ -179,6 +183,7 @@ def test_tasks_that_keep_their_connections_do_not_starve_the_next(site, settings
         assert len({*counted(site, "waiting", 8)}) == 8
 
 
+@pytest.mark.scenario
 def test_a_task_waits_for_a_small_pool_without_failing(site):
     """Each has one attempt, and the pool's own timeout is over at once."""
     start_waiting(site, POOL.replace("True", "{'min_size': 1, 'max_size': 1, 'timeout': 0.001}"), ["default"] * 8)
@@ -188,6 +193,7 @@ def test_a_task_waits_for_a_small_pool_without_failing(site):
     assert len({*lines(site, "waiting")}) == 1
 
 
+@pytest.mark.scenario
 def test_a_reset_behind_pgbouncer_keeps_what_the_pooler_has_set(site, pgbouncer_plain):
     """PgBouncer applies the client's parameters with SET."""
     tasks = TASKS + "SESSION += \" || current_setting('application_name')\""
@@ -198,6 +204,7 @@ def test_a_reset_behind_pgbouncer_keeps_what_the_pooler_has_set(site, pgbouncer_
         assert {*counted(site, "done", 24)} == {'none|Asia/Tokyo|"$user", publicshop'}
 
 
+@pytest.mark.scenario
 def test_tasks_run_through_a_restart_of_the_server(site, request):
     """Four hold a connection at that moment, and are retried."""
     folder = open_directory()

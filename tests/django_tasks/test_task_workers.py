@@ -4,6 +4,8 @@ import json
 import re
 import signal
 
+import pytest
+
 from tests.kit.eventually import eventually, eventually_row
 
 SETTINGS = """
@@ -58,6 +60,7 @@ call_command("seapost", "status")
 ACKNOWLEDGED = "select 1 from seapost.outbox_deliveries where status = 'acknowledged' having count(*) = %s"
 
 
+@pytest.mark.scenario
 def test_the_counter_is_exact_although_one_of_two_workers_is_killed(site):
     """It dies with one increment committed but not acknowledged, another uncommitted, and two mails under way."""
     site.write(SETTINGS, tasks=TASKS)
@@ -80,6 +83,7 @@ def test_the_counter_is_exact_although_one_of_two_workers_is_killed(site):
     assert (len([*site.folder.glob("sent-*")]), len([*site.folder.glob("hangs-in-mail-*")])) == (40, 2)
 
 
+@pytest.mark.scenario
 def test_a_new_task_needs_no_route_and_waits_for_a_worker_that_has_it(site):
     """The old worker uses up none of its attempts. Meanwhile, the commands show it by name."""
     settings = SETTINGS + "OPTIONS['MAX_ATTEMPTS'] = 1"

@@ -122,6 +122,7 @@ def test_billing_late_command(owner_database):
             carry_out(billing, command, grant)
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize("owner", ["execution", "gateway", "metering", "billing", "operations"])
 def test_no_owner_read_is_answered_before_the_standby(owner, request):
     """Covers every read that the owner registers; the reservation is a write, tested above."""

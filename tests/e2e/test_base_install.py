@@ -51,6 +51,7 @@ def test_httpx_is_an_extra_that_a_supplied_transport_asks_for(monkeypatch):
         HttpTransport("https://billing.example", transport=object())
 
 
+@pytest.mark.scenario
 def test_a_producer_and_its_workers_import_no_httpx(tmp_path, empty_database):
     """`migrate --app`, `append`, `seapost dispatch` and `Worker`, each in a new interpreter."""
     (tmp_path / "app.py").write_text(APP)

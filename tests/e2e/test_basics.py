@@ -14,6 +14,7 @@ from tests.kit.drivers.urls import url_of
 from tests.kit.eventually import eventually
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(300)
 def test_the_basics_build_and_deploy_a_service(folder, monkeypatch):
     """Each page builds on the last. No login is a superuser, and the deployed one has only what the page grants."""
@@ -40,6 +41,7 @@ def test_the_basics_build_and_deploy_a_service(folder, monkeypatch):
             ]
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(300)
 def test_the_testing_guide_continues_the_basics(folder):
     """Its tests pass beside the files of the Basics."""

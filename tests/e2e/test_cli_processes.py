@@ -30,6 +30,7 @@ def logged(running, event, count):
     return eventually(records, what=f"{count} records {event}", deadline_seconds=60)
 
 
+@pytest.mark.scenario
 def test_a_crash_is_repaired_and_a_stop_is_graceful(shop):
     """A replacement is retried until it starts. SIGTERM to every process, as systemd sends it, counts once."""
     with shop.start(*COMMAND, "--monitor-port", "0", **PATIENT) as running:
@@ -71,6 +72,7 @@ def test_children_stop_when_the_supervisor_is_killed(shop):
         assert "process.exit_forced" not in running.finish().stderr
 
 
+@pytest.mark.scenario
 def test_a_configuration_error_is_reported_once(shop):
     """Message, JSON document and exit code are those of a single process."""
     arguments = ("dispatch", "--app", "shop:missing", "--json", "--log-level", "warning")

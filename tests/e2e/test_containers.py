@@ -71,6 +71,7 @@ def _build(site: Site) -> dict[str, Any]:
     pytest.skip("only root can run this Python installation")
 
 
+@pytest.mark.scenario
 @pytest.mark.timeout(300)
 def test_the_compose_services_bill_orders_and_stop_within_their_grace_period() -> None:
     """From `seapost init --keys` to right invoices, in the order of `depends_on` and with the health checks."""

@@ -91,6 +91,7 @@ def assert_nothing_is_left(folder: Path) -> None:
     assert not [path for path in folder.iterdir() if not path.match(SERVER_COPY)]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("F14", "F32", "DLV-14", "GEN-16", "TST-27", "TST-28", "TST-34", "TST-43")
 def test_a_run_under_fire_loses_and_doubles_nothing(temporary: Path) -> None:
     """Processes die, one oversleeps its leases, each effect is there once; and all of it comes back from an archive."""
@@ -113,6 +114,7 @@ def test_a_run_under_fire_loses_and_doubles_nothing(temporary: Path) -> None:
     assert_nothing_is_left(temporary)
 
 
+@pytest.mark.scenario
 def test_a_doubled_effect_fails_the_run(database_server: DatabaseServer) -> None:
     """On one's own server: somebody adds one to a counter while the demo runs; run and drill say so, exit code 1."""
     with demo(FLIGHTS="300", SEED="6", DRILL="1", SEAPOST_DEMO_DSN=database_server.dsn()) as process:
@@ -135,6 +137,7 @@ def test_a_doubled_effect_fails_the_run(database_server: DatabaseServer) -> None
     assert left == []
 
 
+@pytest.mark.scenario
 @pytest.mark.skipif(not Path("/proc/self/environ").exists(), reason="looks for processes where Linux lists them")
 def test_an_interrupted_run_leaves_nothing_behind(temporary: Path) -> None:
     """Ctrl-C in the middle ends every process the demo has started, removes its data, and shows no traceback."""

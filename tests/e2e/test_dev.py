@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import httpx
+import pytest
 
 from seapost.runtime.http import listen
 from tests.kit.commands import Running, finished, seapost
@@ -16,6 +17,7 @@ from tests.kit.eventually import eventually
 APP = blocks_of(ROOT / "docs/tutorials/first-delivery.md")[0].text
 
 
+@pytest.mark.scenario
 def test_a_broken_application_recovers_with_each_edit(database, tmp_path):
     """A syntax error and a handler's exception are shown in full; the fix delivers the event once.
 
@@ -49,6 +51,7 @@ def test_a_broken_application_recovers_with_each_edit(database, tmp_path):
     assert database.connect().execute("select * from invoices").fetchall() == [(17, 1990)]
 
 
+@pytest.mark.scenario
 def test_the_console_shows_error_messages_with_the_embedded_server():
     """Without a flag, because that database holds only the developer's own data."""
     folder = open_directory()

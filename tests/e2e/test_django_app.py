@@ -97,6 +97,7 @@ def manage(tmp_path):
     return run
 
 
+@pytest.mark.scenario
 def test_migrate_installs_and_upgrades_and_the_worker_delivers(database_server, manage, tmp_path):
     """As a plain database owner. An outdated schema is upgraded although no Django migration is pending."""
     with owned_databases(database_server) as (own,):
@@ -118,6 +119,7 @@ def test_migrate_installs_and_upgrades_and_the_worker_delivers(database_server, 
         assert "billing" in manage(own.dsn, "seapost", "status", "--json")
 
 
+@pytest.mark.scenario
 def test_the_worker_logs_through_the_projects_logging(database, manage, tmp_path):
     """With `log.output`, the whole log goes there, and `log.error_details` adds the handler's traceback."""
     manage(database.dsn, "migrate")
@@ -134,6 +136,7 @@ def test_the_worker_logs_through_the_projects_logging(database, manage, tmp_path
     assert "seapost.inbox ERROR inbox.handler_failed consumer=billing event_type=order.placed" in log.read_text()
 
 
+@pytest.mark.scenario
 def test_manage_test_stays_in_the_test_database(database_server, manage):
     """The example's tests reuse one aggregate revision, and configured databases stay untouched."""
     with owned_databases(database_server, attributes="createdb") as (own,):
@@ -159,6 +162,7 @@ def test_a_run_without_a_test_database_leaves_the_real_events_alone(database, ma
     assert database.connect().execute("select status from seapost.outbox_deliveries").fetchall() == [("pending",)]
 
 
+@pytest.mark.scenario
 @pytest.mark.skipif(django.VERSION < (5, 1), reason="Django has no pool")
 def test_parallel_tests_do_not_inherit_a_pool(empty_database, tmp_path):
     """The system checks run before the test processes fork."""

@@ -73,6 +73,7 @@ def test_an_append_needs_only_an_open_transaction_in_its_own_database(database, 
     assert stored == ["logged", "declared", "alone", "nested", "both"]
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("choice", ["SEAPOST = {'DATABASE': 'billing'}", "DATABASES['default'] = {}"])
 def test_appends_and_inboxes_follow_a_router_that_has_all_models(database, empty_database, manage, choice):
     """Seapost never leaves a usable `default` by itself, because that may hold events; the check says how to move."""

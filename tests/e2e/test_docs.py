@@ -54,6 +54,7 @@ def test_a_page_runs_against_a_producers_database(page: Path, folder: Path, data
     database.assert_places()
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("page", TUTORIALS, ids=_name)
 def test_a_tutorial_runs_from_nothing(page: Path, folder: Path) -> None:
@@ -68,6 +69,7 @@ class Placed(seapost.Event, type="order.placed@1", producer="shop"):
     cents: int
 
 
+@pytest.mark.scenario
 def test_the_backup_guide_keeps_every_delivery(folder, database, monkeypatch):
     """After following the guide from a long-used server onto a new one, pending events are delivered once."""
     shop, billing = seapost.Application("shop"), FakeConsumer("billing")

@@ -27,6 +27,7 @@ def _run(*arguments: str) -> subprocess.CompletedProcess[str]:
     )
 
 
+@pytest.mark.scenario
 @pytest.mark.timeout(SECONDS_MAX)
 @pytest.mark.parametrize("name", LAST_LINES)
 def test_an_example_runs_as_its_readme_says(name: str) -> None:
@@ -36,6 +37,7 @@ def test_an_example_runs_as_its_readme_says(name: str) -> None:
     assert run.stdout.splitlines()[-1] == LAST_LINES[name]
 
 
+@pytest.mark.scenario
 @pytest.mark.timeout(SECONDS_MAX)
 @pytest.mark.parametrize("name", ["shop", "invoicing"])
 def test_the_tests_of_an_example_pass(name: str, database_server: DatabaseServer) -> None:

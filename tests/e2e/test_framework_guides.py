@@ -248,6 +248,7 @@ def _repair(project, seapost, smtp, database):
     eventually(lambda: smtp.accepted == ["ada", "unknown"], what="the redelivered mail")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", ["events", "tasks"])
 def test_the_django_page_sends_and_tests_a_mail(tmp_path, empty_database, smtp, way):
     """Its test passes, and its worker retries refused mails and gives each user one credit."""
@@ -293,12 +294,14 @@ def _serve(project, smtp, database):
         project.run("seapost status")
 
 
+@pytest.mark.slow
 def test_the_fastapi_page_sends_and_tests_a_mail(fastapi, empty_database, smtp):
     """Its tests pass, its worker retries a deferred mail, and its commands redeliver a refused one."""
     assert "2 passed" in fastapi.run("python -m pytest")
     _serve(fastapi, smtp, empty_database)
 
 
+@pytest.mark.scenario
 def test_the_fastapi_page_works_with_an_async_session(fastapi, empty_database, smtp):
     """The same over asyncpg, after each of the four pieces has replaced the last definition of its file."""
     fastapi.env["DATABASE_URL"] = empty_database.url("postgresql+asyncpg")
@@ -324,6 +327,7 @@ def test_the_rest_of_the_fastapi_page_runs(fastapi, smtp):
     assert "4 passed" in fastapi.run("python -m pytest")
 
 
+@pytest.mark.slow
 def test_the_flask_page_grants_a_credit_and_sends_a_mail(tmp_path, empty_database, database_server, smtp):
     """Its test passes, and its worker commits the handler's write through `db.session`."""
     pytest.importorskip("flask_sqlalchemy")

@@ -65,6 +65,7 @@ def stopping(shop, host, kind, **env):
         yield process
 
 
+@pytest.mark.scenario(cases=3)
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("host", ["dispatch", "serve"])
 def test_running_work_is_acknowledged_and_no_more_starts(shop, host, kind):
@@ -80,6 +81,7 @@ def test_running_work_is_acknowledged_and_no_more_starts(shop, host, kind):
         assert shop.connection.execute(claim).fetchall() == [(1,)] * 4
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize("kind", ["effect", "consumer"])
 @pytest.mark.parametrize("host", ["dispatch", "serve"])
 def test_abandoned_work_is_in_the_log_and_the_exit_code(shop, host, kind):
@@ -95,6 +97,7 @@ def test_abandoned_work_is_in_the_log_and_the_exit_code(shop, host, kind):
     assert acknowledged(shop) == 0
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("host", ["dispatch", "serve"])
 def test_an_effect_that_outlived_its_request_is_waited_for(shop, host):
     """It gets its receipt, so the next process does not repeat it."""

@@ -48,6 +48,7 @@ def _assert_answers(url):
         eventually(lambda: client.get(url).is_success, what=url)
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("processes", ["1", "2"])
 def test_a_dispatcher_delivers_to_a_receiver(database, tmp_path, processes):
     """With its monitor on IPv6 too, alone or behind a supervisor."""

@@ -151,6 +151,7 @@ def site(request, database: TestDatabase, database_server: DatabaseServer, tmp_p
         database_server.drop(views)
 
 
+@pytest.mark.scenario
 def test_one_command_switches_readers_and_routes_and_a_rollback_returns(site: Site) -> None:
     """The new version gets a type that was never routed, and the worker keeps the other version current."""
     site.append(Refunded(cents=20), "a")
@@ -183,6 +184,7 @@ def test_a_first_version_is_named_by_migrate_and_set_up_by_the_command(site: Sit
     assert "not registered" not in site.run("migrate --app sums:to_first") + site.run("status")
 
 
+@pytest.mark.scenario(cases=1)
 def test_a_deployment_keeps_the_routes_with_the_readers(site: Site) -> None:
     """New code before the cutover and old code after it both deploy. Asking for such routes outright is refused."""
     assert "They stay with version 1" in site.run("migrate --app views:to_second")
@@ -194,6 +196,7 @@ def test_a_deployment_keeps_the_routes_with_the_readers(site: Site) -> None:
     assert site.versions() == ("2", "2")
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize(
     ("fault", "words", "begun"),
     [("late", "semantic check failed", 1), ("early", "semantic check failed", 0), ("poison", "a bug", 0)],
@@ -208,6 +211,7 @@ def test_a_refused_cutover_leaves_the_active_version_running(site: Site, fault: 
     assert (site.versions(), site.total("2")) == (("2", "2"), 500)
 
 
+@pytest.mark.scenario(cases=1)
 def test_a_killed_cutover_is_named_and_resumes(site: Site) -> None:
     """An event that is routed to the old version meanwhile is applied before the command ends."""
     site.cut_over(99, FAULT="killed")
@@ -218,6 +222,7 @@ def test_a_killed_cutover_is_named_and_resumes(site: Site) -> None:
     assert "projections:" not in site.run("status")
 
 
+@pytest.mark.scenario(cases=1)
 def test_status_names_routes_that_readers_do_not_see_and_the_command_repairs_them(site: Site) -> None:
     """As when only the producer is restored to before the cutover."""
     site.cut_over()
@@ -230,6 +235,7 @@ def test_status_names_routes_that_readers_do_not_see_and_the_command_repairs_the
     assert (site.versions(), site.total("2")) == (("2", "2"), 507)
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("site", ["two databases"], indirect=True)
 def test_a_producer_out_of_reach_is_refused_or_left_to_its_operator(site: Site) -> None:
     """Neither a forgotten `--consumer`, nor a login that cannot change routes, nor `--local` alone switches."""
@@ -248,6 +254,7 @@ def test_a_producer_out_of_reach_is_refused_or_left_to_its_operator(site: Site) 
         eventually(lambda: (site.total("1"), site.total("2")) == (514, 514))
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("site", ["one database"], indirect=True)
 def test_a_cutover_is_refused_while_workers_serve_only_the_active_version(site: Site) -> None:
     """Readers would otherwise move to a version that gets no deliveries."""
@@ -271,6 +278,7 @@ def test_a_route_is_not_dropped_for_a_version_that_handles_only_a_newer_event(si
     assert "order.placed@1 is routed to totals" in site.run("projection cutover views:third", 1)
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("site", ["one database"], indirect=True)
 def test_status_names_an_event_that_the_follower_cannot_apply(site: Site) -> None:
     """No delivery fails, so nothing else would. A worker with a corrected handler applies it."""

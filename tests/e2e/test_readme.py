@@ -47,6 +47,7 @@ def test_the_example_is_short() -> None:
     assert len(code) <= LINES_MAX
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("page", ["README.md", "PACKAGE.md"])
 def test_the_example_runs_as_printed(folder: Path, page: str) -> None:

@@ -82,6 +82,7 @@ def purge_everything(shop):
     assert kernel.count("event") == 0
 
 
+@pytest.mark.scenario
 def test_every_effect_exists_once_after_a_bug_a_restore_and_a_replay(shop, database_server):
     """A buggy consumer is fixed, later restored from an old backup, and joined by a new one that needs all history."""
     early = [f"us-{n}" for n in range(10)]

@@ -110,6 +110,7 @@ def test_events_that_the_producer_has_lost_are_named_and_kept_or_dropped(site: S
     assert (site.total("1"), site.total("2")) == (507, 500)
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("backup", ["after a delivery", "before any dispatcher"])
 def test_a_restored_producer_fails_the_proof_although_nobody_reconciled(
     site: Site, database_server: DatabaseServer, backup: str
@@ -159,6 +160,7 @@ def test_status_doubts_a_version_whose_routes_were_applied_after_a_restore(
         database_server.drop(restored.shop)
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("evidence", ["reconciled", "revision reused"])
 def test_a_producer_that_has_lost_every_event_is_doubted_and_then_fails_the_proof(site: Site, evidence: str) -> None:
     """At first it looks like an idle producer beside an unnamed one, and the proof says so."""

@@ -27,6 +27,7 @@ def commands(section):
     return [block.text for block in blocks_of(PAGE) if block.section == section]
 
 
+@pytest.mark.scenario
 def test_orbit_keeps_its_unfinished_work(new):
     """Tasks and deliveries are in every state."""
     work = (
@@ -42,6 +43,7 @@ def test_orbit_keeps_its_unfinished_work(new):
         assert new.rows("shop", work) == old.rows("postgres", work) != []
 
 
+@pytest.mark.scenario
 def test_oceanway_is_sound_with_the_old_servers_transaction_ids(new):
     """The settings name no host, so the variables point them at the new server."""
     back_up, restore = commands("Restore OceanWay")

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import os
 
+import pytest
+
 from tests.kit.documents import PageRun
 from tests.kit.kernel import Kernel
 from tests.kit.tree import ROOT
 
 
+@pytest.mark.scenario
 def test_a_dump_replaces_the_database_and_a_removal_keeps_the_applications_tables(database, tmp_path, monkeypatch):
     """Events and rows are back at the time of the dump."""
     kernel = Kernel(database.connect(autocommit=True))

@@ -28,6 +28,7 @@ async def diagnosis(site):
     return (await site.run("status")).document["destinations"][0]["diagnosis"]
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("transport", ["local", "http"])
 async def test_a_restored_consumer_is_held_until_the_runbook_restores_key_order(site, transport):
     """A dispatcher that was never stopped delivers nothing to the restored consumer, and says what to run."""
@@ -53,6 +54,7 @@ async def test_a_restored_consumer_is_held_until_the_runbook_restores_key_order(
     assert (site.applied("a"), site.applied("b")) == (["a1", "a2", "a3", "a4"], ["b1"])
 
 
+@pytest.mark.scenario
 async def test_a_new_dispatcher_notices_each_of_two_restores(site):
     """Nothing is delivered between the first reconciliation and a restore to an even older backup."""
     older = site.backup(site.consumer)
@@ -69,6 +71,7 @@ async def test_a_new_dispatcher_notices_each_of_two_restores(site):
     assert site.applied() == ["a1", "a2"]
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("is_retired", [False, True])
 async def test_a_reconciliation_with_nothing_to_queue_covers_the_restore(site, is_retired):
     """The lost event was replayed before any dispatcher noticed the loss. None reports it afterwards."""
@@ -128,6 +131,7 @@ async def test_events_that_overtook_lost_ones_are_reported(site):
     assert done.document["preview"]["problems"] == {"out_of_order": {"count": 1, "eventIds": [str(overtaking)]}}
 
 
+@pytest.mark.scenario
 async def test_a_replay_repairs_a_consumer_whose_database_is_out_of_reach(site):
     """The runbook ends the hold and keeps key order."""
     await site.deliver("a1")
@@ -141,6 +145,7 @@ async def test_a_replay_repairs_a_consumer_whose_database_is_out_of_reach(site):
     assert site.applied() == ["a1", "a2", "a3", "a4"]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("KEY-07")
 async def test_a_restored_producer_never_reuses_a_revision(site):
     """That includes a key that the backup did not have, and a second restore that loses the first repair."""

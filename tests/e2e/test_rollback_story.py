@@ -115,6 +115,7 @@ class Production:
         return said
 
 
+@pytest.mark.scenario
 @pytest.mark.req("F62")
 def test_a_deployment_is_rolled_back_and_forward_under_traffic(database, tmp_path):
     """The new release has a further event type, another schedule and a migration of Seapost's."""

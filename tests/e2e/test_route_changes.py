@@ -102,6 +102,7 @@ class Shop:
         await eventually_async(is_settled, deadline_seconds=60)
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("change", CHANGES, ids=str)
 @pytest.mark.parametrize("manner", ["rolling", "stopped"])
 async def test_every_order_is_handled_once(database, tmp_path, change, manner):

@@ -128,6 +128,7 @@ def test_the_tutorial_stays_within_its_budget() -> None:
         assert set(re.findall(SETTING, STEPS[step].text)) == set(re.findall(SETTING, omitted))
 
 
+@pytest.mark.slow
 def test_the_tutorial_bills_an_order_and_then_a_new_event_type(migrated: Site) -> None:
     """Every command succeeds, and the refund arrives without an operator although billing was replaced last."""
     with new_site(migrated) as site:
@@ -138,6 +139,7 @@ def test_the_tutorial_bills_an_order_and_then_a_new_event_type(migrated: Site) -
         wait_for_ledger(site, ORDER, REFUND)
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("omission", OMISSIONS, ids=lambda one: f"{one.step} {one.part}".removesuffix(f" {ALL}"))
 def test_an_omission_is_harmless_or_named_within_a_minute(omission: Omission, request: pytest.FixtureRequest) -> None:
     """Named in the output of the tutorial's own commands."""

@@ -12,6 +12,7 @@ from tests.kit.eventually import eventually_row
 BLOCKED = "select pid from pg_locks where not granted and pg_backend_pid() = any (pg_blocking_pids(pid))"
 
 
+@pytest.mark.scenario
 @pytest.mark.req("APP-01")
 def test_the_upgrade_does_not_deadlock_with_an_append():
     """An append that holds its first locks can take the rest while the migration waits."""

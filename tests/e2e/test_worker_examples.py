@@ -65,6 +65,7 @@ def stopped(project, database, *arguments, finishes):
     return done.stdout.split(), status
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize(
     ("row", "expected"), [(0, (["working"], "pending")), (1, (["working", "finished"], "acknowledged"))]
 )
@@ -76,6 +77,7 @@ def test_the_deployment_page_hands_a_job_over_or_finishes_it(project, database, 
     assert stopped(project, database, "worker.py", finishes=bool(row)) == expected
 
 
+@pytest.mark.scenario
 def test_the_fastapi_worker_shuts_down_after_its_job(project, database):
     """Its start-up code runs first, and not again in the job's child."""
     project.page = (ROOT / "docs/guides/fastapi.md").read_text(encoding="utf-8")

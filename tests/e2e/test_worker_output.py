@@ -102,6 +102,7 @@ def start(database, tmp_path):
     )
 
 
+@pytest.mark.scenario
 @pytest.mark.timeout(300)
 def test_a_debug_worker_prints_tracebacks_and_reloads(start, tmp_path):
     """It outlives a syntax error, and the next version gets the event."""
@@ -116,6 +117,7 @@ def test_a_debug_worker_prints_tracebacks_and_reloads(start, tmp_path):
         assert worker.finish().code == 0
 
 
+@pytest.mark.scenario
 def test_the_setting_withholds_messages_under_debug(start):
     """`DEBUG` only changes the default."""
     with start(SEAPOST_LOG_ERROR_DETAILS="false") as worker:

@@ -66,6 +66,7 @@ def test_work_in_flight_is_given_back(scene: Scene, settings: dict[str, float], 
         assert scene.sink.count("public.effect") == 0
 
 
+@pytest.mark.scenario
 @pytest.mark.req("F16", "CLM-07")
 def test_a_stop_without_a_database_leaves_leases_that_lapse(scene: Scene) -> None:
     """It exits all the same when the server cannot be reached; nothing waits longer than one lease."""

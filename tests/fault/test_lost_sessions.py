@@ -20,6 +20,7 @@ _LISTENERS = "application_name = 'seapost-listener'"
 _ASLEEP = "select count(*) from pg_locks where locktype = 'advisory' and granted and pid = any (%s::int[])"
 
 
+@pytest.mark.scenario
 @pytest.mark.req("DLV-14", "DLV-15", "PUB-09", "TST-34", "GEN-16")
 @pytest.mark.parametrize("part", ["dispatcher", "inbox", "listener"])
 def test_sessions_are_terminated_during_work(scene: Scene, part: str) -> None:

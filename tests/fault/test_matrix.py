@@ -24,6 +24,7 @@ def servers(database_server: DatabaseServer) -> Iterator[Servers]:
         yield servers
 
 
+@pytest.mark.scenario
 @pytest.mark.timeout(300)
 @pytest.mark.req("TST-27", "TST-28", "TST-30", "TST-33", "TST-34", "DLV-14", "DLV-15", "GEN-16", "CLM-07", "CLM-09")
 @pytest.mark.req("F01", "F14", "F15", "F16", "F18", "F19", "F32", "F79")

@@ -39,6 +39,7 @@ def _assert_isolated(scene: Scene, poison: UUID, dead: list[Worker]) -> None:
     scene.assert_kept()
 
 
+@pytest.mark.slow
 @pytest.mark.req("F20", "RTY-02", "DLV-13")
 @pytest.mark.parametrize("refused", [0, 5], ids=["back at once", "back after some refused calls"])
 def test_poison_kills_its_consumer(scene: Scene, refused: int) -> None:
@@ -61,6 +62,7 @@ def test_poison_kills_its_consumer(scene: Scene, refused: int) -> None:
     _assert_isolated(scene, poison, [consumer for consumer in consumers if not consumer.lives])
 
 
+@pytest.mark.slow
 @pytest.mark.req("F20", "CLM-07", "DLV-13")
 def test_poison_kills_its_dispatcher(scene: Scene) -> None:
     """The same when the dispatcher itself dies with its handler: recovery counts what no process lived to report."""

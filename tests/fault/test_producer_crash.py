@@ -23,6 +23,7 @@ def _said(reports: list[str], word: str) -> set[str]:
     return {line.removeprefix(f"{word} ") for line in reports if line.startswith(f"{word} ")}
 
 
+@pytest.mark.slow
 @pytest.mark.req("F01", "APP-02", "GEN-07")
 def test_a_producer_is_killed_around_its_commit(each_scene: Scene) -> None:
     """After 60 kills every business row has its event and every event its row; what was confirmed is there, and only

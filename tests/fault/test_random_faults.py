@@ -87,6 +87,7 @@ class Round:
         self.wire.cut_after(self.rng.choice(list(Way)), self.rng.randrange(1, 20_000))
 
 
+@pytest.mark.scenario
 @pytest.mark.timeout(300)
 @pytest.mark.req("TST-27", "TST-28", "TST-33", "TST-34", "DLV-14", "DLV-15", "GEN-16", "PUB-09", "CLM-09", "F18", "F32")
 def test_random_faults_lose_and_double_nothing(scene: Scene) -> None:

@@ -28,6 +28,7 @@ Rebuild(kit.accounts("2"), sys.argv[1], actor="killed", settings=settings).run()
 """
 
 
+@pytest.mark.scenario
 @pytest.mark.req("AMB-39", "ORD-02", "F41")
 def test_a_killed_rebuild_goes_on_where_it_was(database: TestDatabase) -> None:
     """Each run folds only what lacks a receipt; nothing is folded twice, whatever was in flight at the kill."""

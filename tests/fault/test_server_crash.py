@@ -31,6 +31,7 @@ def servers(nursery: Nursery, tmp_path: Path) -> Iterator[tuple[Scene, Servers]]
         yield stack.enter_context(opened(Scene(made["source"], made["sink"], nursery, tmp_path))), running
 
 
+@pytest.mark.slow
 @pytest.mark.req("DLV-12", "DLV-13", "DLV-14", "PUB-09", "GEN-16", "F30", "F32", "TST-34")
 def test_servers_crash_during_work(servers: tuple[Scene, Servers]) -> None:
     """After crashes of either server nothing is lost or doubled: an acknowledgement never outlives its receipt."""

@@ -51,6 +51,7 @@ def _await_renewals(scene: Scene, number: int) -> None:
         scene.await_true(lambda before=before: _first_expiry(scene) not in {before, None}, "a renewed lease")
 
 
+@pytest.mark.scenario(cases=3)
 @pytest.mark.req("F14", "CLM-07", "CLM-08", "CLM-09", "DLV-15", "TST-30", "TST-33")
 @pytest.mark.parametrize(
     "point",
@@ -123,6 +124,7 @@ def test_a_healthy_worker_keeps_work_that_takes_longer_than_its_lease(scene: Sce
     scene.assert_kept()
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("F19", "CLM-07")
 @pytest.mark.parametrize("shift", [HOUR, -HOUR], ids=["an hour fast", "an hour slow"])
 def test_a_wrong_clock_steals_nothing_and_delays_nothing(scene: Scene, shift: float) -> None:

@@ -38,7 +38,6 @@ RULES = {
     "tests/mutants": "contract/test_mutants.py contract/test_tidy.py",
     "tests/oceanway": "compat oceanway durability",
     "tests/orbit": "compat orbit durability",
-    "tests/costs.json": "unit/test_suites.py",
     "tests/suites.toml": "unit/test_suites.py",
     "benchmarks": "db/test_handler_benchmark.py orbit/db orbit/unit unit/benchmarks",
     "examples": f"{DOCUMENTS} db/examples e2e orbit/e2e unit/examples",

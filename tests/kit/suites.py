@@ -1,18 +1,16 @@
-"""A pytest plugin that divides the tests into suites, by their costs in `tests/costs.json`.
+"""A pytest plugin that divides the tests into suites, by their marks and the lists in `tests/suites.toml`.
 
-Every test case is in exactly one suite. `tests/suites.toml` names the exceptions to these rules:
+Every test case is in exactly one suite:
 
+- `lint` has the tests that `suites.toml` lists for it.
 - `alone` has the tests with that mark.
-- `scenarios` has the heavy tests, the cases of a light test that exceed `LIGHT_MAX` together, and the stored data of
-  all releases between a test's oldest and newest.
-- `fast` has the light tests of the `unit` directories, and one case of each main path that `suites.toml` lists.
-- `broad` has one case of the first light test of each file, unless that is in `fast`.
-- `slow` has the rest, and the Hypothesis tests, which draw new examples on every run.
+- `scenarios` has the tests marked `scenario`, and the stored data of all releases between a test's oldest and newest.
+  With `scenario(cases=N)`, N cases of the test stay in the suites below.
+- `fast` has the tests of the `unit` directories, and one case of each main path that `suites.toml` lists.
+- `broad` has one case of the first test of each file, unless that is in `fast`.
+- `slow` has the rest. It has every test marked `slow`, and the Hypothesis tests, which draw new examples on every run.
 
 `--suite=broad` also runs `fast`, to try every file. `--suite=slow` also runs `broad`, of which a sample skips nothing.
-
-A test without a recorded cost counts as light. `--suite=slow` also runs a fixed selection of the scenarios: those that
-`suites.toml` lists as essential, and the cheapest for each requirement that no other test proves.
 
 `--sample=behaviours` skips only cases that repeat a behaviour on an interchangeable axis: the driver or the guard
 level. Every other parameter, including a new one, counts as a distinct behaviour.
@@ -21,20 +19,15 @@ level. Every other parameter, including a new one, counts as a distinct behaviou
 import random
 import tomllib
 from collections import defaultdict
+from pathlib import Path
 
 import pytest
 
-from tests.kit.costs import TESTS, name_of, recorded
-
+TESTS = Path(__file__).parents[1]
 LISTS = tomllib.loads((TESTS / "suites.toml").read_text(encoding="utf-8"))
-ESSENTIAL = tuple(LISTS.pop("essential", ()))
-"""The beginnings of test IDs, relative to `tests`."""
 SUITE_OF = {entry: suite for suite, entries in LISTS.items() for entry in entries}
 """Directory, file or `file::function`, relative to `tests` -> suite."""
 
-COSTS = recorded()
-LIGHT_MAX = 2.0
-"""What a light test costs at most, and what its cases in `slow` may cost together."""
 SEED = "fast"
 GUARD_LEVELS = ("each_guard_database", "each_scene")
 DRIVERS = ("kind", "library", "rig")
@@ -72,6 +65,11 @@ def function_of(case):
     return case.partition("[")[0]
 
 
+def name_of(case):
+    """The ID relative to `tests`, without the parameters."""
+    return function_of(case).removeprefix("tests/")
+
+
 def behaviours(items):
     """Map each test ID to the first one that differs from it only on interchangeable axes."""
     first, found = {}, {}
@@ -93,38 +91,41 @@ def sample(groups):
     return {random.Random(SEED + group).sample(cases, 1)[0] for group, cases in members.items()}
 
 
-def _beyond_budget(cases, costs):
-    """The cases that make their tests too costly. The choice depends only on the seed and on that test."""
+def _beyond(suites, kept):
+    """The cases that exceed the number that their test keeps. The choice depends only on the seed and on that test."""
     members = defaultdict(list)
-    for case in cases:
-        members[name_of(case)].append(case)
+    for case, suite in suites.items():
+        if name_of(case) in kept and suite in {"fast", "broad", "slow"}:
+            members[name_of(case)].append(case)
     for name, own in members.items():
-        if costs.get(name) and not name.endswith(ON_EVERY_DRIVER):
-            random.Random(SEED + name).shuffle(own)
-            yield from own[int(LIGHT_MAX / costs[name]) :]
+        slow = [case for case in own if suites[case] == "slow"]
+        random.Random(SEED + name).shuffle(slow)
+        yield from [*(case for case in own if case not in slow), *slow][kept[name] :]
 
 
-def divide(cases, randomized=(), alone=(), costs=COSTS):
-    """Map each test ID, in the order of definition, to its suite; `randomized` are the IDs of Hypothesis tests."""
+def divide(cases, slow=(), alone=(), kept=()):
+    """Map each test ID, in the order of definition, to its suite.
+
+    `slow` and `alone` have IDs. `kept` maps each test that is marked `scenario` to the cases that stay in the gate.
+    """
+    kept = dict(kept)
     representatives = sample({case: function_of(case) for case in cases if case not in alone})
     suites, first_of_file = {}, {}
     for case in cases:
         name = name_of(case)
-        is_light = costs.get(name, 0) <= LIGHT_MAX
-        suite = listed_suite(name) or ("fast" if is_light else "scenarios")
-        if suite in {"fast", "slow", "scenarios"} and case in alone:
+        suite = listed_suite(name) or "fast"
+        if suite == "fast" and case in alone:
             suite = "alone"
-        elif suite == "fast" and case in randomized:
+        elif suite == "fast" and (case in slow or kept.get(name) == 0):
             suite = "slow"
         elif suite == "fast" and not _is_unit(name):
-            is_first = is_light and first_of_file.setdefault(name.partition("::")[0], name) == name
+            is_first = first_of_file.setdefault(name.partition("::")[0], name) == name
             if case not in representatives:
                 suite = "slow"
             elif name not in SUITE_OF:
                 suite = "broad" if is_first else "slow"
         suites[case] = suite
-    slow = [case for case, suite in suites.items() if suite == "slow"]
-    return suites | dict.fromkeys(_beyond_budget(slow, costs), "scenarios")
+    return suites | dict.fromkeys(_beyond(suites, kept), "scenarios")
 
 
 def _between_releases(items):
@@ -136,16 +137,10 @@ def _between_releases(items):
     return {case for of in found.values() for case in of if min(of.values()) < of[case] < max(of.values())}
 
 
-def selection(suites, requirements, costs=COSTS, essential=ESSENTIAL):
-    """The scenarios that run with `slow`, given each test ID's suite and requirements."""
-    scenarios = sorted(case for case, suite in suites.items() if suite == "scenarios")
-    chosen = {case for case in scenarios if case.removeprefix("tests/").startswith(essential)}
-    running = chosen | {case for case, suite in suites.items() if suite in {"fast", "broad", "slow", "alone"}}
-    proved = set().union(*(requirements[case] for case in running))
-    while gains := {case: len(new) for case in scenarios if (new := requirements[case] - proved)}:
-        chosen.add(best := min(gains, key=lambda case: costs.get(name_of(case), LIGHT_MAX) / gains[case]))
-        proved |= requirements[best]
-    return chosen
+def pytest_configure(config):
+    """Add the marks."""
+    config.addinivalue_line("markers", "slow: runs in the gate, but neither in `make test` nor again on PostgreSQL 15")
+    config.addinivalue_line("markers", "scenario(cases=0): only this many cases run in the gate")
 
 
 def pytest_addoption(parser):
@@ -191,9 +186,10 @@ def pytest_collection_modifyitems(config, items):
 
 def _keep_suite(config, items, suite, notes):
     """Deselect the other suites, note what is left out, and return the cases of `fast` and of `broad`."""
-    randomized = {item.nodeid for item in items if hasattr(item.obj, "hypothesis")}
+    slow = {item.nodeid for item in items if hasattr(item.obj, "hypothesis") or item.get_closest_marker("slow")}
     alone, between = {item.nodeid for item in items if item.get_closest_marker("alone")}, _between_releases(items)
-    suites = divide([item.nodeid for item in items if item.nodeid not in between], randomized, alone)
+    kept = {name_of(item.nodeid): one.kwargs.get("cases", 0) for item in items for one in item.iter_markers("scenario")}
+    suites = divide([item.nodeid for item in items if item.nodeid not in between], slow, alone, kept)
     cases = defaultdict(set, scenarios=set(between))
     for case, found in suites.items():
         cases[found].add(case)
@@ -203,11 +199,10 @@ def _keep_suite(config, items, suite, notes):
     elif suite == "broad":
         wanted |= cases["fast"]
     elif suite == "slow":
-        marks = {item.nodeid: {one for mark in item.iter_markers("req") for one in mark.args} for item in items}
-        wanted |= cases["broad"] | selection(suites, marks)
+        wanted |= cases["broad"]
         notes.append(
-            f"{len(cases['scenarios'] - wanted)} of the {len(cases['scenarios'])} cases of "
-            f"`make verify WHAT=scenarios`, {len(between)} of them for the stored data of further releases"
+            f"the {len(cases['scenarios'])} cases of `make verify WHAT=scenarios`, "
+            f"{len(between)} of them for the stored data of further releases"
         )
     _keep(config, items, wanted)
     return cases["fast"], cases["broad"]

@@ -38,7 +38,6 @@ class Recorder:
         name = report.nodeid
         known = self.tests.setdefault(name, {"outcome": "passed", "req": []})
         known["req"] = sorted({str(value) for key, value in report.user_properties if key == PROPERTY})
-        known.update((key, value) for key, value in report.user_properties if key == "cost")
         if report.failed:
             known["outcome"] = "failed"
         elif report.skipped and known["outcome"] != "failed":

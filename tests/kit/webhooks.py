@@ -7,6 +7,7 @@ from types import SimpleNamespace
 from tests.kit.serving import peer
 
 OLD, NEW, OTHER = ("whsec_" + base64.b64encode(bytes([number]) * 32).decode() for number in (1, 2, 3))
+QUICK = {"backoff_min_seconds": 0.01, "backoff_base_seconds": 0.02, "backoff_max_seconds": 0.05}
 
 
 def status(code, headers=""):

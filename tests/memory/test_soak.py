@@ -9,6 +9,7 @@ from tests.memory import soak
 from tests.memory.soak import Soak, Usage, growing
 
 
+@pytest.mark.scenario
 @pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")
 def test_every_event_arrives_and_the_worker_is_sampled(empty_database, tmp_path, monkeypatch):
     """So short a run is still warming up, so its growth is not judged."""

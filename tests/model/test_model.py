@@ -13,6 +13,7 @@ from tests.model.worlds import Twin, sound, twins
 STEPS_MAX = 12
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.req(
     "TST-29",
     "TST-30",

@@ -91,6 +91,7 @@ async def leader(deployment):
         return int(await eventually_async(ask, deadline_seconds=60))
 
 
+@pytest.mark.scenario
 @pytest.mark.req("BRK-01", "BRK-03", "BRK-05", "BRK-07")
 @pytest.mark.timeout(300)
 async def test_nothing_is_lost_doubled_or_reordered(tmp_path, database, strict_database, database_server):

@@ -12,6 +12,7 @@ __all__ = ["site"]
 pytestmark = [pytest.mark.req("RTY-07"), pytest.mark.usefixtures("deployment")]
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("reads_receipts", [True, False])
 async def test_a_restored_consumer_is_held(site, nats_server, prefix, monkeypatch, reads_receipts):
     """An older consumer gets the latest event again, which is harmless as long as it has the receipt."""

@@ -165,6 +165,7 @@ HISTORIES = {
 }
 
 
+@pytest.mark.scenario
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("seed", range(1, 5))
 def test_random_operator_actions_lose_nothing(database_server, seed):
@@ -173,6 +174,7 @@ def test_random_operator_actions_lose_nothing(database_server, seed):
     assert "model.teardown()" in history
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("name", HISTORIES)
 def test_known_incidents_lose_nothing(database_server, name):
     """The same holds for combinations that once lost or reordered events, and exited with 0."""

@@ -82,6 +82,7 @@ HISTORIES = {
 }
 
 
+@pytest.mark.scenario
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("seed", range(1, len(PLACES) + 1))
 def test_a_proved_projection_equals_the_committed_events(database_server, seed):
@@ -89,6 +90,7 @@ def test_a_proved_projection_equals_the_committed_events(database_server, seed):
     assert "model.teardown()" in play(database_server, varied(seed), steps=8, projection=True)
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("name", HISTORIES)
 def test_known_incidents_prove_nothing_wrong(database_server, name):
     """The same holds for combinations that once gave a wrong table, or no way out."""

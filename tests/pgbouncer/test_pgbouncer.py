@@ -146,6 +146,7 @@ def test_migrating_through_it_is_refused(pgbouncer: PgBouncer, empty_database: T
         migrate(pgbouncer.dsn(empty_database.dsn))
 
 
+@pytest.mark.scenario
 @pytest.mark.req("F84")
 def test_commands_take_the_way_that_they_can(
     pgbouncer: PgBouncer, empty_database: TestDatabase, tmp_path: Path

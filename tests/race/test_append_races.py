@@ -19,6 +19,7 @@ def _append(*texts: bytes) -> Callable[[psycopg.Connection[Any]], int]:
     return lambda connection: Kernel(connection).append(*texts)
 
 
+@pytest.mark.scenario(cases=3)
 @pytest.mark.req("F03")
 @pytest.mark.parametrize("is_same", [True, False], ids=["same content", "other content"])
 def test_two_appends_of_one_id_store_one_event(

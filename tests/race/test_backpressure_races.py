@@ -48,6 +48,7 @@ def _waiting(kernel: Kernel) -> int:
     return kernel.value("select count(*) from seapost.delivery_ready where destination = %s", BILLING)
 
 
+@pytest.mark.scenario
 @pytest.mark.timeout(180)
 @pytest.mark.parametrize("single", [False, True], ids=["one call", "many calls"])
 def test_racing_producers_stay_within_a_tenth_of_the_watermark(

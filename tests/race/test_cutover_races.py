@@ -108,6 +108,7 @@ class Traffic:
                 _ = kernel.retry(claim)
 
 
+@pytest.mark.scenario
 @pytest.mark.req("F41", "ORD-16", "ORD-17", "SET-30", "SET-31", "NEG-51")
 @pytest.mark.timeout(300)  # ten switches take 20 s on two idle cores
 def test_readers_never_see_an_empty_or_older_view_while_versions_change_places(database: TestDatabase) -> None:

@@ -107,6 +107,7 @@ def test_a_worker_that_dies_holding_the_row_is_recovered_later(
     assert kernel.status(claim.fence.event_id) == "pending"
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("TST-31", "TST-32", "DLV-15", "NEG-43", "CLM-06")
 @pytest.mark.parametrize("second", FINISHES)
 @pytest.mark.parametrize("first", FINISHES)

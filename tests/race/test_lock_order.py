@@ -27,6 +27,7 @@ ROUNDS = 15
 HOUR = timedelta(hours=1)
 
 
+@pytest.mark.scenario(cases=11)
 @pytest.mark.req("F18", "CLM-05")
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("event_type", [PLACED, SHIPPED])
@@ -49,6 +50,7 @@ def test_a_waiting_batch_holds_nothing_behind_the_row_it_waits_for(
     assert statuses == ["acknowledged", "pending", "pending"]
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("F18", "DLV-15", "TST-33")
 def test_opposite_settles_claims_and_recoveries_at_once_never_deadlock(
     kernel: Kernel, each_guard_database: TestDatabase

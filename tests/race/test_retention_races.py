@@ -96,6 +96,7 @@ def _examined_beside(kernel: Kernel, clock: Clock, waiting: bytes) -> int:
     return run_id
 
 
+@pytest.mark.scenario
 @pytest.mark.req("F68", "F71", "RET-09")
 def test_ordinary_work_goes_on_while_partitions_come_and_go(database: TestDatabase, lean_kernel: Kernel) -> None:
     """Producers and dispatchers, none of whom waits a second for a lock, lose nothing and double nothing."""

@@ -41,6 +41,7 @@ def restored_database(database_server: DatabaseServer, database: TestDatabase) -
     database_server.drop(copy)
 
 
+@pytest.mark.scenario
 @pytest.mark.req("NEG-43", "CLM-05", "CLM-09", "TST-29", "TST-30", "TST-31", "TST-32", "DLV-13", "DLV-15", "F14", "F15")
 def test_no_stale_operation_is_accepted(each_restored_database: Restored) -> None:
     """Neither the answers nor the tables show one believed, and every live word beside them is."""

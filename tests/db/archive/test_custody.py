@@ -80,6 +80,7 @@ def test_a_copy_of_the_database_changes_no_file(database, database_server, tmp_p
         database_server.drop(copy)
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize("name", ["events-*", "definitions*", "manifest*"])
 def test_a_purge_reads_its_archive_back(database, lean_kernel, tmp_path, name):
     """One changed bit after the approval stops the purge, also one that was interrupted before its drop."""
@@ -123,6 +124,7 @@ async def test_runbook_for_a_moved_archive(database, lean_kernel, tmp_path):
     assert (await Operator(database.dsn).event(builders.event_id_of(sent))).archive == f"{tmp_path}/cold/{name}"
 
 
+@pytest.mark.scenario
 async def test_runbook_for_a_lost_archive(database, lean_kernel, tmp_path):
     """An intact archive is not written off. The purge that was waiting goes on only with a new archive."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)

@@ -141,6 +141,7 @@ def test_no_role_can_put_facts_into_a_database_by_restoring(database: TestDataba
                 store.restore(connection, kind="event", event_ids=[], envelopes=[], facts=[])
 
 
+@pytest.mark.scenario
 @pytest.mark.req("TST-43", "RET-07")
 def test_a_drill_that_is_killed_leaves_nothing_in_the_way(
     database: TestDatabase, kernel: Kernel, tmp_path: Path

@@ -64,6 +64,7 @@ async def crawl(browser, start="/"):
     return pages
 
 
+@pytest.mark.scenario
 @pytest.mark.req("SEC-17", "SEC-18", "F88")
 async def test_every_page_keeps_text_as_text_and_payloads_private(database, tmp_path):
     """All links work, before and after there is data. Only the payloads permission shows one, masked."""

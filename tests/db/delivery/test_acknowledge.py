@@ -92,6 +92,7 @@ def test_a_quarantined_delivery_keeps_its_event_unpublished(kernel: Kernel) -> N
         assert kernel.published_at(event_id) is None
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("DLV-07", "DLV-11", "PUB-03", "PUB-06", "NEG-08", "SET-11")
 @pytest.mark.parametrize("case", WRONG_FIELDS)
 def test_a_receipt_that_speaks_of_something_else_is_invalid(kernel: Kernel, case: str) -> None:

@@ -31,6 +31,7 @@ def _backlogs(kernel: Kernel, lanes: int, backlogs: dict[int, int]) -> None:
         append_of(kernel, tenant_in(kernel, lane, lanes), count)
 
 
+@pytest.mark.scenario
 def test_one_event_behind_a_long_backlog_comes_with_the_first_claim(database: TestDatabase) -> None:
     """Tenant A has 20,000 events waiting when tenant B appends one: the next claim brings it, in a full batch."""
     with opened(database) as kernel:

@@ -80,6 +80,7 @@ def test_after_recovery_the_old_worker_can_do_nothing(kernel: Kernel, clock: Clo
     _refuses(verb, kernel, old)
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("NEG-43", "CLM-09", "TST-31", "DLV-15")
 @pytest.mark.parametrize("second", VERBS)
 @pytest.mark.parametrize("first", ["acknowledge", "retry", "quarantine"])

@@ -54,6 +54,7 @@ def test_every_error_stays_on_record(kernel: Kernel, clock: Clock) -> None:
     assert kernel.value("select last_error_code from seapost.outbox_deliveries") == "dependency_unavailable"
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("AMB-18", "F20")
 @pytest.mark.parametrize(
     ("counted", "lost", "company", "failures", "losses"),
@@ -101,6 +102,7 @@ def test_delays_are_bounded(kernel: Kernel) -> None:
     assert kernel.retry(claim, delay=timedelta(days=30)) == []
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("REF-07", "STO-24")
 @pytest.mark.parametrize("code", [*ErrorCode, "", "retryable", "TIMEOUT"])
 def test_only_retryable_codes_are_accepted(kernel: Kernel, code: str) -> None:
@@ -116,6 +118,7 @@ def test_only_retryable_codes_are_accepted(kernel: Kernel, code: str) -> None:
     assert not RETRYABLE_CODES & NON_RETRYABLE_CODES
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("REF-07", "STO-10")
 @pytest.mark.parametrize("reference", ["", "x" * 65, "two words", "<script>", "order-1\n", "straße"])
 def test_a_reference_cannot_carry_text(kernel: Kernel, reference: str) -> None:

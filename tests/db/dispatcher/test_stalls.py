@@ -136,6 +136,7 @@ async def test_a_transport_that_broke_during_a_call_leaves_doubt(database, lean_
     assert await retire_all(database, lean_kernel) == 8
 
 
+@pytest.mark.scenario(cases=3)
 @pytest.mark.parametrize("reference", ["0123456789abcdef", "req-17"])
 @pytest.mark.parametrize("message", [None, "busy"])
 @pytest.mark.parametrize(("error", "code"), [(ErrorCode.TIMEOUT, 8), (ErrorCode.DEPENDENCY_UNAVAILABLE, 0)])

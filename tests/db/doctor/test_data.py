@@ -8,6 +8,7 @@ import uuid
 from contextlib import ExitStack
 
 import psycopg
+import pytest
 
 from oceanway.cli.composition import trees_of
 from oceanway.cli.main import run as oceanway
@@ -35,6 +36,7 @@ def _problems(program, capsys, *options):
     return problems
 
 
+@pytest.mark.scenario
 def test_sequences_behind_their_tables_come_with_a_repair(database, lean_kernel, capsys):
     """Logical replication leaves sequences at their start, which is wrong even if only the value 1 was used."""
     lean_kernel.route()
@@ -91,6 +93,7 @@ def test_orbit_doctor(database_server, capsys, request):
     assert set(problems) == {"table idempotency_records", "table schema_migration, trigger keep"}
 
 
+@pytest.mark.scenario
 def test_oceanway_doctor(database_server, tmp_path, capsys):
     """Only the damage is reported: not OceanWay's own grants, nor a database restored without owners and repaired."""
     prefix = f"test_{uuid.uuid4().hex[:8]}"

@@ -39,6 +39,7 @@ def _assert_told(drift: Drift, findings: list[Finding]) -> None:
         assert side[0] != side[1]
 
 
+@pytest.mark.scenario(cases=3)
 @pytest.mark.parametrize("drift", [*LOCAL, *OF_THE_SERVER], ids=str)
 async def test_a_drift_is_found(drift: Drift, databases: dict[bool, TestDatabase]) -> None:
     """Planted and examined in one transaction; once it is rolled back, nothing drifts."""

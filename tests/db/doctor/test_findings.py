@@ -122,6 +122,7 @@ def test_history_is_compared(database: TestDatabase, doctor: Doctor) -> None:
     assert doctor() == (ExitCode.SCHEMA, [])
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize(
     ("statements", "kind", "text"),
     [

@@ -123,6 +123,7 @@ def test_a_right_run_holds(finished: Finished) -> None:
     assert evidence.acknowledged == evidence.deliveries
 
 
+@pytest.mark.scenario(cases=4)
 @pytest.mark.parametrize(
     ("statement", "doubled", "lost"),
     [
@@ -173,6 +174,7 @@ def test_a_wrong_cell_is_seen(finished: Finished, statement: LiteralString) -> N
     assert not evidence.holds
 
 
+@pytest.mark.scenario(cases=4)
 @pytest.mark.req("F14")
 @pytest.mark.parametrize(
     "statement",

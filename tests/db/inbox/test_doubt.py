@@ -45,6 +45,7 @@ async def test_only_the_events_of_a_transaction_that_outlives_the_call_are_in_do
         assert await eventually_async(lambda: rig.effects(claims + unstarted)) == ids(claims)
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.parametrize(("fault", "is_doubted"), [(DISCONNECT, True), ("raise check_violation", False)])
 @pytest.mark.parametrize("count", [1, 3])
 async def test_a_commit_without_a_response_is_in_doubt(rig, fault, is_doubted, count):

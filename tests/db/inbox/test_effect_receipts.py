@@ -92,6 +92,7 @@ async def test_a_lone_effect_takes_two_round_trips_and_a_duplicate_one(database,
             assert not connection.autocommit
 
 
+@pytest.mark.scenario(cases=5)
 @pytest.mark.parametrize("way", ["direct", "declared pooler", "undeclared pooler"])
 @pytest.mark.parametrize("defaults", ["usual", "asynchronous", "unusual"])
 async def test_the_commit_is_synchronous_whatever_the_defaults(request, database, kernel, way, defaults):

@@ -78,6 +78,7 @@ async def test_the_loop_runs_between_calls_that_block_it(database, warned, concu
     assert warned("inbox.loop_starved") == [("ask", limit)]
 
 
+@pytest.mark.scenario
 async def test_a_function_that_computes_falls_to_one_call_and_its_neighbour_is_not_blamed(database, warned):
     """Its threads compete with the event loop for the interpreter lock."""
     inbox = Inbox(NAME)

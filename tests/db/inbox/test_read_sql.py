@@ -48,6 +48,7 @@ def test_the_complete_identity_finds_the_receipt(kernel: Kernel, event_id: UUID)
     assert committed_at == kernel.value("select committed_at from seapost.inbox_receipts")
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("AMB-44", "RCP-41")
 @pytest.mark.parametrize(
     "changes",

@@ -20,6 +20,7 @@ async def diagnosis(database):
     return (await runtime.Operator(database.dsn).status()).diagnoses["stock"]
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.req("SET-40")
 @pytest.mark.parametrize(
     ("goes_to", "others_go_to", "has_worker", "advice"),
@@ -45,6 +46,7 @@ async def test_only_a_route_in_the_code_needs_a_handler_or_a_worker(
     assert advice in (await diagnosis(database)).advice
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("failure", [NO_HANDLER, {}], ids=["no-handler", "outage"])
 async def test_the_advised_retry_runs_as_printed(database, lean_kernel, tmp_path, failure):
     """It ends the wait of a delivery that has failed."""
@@ -70,6 +72,7 @@ async def test_a_moved_jobs_delivery_leads_to_the_move(database, lean_kernel, tm
     assert "--move-to depot" in (await run(database, tmp_path, command)).stdout
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize(
     ("error", "delay", "seconds", "code"),
     [

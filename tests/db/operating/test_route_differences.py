@@ -3,6 +3,8 @@
 import asyncio
 from datetime import UTC, datetime
 
+import pytest
+
 import seapost
 from seapost import runtime
 from seapost.console import Access, create_console
@@ -52,6 +54,7 @@ async def shown(database):
     return [(one.kind, one.destination, one.event_type) for one in status.route_differences]
 
 
+@pytest.mark.scenario
 async def test_an_unapplied_route_is_named_until_its_events_are_replayed(database, tmp_path, capsys):
     """In the log, a metric, `status`, `doctor` and the console. The printed command sends just the missed events."""
 
@@ -129,6 +132,7 @@ CASES = {
 }
 
 
+@pytest.mark.scenario
 async def test_each_kind_of_difference(database):
     """Reports expire between the cases."""
     clock = Clock(database.connect(autocommit=True))

@@ -119,6 +119,7 @@ async def test_a_rename_that_keeps_the_consumer_misses_nothing(database):
     assert await shown(database) == []
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("case", ["own", "skip"])
 @pytest.mark.parametrize(
     ("before", "after", "cause"),

@@ -44,6 +44,7 @@ def test_status_leads_with_its_verdict_and_omits_empty_columns(database, lean_ke
     assert (lines[0], headings(lines)) == ("Needs attention: billing.", ["destination", "quarantined"])
 
 
+@pytest.mark.scenario
 def test_doctor_says_that_no_dispatcher_runs(database, said):
     """That is no finding, so the exit code and the JSON do not change."""
     route(database, "billing")

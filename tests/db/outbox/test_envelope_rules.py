@@ -261,6 +261,7 @@ def _members(count):
     return json.dumps({f"{n:x}": "" for n in range(count)}, sort_keys=True, separators=(",", ":"))
 
 
+@pytest.mark.scenario(cases=6)
 @pytest.mark.req("REF-02", "F06")
 @pytest.mark.parametrize(
     ("inside", "outside", "words"),
@@ -310,6 +311,7 @@ def _refused_before_writing(kernel, words, statement, *values):
         assert kernel.value("select pg_current_xact_id_if_assigned()") is None
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.req("REF-02")
 @pytest.mark.parametrize("limit", BEYOND_LIMITS)
 def test_append_names_the_limit_before_it_writes(shared_kernel, limit):

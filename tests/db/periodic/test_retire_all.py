@@ -28,6 +28,7 @@ async def retire_all(database, folder, *flags):
     return await asyncio.to_thread(commands.seapost, *line, folder=folder)
 
 
+@pytest.mark.scenario
 async def test_a_copy_delivers_only_what_comes_after(strict_database, tmp_path):
     """Waiting, blocked, leased, quarantined and delayed deliveries end, and so do missed ticks."""
     database = strict_database
@@ -84,6 +85,7 @@ async def test_a_running_redelivery_cannot_go_on(database, lean_kernel, tmp_path
     assert lean_kernel.defects() == []
 
 
+@pytest.mark.scenario
 async def test_copies_of_both_ends_of_a_stream_deliver_only_what_comes_after(stream, tmp_path):
     """The producer has an unsent event, and the subscriber holds one behind a gap."""
     producer, subscriber = await stream.producer(), await stream.subscriber()

@@ -41,6 +41,7 @@ async def test_replay_does_not_change_publication(database, lean_kernel):
     assert await jobs.run("replay", destination="audit", undelivered=True) == 0
 
 
+@pytest.mark.scenario(cases=1)
 async def test_replay_reads_purged_events_from_archives(each_guard_database, kernel, clock, tmp_path):
     """Purged and live events arrive byte for byte. A purged one survives a purge, a quarantine and a redelivery."""
     database, jobs = each_guard_database, await Jobs.open(each_guard_database)

@@ -141,6 +141,7 @@ async def test_the_command_fails_if_a_selected_delivery_was_delivered(database, 
     assert "not_retired (1)" in printed
 
 
+@pytest.mark.scenario(cases=4)
 @pytest.mark.parametrize(
     ("attempts", "code"),
     [
@@ -202,6 +203,7 @@ async def test_a_preview_counts_the_doubts_of_every_page(database, lean_kernel):
     assert (preview.unanswered.count, preview.unanswered.event_ids) == (1_100, sorted(event_ids)[:100])
 
 
+@pytest.mark.scenario(cases=5)
 @pytest.mark.parametrize(
     ("attempts", "code"),
     [

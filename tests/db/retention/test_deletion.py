@@ -86,6 +86,7 @@ def remote(database_server):
     database_server.drop(made)
 
 
+@pytest.mark.scenario
 async def test_a_year_has_flat_storage_and_leaves_no_expired_text(database, lean_kernel, remote):
     """With failures, redeliveries, retirements, cancellations, ordering and ingested messages, in two databases."""
     kernel, consumer, jobs = lean_kernel, Kernel(remote.connect(autocommit=True)), await Jobs.open(database)
@@ -371,6 +372,7 @@ async def test_a_worker_deletes_by_itself_or_names_the_grant(database, lean_kern
         await eventually_async(lambda: kernel.count("event") == 0)
 
 
+@pytest.mark.scenario
 def test_doctor_warns_once_of_a_database_that_grows(database, lean_kernel, tmp_path):
     """And of a policy that no process carries out any more. The exit code stays."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)

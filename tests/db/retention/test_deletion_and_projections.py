@@ -43,6 +43,7 @@ async def test_a_refused_worker_runs_and_deletes_nothing(database, lean_kernel, 
     assert (await Operator(database.dsn).status()).overdue == []
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize(
     ("days", "revision", "is_archived", "applied"),
     [(8, 1, False, 1), (8, "next", False, 1), (90, "next", False, 1), (90, 1, False, 0), (90, "next", True, 0)],

@@ -71,6 +71,7 @@ def site(database, lean_kernel, database_server, tmp_path):
     database_server.drop(remote)
 
 
+@pytest.mark.scenario
 async def test_what_holds_the_horizon_is_named_until_it_is_gone(site):
     """A quarantine makes `maintain` exit with 8. After its late delivery, the event is remembered for a full period."""
     site.deliver(quarantine=site.ids[1])
@@ -96,6 +97,7 @@ async def test_what_holds_the_horizon_is_named_until_it_is_gone(site):
     assert (site.maintain()["consumer"].receipts_expired, site.horizon()) == (2, site.ids[2])
 
 
+@pytest.mark.scenario
 def test_a_late_delivery_can_be_repeated_after_a_restore(site):
     """The consumer has lost its receipt. Neither side's horizon gives the event up, before or after its purge."""
     first, late, last = sorted(site.kernel.claim(), key=lambda one: one.fence.event_id)
@@ -147,6 +149,7 @@ def test_every_listed_producer_is_asked(site):
     assert (f"{site.ids[0]}/billing, which is still queued" in line, site.horizon()) == (True, None)
 
 
+@pytest.mark.scenario
 async def test_a_replay_that_starts_during_a_pass_stops_the_horizon(site, monkeypatch):
     """The outbox checks again, under the lock of redelivery batches."""
     site.deliver()

@@ -57,6 +57,7 @@ def sizes(kernel):
     return {name: kernel.count(name) for name in names} | {"tables": kernel.value(f"select count(*) {TABLES}")}
 
 
+@pytest.mark.scenario
 async def test_both_databases_stop_growing(database, lean_kernel, database_server, tmp_path):
     """With steady traffic, ordering and redeliveries, no table has more rows after a year than after eight months."""
     remote = database_server.create(GuardLevel.LEAN)
@@ -167,6 +168,7 @@ def test_a_damaged_archive_stops_the_purge(database, lean_kernel, tmp_path):
     assert (report["drilled"], report["purged"], report["forgotten"], purge(database)) == (1, 2, 0, None)
 
 
+@pytest.mark.scenario
 def test_a_worker_maintains_and_its_inbox_refuses_expired_events(shop):
     """`dispatch --maintain` drills on an embedded server. A replay beyond an unannounced horizon has no effect."""
     kernel, later = Kernel(shop.connection), datetime.now(UTC) + timedelta(days=200)

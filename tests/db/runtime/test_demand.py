@@ -92,6 +92,7 @@ async def test_a_worker_that_joins_takes_the_oldest_waiting_jobs(database, tmp_p
         assert sorted(seen.exports) == [(0, 1), (1, 1), (2, 1), (3, 1)]
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize("options", [{}, {"fair_lanes": 4}, {"tenant_concurrency": 100}], ids=str)
 async def test_a_mail_passes_the_backlog_of_a_full_function(database, tmp_path, options):
     """The backlog is longer than all batches together."""
@@ -104,6 +105,7 @@ async def test_a_mail_passes_the_backlog_of_a_full_function(database, tmp_path, 
         assert seen.count("delivery_attempt_start") <= 12
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("F23")
 @pytest.mark.parametrize("options", [{"fair_lanes": 256}, {"tenant_concurrency": 100}], ids=str)
 async def test_a_tenant_whose_job_found_no_place_keeps_its_turn(database, tmp_path, options):

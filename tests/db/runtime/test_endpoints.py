@@ -21,13 +21,12 @@ from seapost.dispatcher.webhooks import gates
 from seapost.model.errors import InvalidSetting
 from seapost.telemetry import logging
 from tests.kit.eventually import eventually_async
-from tests.kit.webhooks import NEW, OLD, endpoint, status
+from tests.kit.webhooks import NEW, OLD, QUICK, endpoint, status
 
 pytestmark = pytest.mark.req("WHK-02")
 
 FIND = "select id, url, secrets from endpoint where id = %s and enabled"
 DISABLE = "update endpoint set enabled = false, told = told + 1 where id = %s"
-QUICK = {"backoff_min_seconds": 0.01, "backoff_base_seconds": 0.02, "backoff_max_seconds": 0.05}
 
 
 class Notified(seapost.Event, type="customer.notified@1", producer="shop"):
@@ -271,6 +270,7 @@ async def test_a_410_from_a_former_url_disables_nothing(database):
         assert site.one("select told from endpoint") == 0
 
 
+@pytest.mark.scenario
 @pytest.mark.req("WHK-05")
 async def test_endpoints_in_trouble_hold_only_themselves(database):
     """Each has a backlog. One failed call would open the destination's breaker for an hour."""

@@ -142,6 +142,7 @@ async def test_a_delivery_waits_for_its_endpoint_also_after_a_crash_or_a_release
         assert listed.fetchall() == [("dead", "worker_stopped")]
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("fault", ["lookup", "network"])
 async def test_a_dead_endpoint_hides_no_fault_of_the_sender(database, clock, fault):
     """The lookup raises, or every endpoint that is tried fails. The age is that of the fault."""
@@ -165,6 +166,7 @@ async def test_a_dead_endpoint_hides_no_fault_of_the_sender(database, clock, fau
     assert found.cause == {"lookup": "lookup-KeyError", "network": "disconnected"}[fault]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("RET-12")
 @pytest.mark.timeout(300)
 async def test_a_month_with_dead_endpoints_has_flat_storage_and_no_critical_alert(database, clock):

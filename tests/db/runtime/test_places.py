@@ -60,6 +60,7 @@ async def test_the_first_claim_takes_a_function_s_concurrency_beside_a_batch_han
         assert admin.execute(CLAIMS).fetchall() == [(concurrency,)]
 
 
+@pytest.mark.scenario
 async def test_one_free_connection_serves_all_waiting_orders_before_the_next_report(database, monkeypatch):
     """The reports are older. Afterwards they get the connection back."""
     monkeypatch.setattr(scheduler, "NEXT_CLAIM_SECONDS", 2.0)  # a claim can be slow on a busy machine

@@ -63,6 +63,7 @@ class Gate:
             self.opened.set()
 
 
+@pytest.mark.scenario(cases=3)
 @pytest.mark.parametrize(
     ("pool", "options", "inboxes", "expected"),
     [

@@ -44,6 +44,7 @@ def test_deliberate_choices_stay(empty_database, level):
         assert (show(one, "synchronous_commit"), show(one, "transaction_isolation")) == (level, "serializable")
 
 
+@pytest.mark.scenario
 def test_all_three_packages_install_and_run_commands(empty_database, capsys):
     """Doctor still reports the default that the application's own connections get."""
     dsn = empty_database.dsn

@@ -27,6 +27,7 @@ select oid::regclass::text from pg_class
 where relnamespace = 'seapost'::regnamespace and relkind in ('r', 'p') and not relispartition"""
 
 
+@pytest.mark.scenario
 def test_every_table_of_every_package_has_a_replica_identity(database_server):
     """Without one, PostgreSQL refuses UPDATE and DELETE on a published table."""
     database = clone_of(database_server, [owner for owners in OWNERS.values() for owner in owners])

@@ -51,6 +51,7 @@ async def _text(service):
     return (await service.run("status"))[1]["streams"][0]["advice"]
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize(
     ("deployments", "expected"),
     [
@@ -80,6 +81,7 @@ async def test_a_renamed_destination_and_consumer_gets_no_history_twice(stream, 
     assert books.applied("new") == expected
 
 
+@pytest.mark.scenario
 async def test_a_rename_that_keeps_its_consumer_casts_no_doubt_on_a_new_destination(stream):
     """The former name has its successor."""
     shop, books = await stream.producer(), await stream.subscriber(ordered=False)
@@ -96,6 +98,7 @@ async def test_a_rename_that_keeps_its_consumer_casts_no_doubt_on_a_new_destinat
     assert (books.applied("ledger"), books.applied("search")) == ([], [1])
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("repair", ["serve", "retire", "serve, as the routes were not applied"])
 async def test_events_at_a_destination_that_nothing_serves_are_not_ok(stream, repair):
     """A restore brings back the backlog of a destination's former name."""
@@ -125,6 +128,7 @@ async def test_events_at_a_destination_that_nothing_serves_are_not_ok(stream, re
     assert books.applied() == ([] if repair == "retire" else [1])
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-07")
 async def test_a_fork_is_dismissed_while_its_destination_waits_for_history(stream):
     """The backlog has lost events, and the new ones follow them although they reuse their revisions."""
@@ -152,6 +156,7 @@ async def test_a_fork_is_dismissed_while_its_destination_waits_for_history(strea
     assert books.applied() == [1, 3, 4, 2, 5]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-07")
 async def test_republished_history_does_not_put_a_key_on_a_restored_producer_s_branch(stream):
     """So the lost branch's events that the broker still has are not late."""

@@ -21,6 +21,7 @@ create or replace function seapost.clock_now() returns timestamptz language sql 
     as 'select clock_timestamp() + shift from public.calendar'"""
 
 
+@pytest.mark.scenario
 async def test_a_subscriber_deletes_and_still_takes_a_long_delayed_event(stream):
     """Heartbeats hold its horizon below that event, and let it go on afterwards. A republication names the loss."""
     producer, subscriber = await stream.producer(ordered=False), await stream.subscriber(ordered=False)

@@ -62,6 +62,7 @@ def test_the_pause_comes_before_the_repair_of_a_gap():
     assert commands == ["pause", "republish", "dismiss", "republish", "resume", "dismiss"]
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("is_wanted", [True, False])
 async def test_a_new_destination_misses_what_its_database_has_taken(stream, is_wanted):
     """A replay of only a part does not end that, and a rename does not begin it again."""
@@ -88,6 +89,7 @@ async def test_a_new_destination_misses_what_its_database_has_taken(stream, is_w
     assert (books.applied("search"), books.status()["missed"]) == ([1, 2, 3] if is_wanted else [3], [])
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-08")
 async def test_a_destination_that_is_not_listed_gets_only_local_events(stream):
     """Once it is listed, it misses the others."""
@@ -114,6 +116,7 @@ async def test_a_destination_that_is_not_listed_gets_only_local_events(stream):
     assert books.applied("search") == [3, 4, 1, 2]
 
 
+@pytest.mark.scenario
 async def test_a_type_that_was_skipped_is_missed_once_it_has_a_route(stream):
     """A partial republication leaves the rest missed, and one that the broker loses is a gap."""
     shop, books = await stream.producer(), await stream.subscriber()
@@ -144,6 +147,7 @@ async def test_a_type_that_was_skipped_is_missed_once_it_has_a_route(stream):
     assert books.applied() == [3, 1, 2]
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("incident", ["ended", "restored", "restored, and the broker keeps no time"])
 async def test_now_applies_only_once(stream, incident):
     """Events from before the first start stay skipped."""
@@ -175,6 +179,7 @@ async def test_now_applies_only_once(stream, incident):
     assert books.applied() == [2, 3]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-07")
 @pytest.mark.parametrize("was_ordered", [False, True])
 async def test_a_replay_keeps_a_restored_producer_s_events_after_those_that_it_lost(stream, was_ordered):
@@ -224,6 +229,7 @@ async def test_an_unknown_start_can_be_given_up(stream):
         await books.reaches(state="ok")
 
 
+@pytest.mark.scenario
 async def test_an_ended_subscription_frees_the_keys_of_other_streams(stream):
     """Until then they are `blocked`. If it returns, it misses the events that it had held."""
     shop, other, books = await stream.producer(), await stream.producer(), await stream.subscriber()
@@ -251,6 +257,7 @@ async def test_an_ended_subscription_frees_the_keys_of_other_streams(stream):
     assert books.applied() == [3]
 
 
+@pytest.mark.scenario
 async def test_a_relay_s_gap_shows_downstream(stream):
     """Two databases that relay to each other recover too."""
     shop, relay, books = await stream.producer(), await stream.subscriber(), await stream.subscriber()
@@ -269,6 +276,7 @@ async def test_a_relay_s_gap_shows_downstream(stream):
         await relay.reaches(state="ok")
 
 
+@pytest.mark.scenario
 async def test_a_relay_s_own_unserved_destination_does_not_show_downstream(stream):
     """The relayed events are complete."""
     shop, relay, books = await stream.producer(), await stream.subscriber(), await stream.subscriber()

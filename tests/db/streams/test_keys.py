@@ -31,6 +31,7 @@ async def _dismiss(service, what):
     return shown["dismissed"]
 
 
+@pytest.mark.scenario
 async def test_history_that_a_key_has_passed_waits_for_an_operator(stream):
     """Skipped events stay skipped in a republication for all. One for the subscriber brings them back."""
     shop, books = await stream.producer(), await stream.subscriber()
@@ -66,6 +67,7 @@ async def test_history_that_a_key_has_passed_waits_for_an_operator(stream):
     assert books.applied() == [3, 4, 1, 2]
 
 
+@pytest.mark.scenario
 async def test_a_paused_destination_gets_a_new_route_s_history_in_order(stream):
     """Only a key that it had passed before the pause is late. A producer's own order of revisions is kept."""
     shop, books = await stream.producer(), await stream.subscriber()
@@ -128,6 +130,7 @@ async def test_a_projection_passes_over_what_its_subscriber_does_not_take(stream
     assert books.rows("select step from public.steps order by 1") == [(1,), (3,)]
 
 
+@pytest.mark.scenario
 async def test_a_second_stream_does_not_overtake_a_gap(stream):
     """An event that both streams carry is applied once."""
     shop, books = await stream.producer(), await stream.subscriber()
@@ -160,6 +163,7 @@ async def _publish(shop, *steps):
         await shop.publishes()
 
 
+@pytest.mark.scenario
 async def test_delivering_one_late_event_does_not_excuse_the_next(stream):
     """Revision 5 has come through another stream."""
     shop, books = await stream.producer(), await stream.subscriber()
@@ -187,6 +191,7 @@ async def test_delivering_one_late_event_does_not_excuse_the_next(stream):
     assert books.applied() == [5, 1]
 
 
+@pytest.mark.scenario
 async def test_the_end_of_a_fork_does_not_excuse_a_late_event(stream):
     """The subscriber gave up revision 2, which the restored producer publishes again. Revision 3 is new."""
     shop, books = await stream.producer(), await stream.subscriber()
@@ -211,6 +216,7 @@ async def test_the_end_of_a_fork_does_not_excuse_a_late_event(stream):
     assert books.applied() == [1, 4, 3]
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("is_lost_branch_last", [False, True])
 async def test_a_restored_producer_s_keys_wait_for_an_operator(stream, is_lost_branch_last):
     """Keys without lost events go on. The new events follow the lost ones, although they reuse their revisions."""
@@ -264,6 +270,7 @@ async def test_a_producer_restored_from_before_its_first_publication_is_a_fork(s
     assert books.applied() == [2, 3, 1]
 
 
+@pytest.mark.scenario
 async def test_a_copy_of_a_producer_is_another_producer_once_both_are_heard(stream):
     """Until then it looks like a restore. Afterwards each is repaired, restored and missed by itself."""
     east, west, books = await stream.producer(), await stream.producer(), await stream.subscriber()
@@ -296,6 +303,7 @@ async def test_a_copy_of_a_producer_is_another_producer_once_both_are_heard(stre
     assert books.applied() == [*range(1, 9)]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-02")
 async def test_repairing_a_hot_key_behind_a_backlog_reads_rows_linearly(stream):
     """All manifests arrive first, then the events, ten at a time. Nothing delivers them."""

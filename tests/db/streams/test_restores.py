@@ -31,6 +31,7 @@ async def _lose_two(stream):
     return shop, books, backups[0]
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("is_snapshot", [False, True])
 async def test_both_restored_the_subscriber_reads_the_broker_again(stream, is_snapshot):
     """A snapshot of the disk is the same incarnation in a new server process, so only the broker's position tells."""
@@ -47,6 +48,7 @@ async def test_both_restored_the_subscriber_reads_the_broker_again(stream, is_sn
     assert books.applied() == [1, 2, 3]
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("history", ["none", "wiped"])
 async def test_both_restored_without_history_waits_for_an_operator(stream, history):
     """The advice clears the state."""
@@ -66,6 +68,7 @@ async def test_both_restored_without_history_waits_for_an_operator(stream, histo
         await books.reaches(state="ok")
 
 
+@pytest.mark.scenario
 async def test_a_restored_subscriber_is_never_ok_before_it_has_everything(stream):
     """Not before intake starts, nor before the next heartbeat, nor while what that names is awaited."""
     shop, books, backup = await _lose_two(stream)
@@ -98,6 +101,7 @@ async def test_a_restart_is_no_restore(stream):
         shop.connection.execute("update seapost.stream_chain set home = ''")
 
 
+@pytest.mark.scenario
 @pytest.mark.req("DLY-02")
 @pytest.mark.parametrize("key", ["a", None])
 async def test_a_copy_s_delayed_events_are_applied_once_unless_the_original_has_cancelled_them(stream, key):

@@ -12,6 +12,7 @@ __all__ = ["stream"]
 JOB = "--case OPS-1 --yes"
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-08")
 async def test_a_database_that_publishes_and_subscribes_sends_nothing_back(stream):
     """Without `event_types` it handles the other producer's events too, and warns."""
@@ -33,6 +34,7 @@ async def test_a_database_that_publishes_and_subscribes_sends_nothing_back(strea
     assert (exact.applied(), sum(map(has_step(1), stream.broker.messages))) == ([2], 1)
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-08")
 @pytest.mark.parametrize(
     ("scope", "problem"),
@@ -92,6 +94,7 @@ async def test_history_survives_the_rename_of_a_destination(stream):
     assert books.applied() == [1, 2, 4]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-05")
 async def test_a_republication_for_one_subscriber_leaves_the_others_alone(stream):
     """Another one cannot start while its events are queued, because it would skip them."""

@@ -68,6 +68,7 @@ async def test_a_subscriber_applies_in_order_what_two_producers_published_while_
     assert [books.applied(key) for key in "abc"] == [[*range(1, 13)], [*range(1, 7)], [*range(1, 7)]]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-03", "STR-04", "STR-05")
 async def test_a_lost_event_holds_only_its_key_and_a_wipe_is_noticed_without_new_events(stream):
     """Each loss is reported with the command that repairs it, lost manifests included."""
@@ -104,6 +105,7 @@ async def test_a_lost_event_holds_only_its_key_and_a_wipe_is_noticed_without_new
     assert books.applied("a") == [1, 2, 3, 6, 7, 8]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-04")
 async def test_only_a_start_from_the_beginning_misses_expired_events(stream):
     """A republication for one subscriber gives the others nothing from before their start."""
@@ -134,6 +136,7 @@ async def test_only_a_start_from_the_beginning_misses_expired_events(stream):
     assert (sorted(everything.applied()), later.applied(), now.applied()) == ([1, 2, 3, 4, 5], [4, 5], [5])
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-04", "STR-05")
 async def test_a_restored_producer_cannot_close_a_gap_and_an_operator_can_give_it_up(stream):
     """Its new manifests fork the chain. A restored subscriber notices what it has lost, too."""
@@ -217,6 +220,7 @@ async def test_now_is_the_first_start_even_if_the_broker_is_down(stream):
         await books.applies(1)
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-02")
 async def test_bad_messages_are_kept_and_shown_without_stopping_the_others(stream):
     """An untrusted key and an unrouted version need only a deployment: their messages are not fetched again."""
@@ -261,6 +265,7 @@ async def test_bad_messages_are_kept_and_shown_without_stopping_the_others(strea
     assert books.status()["state"] == "unordered"
 
 
+@pytest.mark.scenario
 @pytest.mark.req("STR-02", "STR-05")
 async def test_purged_events_are_republished_from_archives_and_recognized(stream, monkeypatch):
     """Both sides have purged an event, and its ID is older than their partitions. Nothing is applied twice.

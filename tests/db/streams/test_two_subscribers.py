@@ -46,6 +46,7 @@ async def shows(service, state: str):
     return (await eventually_async(find))[0]
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize(("name", "state"), [("mail", "ok"), ("books", "disagreement")])
 async def test_each_gets_its_own_types_although_it_was_stopped(stream, name, state):
     """And not the other's, though both route them. One name for both is reported."""
@@ -69,6 +70,7 @@ async def test_each_gets_its_own_types_although_it_was_stopped(stream, name, sta
     assert (shared.applied("books"), shared.applied("mail")) == ([1, 4], [2, 3])
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("name", ["books", "renamed"])
 async def test_narrower_settings_apply_after_the_rollout(stream, name):
     """Under another name they could be a second service's, so the operator decides."""
@@ -95,6 +97,7 @@ async def test_narrower_settings_apply_after_the_rollout(stream, name):
     assert shared.applied() == [1, 3]
 
 
+@pytest.mark.scenario
 async def test_a_republication_for_either_name_repairs_a_loss(stream, capsys):
     """A later subscriber that asks for an earlier start is told that it does not get it."""
     shop, shared = await stream.producer(), await stream.subscriber()

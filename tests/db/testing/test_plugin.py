@@ -8,6 +8,8 @@ import sys
 from pathlib import Path
 from typing import Final
 
+import pytest
+
 from tests.kit.database import SERVER_VARIABLE, DatabaseServer
 
 CONFTEST: Final = """
@@ -52,6 +54,7 @@ def test_each_test_has_a_database_of_its_own(seapost_database, make_seapost_data
 """
 
 
+@pytest.mark.scenario
 def test_the_fixtures_work_in_a_suite_of_ones_own(tmp_path: Path, database_server: DatabaseServer) -> None:
     """Switched on by one line, with the application's routes active in a fresh database for every test."""
     for name, text in (("conftest.py", CONFTEST), ("shop.py", SHOP), ("test_shop.py", TESTS)):

@@ -41,6 +41,7 @@ def key(api, client, tenant):
         return keys.create_account_key(billing, "acme", tenant)
 
 
+@pytest.mark.scenario
 def test_every_route_refuses_the_key_or_keeps_to_its_account(api, key):
     """Another account and its calls get the answers of names that do not exist."""
     with httpx.Client(base_url=api.url, headers={"authorization": f"Bearer {key}"}, trust_env=False) as http:
@@ -76,6 +77,7 @@ def test_a_new_route_is_closed_to_the_key(api, key):
     assert [answer.status_code for answer in answers] == [403, 200]
 
 
+@pytest.mark.scenario
 def test_the_key_reads_what_the_seller_does(api, client, key):
     """Except for the window. Another account's cursor and purged calls reveal nothing."""
     with Client(api.url, key) as customer:

@@ -80,6 +80,7 @@ def outage(api, client, http, tenant, oceanway):
     assert (api.prove().wrong_accounts, rows(api, "select * from billing.audit_balance")) == (0, [])
 
 
+@pytest.mark.scenario
 def test_funds_and_limits_are_free_again_at_the_expiry(client, outage, oceanway):
     """Not before it. A later bill counts against both."""
     client.set_limit("acme", "0.7", tag="key", value="k", new_tag=True)
@@ -101,6 +102,7 @@ def test_funds_and_limits_are_free_again_at_the_expiry(client, outage, oceanway)
     assert (limit.spent, limit.held, client.account("acme").available) == (Decimal("0.15"), HOLD, Decimal("0.25"))
 
 
+@pytest.mark.scenario
 def test_every_other_served_call_keeps_its_hold(api, client, outage):
     """Also one that 0.7.0's server lists. It makes no difference whether the report comes after the expiry."""
     client.top_up("acme", 9, reference="more")
@@ -140,6 +142,7 @@ LATER = {
 }
 
 
+@pytest.mark.scenario
 @pytest.mark.req("REF-61")
 @pytest.mark.parametrize("case", LATER)
 def test_a_later_decision_is_exact(api, client, outage, oceanway, case):
@@ -187,6 +190,7 @@ def test_a_decision_before_the_expiry_releases_the_hold_once(client, outage, oce
     assert (found.balance, found.available, found.charged) == (0, 0, Decimal("0.15"))
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("minutes_before", [0, 60])
 def test_undoing_a_bill_brings_back_no_expired_hold(api, client, outage, minutes_before):
     """Whether the bill came before the expiry or after it."""
@@ -217,6 +221,7 @@ def test_a_release_that_meets_a_decision_frees_the_hold_once(api, client, outage
     assert (outage.listed(), client.account("acme").available) == ({}, Decimal("0.1"))
 
 
+@pytest.mark.scenario
 def test_it_needs_a_decision_and_outlives_retention(api, tenant, outage, oceanway, purge, monkeypatch):  # noqa: F811
     """`status` fails until it is billed, and `prove` passes throughout."""
     dsns = {name.value: one.dsn for name, one in api.pipeline.databases.items()}
@@ -236,6 +241,7 @@ def test_it_needs_a_decision_and_outlives_retention(api, tenant, outage, oceanwa
     assert (oceanway("status")[0], oceanway("prove")[0], outage.client.account("acme").balance) == (0, 0, 1 - COST)
 
 
+@pytest.mark.scenario
 @pytest.mark.parametrize("is_known", [True, False])
 async def test_the_plug_in_reports_a_broken_stream(api, tenant, outage, tmp_path, is_known):
     """A server that does not know the field, as 0.7.0, still lists the call, and keeps its hold."""

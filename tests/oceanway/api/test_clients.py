@@ -37,6 +37,7 @@ def test_a_refused_report_ends_the_hold_with_the_block(client):
     assert (client.account("acme").reserved, client.account("acme").charged) == (0, 2 * COST)
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("own_run", [False, True])
 def test_the_last_report_of_a_stream_is_billed(api, client, own_run):
     """It replaces interim reports and corrections, and can be repeated. A call takes any number of interim ones."""

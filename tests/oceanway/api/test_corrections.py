@@ -76,6 +76,7 @@ def cases_ever(api, tenant):
     return rows(api, query, f"ow.api/{tenant}|")[0][0]
 
 
+@pytest.mark.scenario
 def test_a_cheaper_correction_opens_no_case_on_an_empty_account(api, client, tenant):
     """Records and admitted calls, with and without a whole run, before and after posting; then every unit changes."""
     names = []
@@ -100,6 +101,7 @@ def test_a_cheaper_correction_opens_no_case_on_an_empty_account(api, client, ten
         client.correct(names[0], {"other": 1})
 
 
+@pytest.mark.scenario
 def test_only_the_net_increase_becomes_debt(api, client):
     """Debt follows the usage to another unit, even to one that a whole record was created without."""
     bill(client, "call", {"a": 10})
@@ -125,6 +127,7 @@ def test_only_the_net_increase_becomes_debt(api, client):
     assert standing(client, "call") == (11, {"a": 11}, 2, 0)
 
 
+@pytest.mark.scenario
 def test_a_refund_can_be_spent_before_the_ledger_has_it(api, client):
     """The correction is then taken back, which the account no longer covers."""
     for name, own_run in (("call", False), ("run", True)):
@@ -155,6 +158,7 @@ def test_a_waiver_is_not_lost_to_another_unit(api, client, tenant):
     assert standing(client, "w") == (10, {"a": 20}, 0, 0)
 
 
+@pytest.mark.scenario
 def test_a_top_up_pays_whole_cases_oldest_first_and_once(api, client, tenant, monkeypatch):
     """A younger case that fits waits for an older one. Collectors race, and one with an outdated list takes nothing."""
     collect = partial(DebtCollector(api.pools[Database.BILLING]).step, 50)
@@ -186,6 +190,7 @@ def test_a_top_up_pays_whole_cases_oldest_first_and_once(api, client, tenant, mo
     assert (states, cases_ever(api, tenant)) == ([("resolved",)] * 2, 3)
 
 
+@pytest.mark.scenario
 def test_random_corrections_keep_totals_and_a_cheaper_one_adds_no_debt(api, client):
     """Some corrections follow each other while the first is in the pipeline. The oracle is quantity times price."""
     seed = secrets.randbits(32)
@@ -212,6 +217,7 @@ def test_random_corrections_keep_totals_and_a_cheaper_one_adds_no_debt(api, clie
             before[name] = cost, debt
 
 
+@pytest.mark.scenario
 def test_money_that_was_advanced_pays_for_no_other_unit(api, client):
     """The ledger still has the first amount, of which 6 are refunded and spent."""
     bill(client, "run", {"a": 10}, own_run=True)
@@ -224,6 +230,7 @@ def test_money_that_was_advanced_pays_for_no_other_unit(api, client):
     assert standing(client, "run") == (10, {"b": 10}, 0, 6)
 
 
+@pytest.mark.scenario
 def test_a_refund_does_not_pay_the_debt_that_its_correction_cancels(api, client, monkeypatch):
     """The refund comes from the window or from the run with the debt. A collector may have listed the case before."""
     collect, names = partial(DebtCollector(api.pools[Database.BILLING]).step, 50), ["call", "run"]

@@ -30,6 +30,7 @@ def billed(api, client, usage, funds, kinds=("",)):
     return [f"n{name}" for name in names]
 
 
+@pytest.mark.scenario
 def test_funds_that_arrive_before_the_ledger_has_the_debt_do_not_pay_it(api, client):
     """Nor do funds that cover only one of two units."""
     names = billed(api, client, {"a": 1, "b": 1}, 12, ("topped", "part"))
@@ -41,6 +42,7 @@ def test_funds_that_arrive_before_the_ledger_has_the_debt_do_not_pay_it(api, cli
     assert [case.amount for case in client.cases()] == [8] * 8
 
 
+@pytest.mark.scenario
 def test_a_paid_increase_stays_paid_when_debt_follows_at_once(api, client, tenant):
     """The ledger has neither when the second is accepted."""
     names = billed(api, client, {"a": 10}, 13)
@@ -51,6 +53,7 @@ def test_a_paid_increase_stays_paid_when_debt_follows_at_once(api, client, tenan
     assert [case.amount for case in client.cases()] == [5, 5]
 
 
+@pytest.mark.scenario
 def test_a_correction_pays_what_its_call_owes_if_the_balance_covers_it(api, client):
     """The unit with the debt falls, rises or stays, while another one falls or rises."""
     usages = [{"a": 5, "b": 7}, {"a": 5, "b": 12}, {"a": 4, "b": 10}, {"a": 6, "b": 10}]
@@ -66,6 +69,7 @@ def test_a_correction_pays_what_its_call_owes_if_the_balance_covers_it(api, clie
     assert client.cases() == []
 
 
+@pytest.mark.scenario
 def test_debt_is_exact_although_the_price_does_not_divide_the_payment(api, client):
     """10 were paid, and now buy a third of 10 at a price of 3. A top-up or a later correction settles the other 2."""
     names = billed(api, client, {"a": 10}, 10, ("paid", "corrected"))

@@ -84,6 +84,7 @@ def test_credit_that_paid_an_overdraft_comes_back(api, client, tenant):
     assert (funds(client, "over"), funds(client, "debt")) == ((6, 3), (6, 0))
 
 
+@pytest.mark.scenario
 def test_credit_pays_for_debt_before_cash(api, client):
     """Cash would cover all but 1. The credit is granted or returned, before or after the ledger has the debt."""
     names = {f"{own}-{back}-{posted}": (own, back) for posted, own, back in product((True, False), repeat=3)}
@@ -168,6 +169,7 @@ def test_ended_credit_is_held_for_the_calls_that_reserved_it(api, client, how):
         assert (funds(client, name), client.statement(name).expired_credit) == ((0, 97), 2)
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("how", ["void", "swept", "unswept"])
 def test_ended_credit_covers_nothing_new(api, client, how):
     """It was never reserved, or a call has released it by costing less or by failing."""
@@ -255,6 +257,7 @@ def test_an_undo_reports_what_it_returned(api, client, tenant):
         assert call(billing, "import_list_v2", tenant, begun.id, 0, 1)[0]["returned"] == {"USD": "5"}
 
 
+@pytest.mark.scenario
 def test_an_undo_does_not_report_cancelled_debt_as_returned(api, client):
     """In a window and as a whole run, before and after the ledger has the debt."""
     client.top_up("acme", 30, reference="more")
@@ -270,6 +273,7 @@ def test_an_undo_does_not_report_cancelled_debt_as_returned(api, client):
         assert (undone.returned, client.account("acme").balance) == ({"USD": 26}, 31)
 
 
+@pytest.mark.scenario
 def test_what_a_correction_frees_pays_the_debt_of_its_call_at_once(api, client):
     """12 are paid for one unit and 2 owed for another, which then rises, stays or falls."""
     cases = [({"b": 7}, 7, 0), ({"a": 5, "b": 2}, 7, 0), ({"a": 11, "b": 2}, 12, 1), ({"a": 6, "b": 1}, 7, 0)]

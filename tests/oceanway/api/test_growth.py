@@ -20,6 +20,7 @@ update api.record set occurred_at = occurred_at - %(age)s;
 update api.record_horizon set occurred_at = occurred_at - %(age)s"""
 
 
+@pytest.mark.scenario
 @pytest.mark.timeout(400)
 @pytest.mark.req("REF-59")
 def test_growth_does_not_depend_on_the_number_of_calls(api, client, tmp_path):

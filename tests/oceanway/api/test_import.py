@@ -182,6 +182,7 @@ def assert_proven(api):
     assert check.is_complete, check
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("REF-63", "REF-59")
 @pytest.mark.parametrize(
     "mode", [[], ["--run-per-row"], ["--run-per-row", "--own-run"]], ids=["combined", "row", "own"]

@@ -117,6 +117,7 @@ def live(client, book, usage):
     return [metered, client.record([record], dry_run=True)[0].amount]
 
 
+@pytest.mark.scenario
 def test_a_response_costs_the_same_on_every_path(client, load):
     """As a line of its own, or as a member of one, which can also be a stream."""
     for response, *amounts in RESPONSES + STREAMS:
@@ -129,6 +130,7 @@ def test_a_response_costs_the_same_on_every_path(client, load):
             assert set(found) == {amount}, (book, response, found)
 
 
+@pytest.mark.scenario
 def test_columns_cost_what_the_same_usage_object_does(client, load):
     """In both formats."""
     for more, *amounts in COLUMNS:

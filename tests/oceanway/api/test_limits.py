@@ -79,6 +79,7 @@ def test_a_limit_counts_earlier_spending_and_holds(api, client, http, own_run):
     new(50)
 
 
+@pytest.mark.scenario(cases=1)
 @both_kinds
 def test_usage_counts_from_its_report(api, client, own_run):
     """Above the hold, before the close, after an expiry, and through corrections and debt."""
@@ -223,6 +224,7 @@ def test_a_limit_waits_for_an_admission_in_flight(api, client, tenant, own_run):
     assert (results[0].result().calls, type(results[1].exception())) == (1, LimitExceeded)
 
 
+@pytest.mark.scenario
 def test_concurrent_callers_never_pass_a_limit(api, client, tenant):
     """Each call costs its hold, so a refusal is right only if the final sums do not cover it either."""
     seed = secrets.randbits(32)

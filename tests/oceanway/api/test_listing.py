@@ -34,6 +34,7 @@ def _ids(client, *arguments, **options):
             return found
 
 
+@pytest.mark.scenario
 def test_totals_and_lists_follow_corrections_of_every_kind_of_run(api, client, monkeypatch):
     """Calls, own runs and records count once each, per currency, and only for their tenant."""
     monkeypatch.setattr(listing, "TOTALS_MAX", 2)

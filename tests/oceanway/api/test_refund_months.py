@@ -57,6 +57,7 @@ HISTORIES = {
 }
 
 
+@pytest.mark.scenario(cases=5)
 @pytest.mark.parametrize("name", HISTORIES)
 def test_the_order_of_events_changes_no_month(client, tenant, take, name):
     """Every order, also with the checkout last."""

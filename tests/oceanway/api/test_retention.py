@@ -11,6 +11,7 @@ from tests.oceanway.kit.retention import simulated
 USAGE = {"input_tokens": 1000, "output_tokens": 100}
 
 
+@pytest.mark.scenario
 def test_statements_and_idempotency_survive_a_purge(api, client, tmp_path):
     """A run with an unforwarded correction is kept, and so are a window's runs while its calls can be corrected."""
     record = UsageRecord(id="record", account="acme", price_book="mini", usage=USAGE)

@@ -62,6 +62,7 @@ def test_provider_usage_is_billed_at_the_admitted_prices(api, client, own_run):
         client.publish_prices("mini", prices | {"images": 1}, per=1_000_000, version="2")
 
 
+@pytest.mark.scenario(cases=1)
 def test_retries_never_undo_a_correction(api, client, own_run):
     """The first report and an earlier correction can both arrive again. An uncovered correction becomes a case."""
     run = client.admit("acme", "mini", reserve="0.01").id
@@ -87,6 +88,7 @@ def test_retries_never_undo_a_correction(api, client, own_run):
     assert (client.bill(run, wait_seconds=0).total, client.cases()) == (COST, [])
 
 
+@pytest.mark.scenario(cases=1)
 @BOTH
 def test_concurrent_admissions_never_exceed_the_balance(client):
     """Of 200 admissions, exactly those that fit succeed, and a refusal leaves nothing behind."""

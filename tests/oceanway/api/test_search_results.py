@@ -41,6 +41,7 @@ def _prices(client):
     client.top_up("acme", 9, reference="more")
 
 
+@pytest.mark.slow
 def test_search_results_are_free_and_other_tools_are_input(client):
     """In every format that shows the search. The results neither lengthen the prompt nor count as its images."""
     images, bare = [{"modality": "IMAGE", "tokenCount": 500}], answer(SEARCH)["usageMetadata"]
@@ -70,12 +71,14 @@ def test_search_results_are_free_and_other_tools_are_input(client):
         billed(client, translated(151) | {"total_tokens": 2360, "web_search_requests": 1})
 
 
+@pytest.mark.slow
 def test_a_price_for_the_tokens_of_tools_also_applies_to_search_results(client):
     """The seller has chosen to charge for them."""
     client.publish_prices("gemini", PRICES | {"tool_use_tokens": 2}, per=10**6, version="2")
     assert billed(client, answer(SEARCH)).total == BOTH
 
 
+@pytest.mark.slow
 def test_the_upgrade_notes_refund_search_results(api, client, monkeypatch, tmp_path):
     """Also a long-context price. A right bill stays, and repeating the refund or an old record changes nothing."""
     logged = [translated(151, web_search_requests=1), answer(SEARCH, tools=250_000), translated(18_480)]

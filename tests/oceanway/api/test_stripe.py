@@ -107,6 +107,7 @@ def test_a_refund_of_spent_money_is_booked_and_a_failed_one_returns(client, tena
     ]
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize(
     ("steps", "left"),
     [
@@ -165,6 +166,7 @@ def history(rng, pi, account, tenant):
     return events, (price - sum(share.quantize(1, ROUND_HALF_UP) for share in shares)) / 100
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize("seed", range(int(os.environ.get("OCEANWAY_MODEL_SEEDS", "3"))))
 def test_random_histories_in_random_order(client, tenant, take, seed):
     """Events are shuffled, repeated and concurrent. One account is created only after half of them."""
@@ -304,6 +306,7 @@ def test_what_the_endpoint_refuses(api, client, http, tenant, take, pi, monkeypa
     assert len(load_settings(None, {"OCEANWAY_STRIPE_SECRETS": "whsec_a"}).stripe.secrets) == 1
 
 
+@pytest.mark.scenario
 def test_a_purge_changes_nothing(api, client, tenant, take, pi, tmp_path):
     """A repeat after Seapost has forgotten the message is still one, and a dispute still finds its payment."""
     paid = checkout(pi, "acme", 1000, tenant=tenant)

@@ -43,6 +43,7 @@ def settling(api, action):
         return result.result()
 
 
+@pytest.mark.scenario
 def test_two_months(api, client, books, tenant, tmp_path, monkeypatch, capsys):
     """A price change, a bad import and its undo, a late correction and a refund."""
     monkeypatch.setenv("OCEANWAY_API_URL", api.url)
@@ -324,6 +325,7 @@ def site(api, tmp_path_factory):
 
 
 # A timeout would also fail the next case: the deliveries that it leaves leased block the purge in the shared databases.
+@pytest.mark.scenario
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("collect_debt", [False, True])
 @pytest.mark.parametrize("seed", range(int(os.environ.get("OCEANWAY_MODEL_SEEDS", "1"))))

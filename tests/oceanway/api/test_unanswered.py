@@ -64,6 +64,7 @@ async def test_bulk_billing_leaves_them_out_unless_selected(oceanway, console):
     assert names(oceanway("review", "--bill", "--cause=unanswered", "--dry-run", "--json")) == ["a", "b", "c"]
 
 
+@pytest.mark.scenario
 @pytest.mark.usefixtures("staged")
 def test_retention_deletes_them(api, client, tenant, oceanway, purge):
     """Only once they are old. A served call keeps its hold, and a charge for an unanswered one stays."""

@@ -93,6 +93,7 @@ def test_calls_and_whole_runs_cannot_spend_the_same_funds(api, client):
     assert balances(client) == ("-0.51", "0", "1.51", "0")
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("is_posted", [False, True])
 def test_debt_belongs_to_the_corrected_call(api, client, is_posted):
     """Another call of the window is refunded in full meanwhile, and a third stays settled."""
@@ -154,6 +155,7 @@ def test_a_window_closes_at_each_limit(api, client, tenant):
     assert first.startswith(f"ow.api/{tenant}|window/")
 
 
+@pytest.mark.scenario
 def test_concurrent_calls_corrections_and_posting_keep_every_total(api, client, tenant):
     """Each caller repeats every request. Two forwarders without leases close windows under them."""
     seed = secrets.randbits(32)
@@ -186,6 +188,7 @@ def test_concurrent_calls_corrections_and_posting_keep_every_total(api, client, 
     assert sum(amount for amount, _ in ledger(api, tenant)) == total
 
 
+@pytest.mark.scenario(cases=3)
 @pytest.mark.parametrize(
     ("damage", "found"),
     [
@@ -257,6 +260,7 @@ def test_calls_are_purged_only_with_an_exact_archive_and_without_a_hold(api, cli
     ]
 
 
+@pytest.mark.scenario
 def test_statements_and_ids_survive_the_purge(api, client, tenant, purge):
     """Only a settled window is purged. A call with its own run stays readable, but none can be corrected."""
     times = {"a": "2026-01-05T08:00:00Z", "b": "2026-01-05T20:00:00Z", "c": "2026-01-06T00:00:00Z"}

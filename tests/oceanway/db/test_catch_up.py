@@ -153,6 +153,7 @@ class Reservation(RuleBasedStateMachine):
         self.billing.require_settled(self.run)
 
 
+@pytest.mark.scenario
 @pytest.mark.req(
     "TST-07",
     "TST-14",

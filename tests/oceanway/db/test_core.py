@@ -178,6 +178,7 @@ def test_events_about_something_else_are_refused(service: Connection) -> None:
         )
 
 
+@pytest.mark.scenario(cases=6)
 @pytest.mark.req("TST-02")
 @pytest.mark.parametrize("place", [*WRITES, DEFERRED + "core.run", DEFERRED + "core.wallet_reservation"])
 def test_an_admission_is_whole_or_absent(core: TestDatabase, service: Connection, place: str) -> None:

@@ -258,6 +258,7 @@ def test_a_binding_never_changes_and_names_its_route(service: Connection) -> Non
         bind_routes(service, [(remapped, new_binding(route))])
 
 
+@pytest.mark.scenario(cases=6)
 @pytest.mark.req("APP-16", "TST-02")
 @pytest.mark.parametrize(
     "place",

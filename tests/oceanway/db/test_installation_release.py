@@ -137,6 +137,7 @@ def test_the_proof_needs_no_more_than_a_runtime_role(prepared: TestDatabase, rol
     check_release(prepared.connect(role), routes(), [ShipMoored, ShipLeft])
 
 
+@pytest.mark.scenario
 def test_databases_are_made_once_and_all_alike(database_server: DatabaseServer) -> None:
     """Each has the kernel with strict guards, and the second call finds them; a new name later gets the same."""
     server = database_server.dsn()

@@ -166,6 +166,7 @@ def metering(metering_database: TestDatabase) -> Iterator[Metering]:
         yield bench
 
 
+@pytest.mark.scenario
 @pytest.mark.req(
     "MTR-02", "MTR-05", "MTR-08", "MTR-14", "MTR-20", "MTR-35", "MTR-38", "MTR-39", "RCP-30", "RCP-33", "NEG-13"
 )

@@ -54,6 +54,7 @@ EXPECTED = (
 )
 
 
+@pytest.mark.scenario
 @pytest.mark.req("MTR-02", "MTR-03", "MTR-04", "MTR-05", "MTR-09", "TST-17", "AMB-36", "AMB-46")
 @pytest.mark.parametrize("pace", ["never", "always", "sometimes"])
 def test_every_order_of_five_events_ends_alike(metering: Metering, pace: str) -> None:

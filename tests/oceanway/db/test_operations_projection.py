@@ -139,6 +139,7 @@ def test_a_life_in_any_order_ends_in_the_same_rows(connection: Connection[Any], 
         assert (dimension["finalized_amount"], dimension["adjusted_amount"], dimension["state_revision"]) == (7, 5, 7)
 
 
+@pytest.mark.scenario
 @pytest.mark.req("TST-07", "CASE-26", "CASE-29")
 def test_an_exposure_and_its_late_result_converge_from_every_order(
     connection: Connection[Any], billing: BillingPeer

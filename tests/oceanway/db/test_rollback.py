@@ -10,6 +10,7 @@ from seapost.errors import SchemaNewer
 from tests.kit.next_release import next_tree
 
 
+@pytest.mark.scenario
 def test_the_previous_release_installs_over_the_next(empty_database, tmp_path):
     """The next one has a migration and a further event type."""
     dsn, old = empty_database.dsn, trees_of(Database.BILLING)

@@ -132,6 +132,7 @@ def test_a_dimension_that_is_first_seen_after_the_finalization_is_created(billin
     assert transition["correlation"]["causationId"] == finalization["eventId"]
 
 
+@pytest.mark.scenario(cases=20)
 @pytest.mark.req("TST-14", "TST-15", "TST-17", "TST-19", "TST-20", "TST-21", "AMB-36", "AMB-28")
 @pytest.mark.parametrize("order", [*permutations("12FW"), *list(permutations("123FW"))[::8]], ids="".join)
 def test_every_order_of_events_finalization_and_work_ends_with_the_newest_input(

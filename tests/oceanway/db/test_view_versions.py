@@ -84,6 +84,7 @@ def assert_equal(connection: Connection[Any], run_ids: Iterable[str]) -> None:
         assert shown(connection, run_id, "2") == first
 
 
+@pytest.mark.scenario
 @pytest.mark.req("AMB-39", "SET-30", "ORD-17", "ORD-18", "OPS-05")
 def test_a_version_built_and_switched_to_under_deliveries_shows_the_same(
     database: TestDatabase, connection: Connection[Any], billing: BillingPeer
@@ -183,6 +184,7 @@ def test_a_view_that_does_not_follow_from_its_events_is_not_proved(
     assert versions.prove("1").result == "unknown"
 
 
+@pytest.mark.scenario
 @pytest.mark.req("SET-30", "AMB-39", "F39")
 def test_an_operator_builds_proves_switches_and_goes_back_by_commands(
     database: TestDatabase,

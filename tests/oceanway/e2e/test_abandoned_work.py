@@ -24,6 +24,7 @@ create trigger hang before insert on metering.lane for each row execute function
 HANGING = "wait_event = 'PgSleep'"
 
 
+@pytest.mark.scenario
 @pytest.mark.req("F16")
 def test_a_service_and_a_dispatcher_exit_with_9_after_abandoning_work(database_server: DatabaseServer) -> None:
     """Metering's handler hangs in a trigger. The service without running work exits with 0."""

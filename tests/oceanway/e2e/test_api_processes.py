@@ -18,6 +18,7 @@ from seapost.harness import Supervisor, free_ports
 CALLERS = 200
 
 
+@pytest.mark.scenario
 @pytest.mark.req("REF-59")
 def test_concurrent_admissions_on_two_processes_never_exceed_the_balance(database_server):
     """All 200 start together, and exactly those that fit succeed. A repeat on the other process holds nothing more."""

@@ -138,6 +138,7 @@ async def test_other_audiences_see_only_redacted_timelines(settings, audience):
         await read(client, path, 404)
 
 
+@pytest.mark.scenario
 @pytest.mark.req("RTY-06", "NEG-37")
 async def test_outboxes_have_no_actions_or_payloads(client):
     """The auditor's login opens every Seapost page, and a timeline links to its events."""

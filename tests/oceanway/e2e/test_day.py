@@ -30,6 +30,7 @@ def pipeline(database_server: DatabaseServer) -> Iterator[Pipeline]:
     opened.close()
 
 
+@pytest.mark.scenario
 @pytest.mark.req("APP-15", "APP-21", "GEN-04", "GEN-05")
 def test_a_day_with_every_trouble_balances_to_the_cent(pipeline: Pipeline, tmp_path: Path) -> None:
     """Contradictions of three owners, late words, an account that cannot pay: nothing is lost, doubled or unbalanced.

@@ -13,6 +13,7 @@ from tests.kit.telemetry import values
 CONNECTIONS_MAX = 19
 
 
+@pytest.mark.scenario
 @pytest.mark.skipif(sys.platform != "linux", reason="CPU times come from /proc")
 @pytest.mark.timeout(600)
 def test_an_idle_installation_gives_its_connections_back_and_still_reports_its_health():

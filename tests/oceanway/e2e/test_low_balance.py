@@ -24,6 +24,7 @@ from tests.kit.eventually import eventually
 from tests.kit.webhooks import NEW, endpoint, status
 
 
+@pytest.mark.scenario
 async def test_the_webhook_is_added_to_an_installation_and_reaches_its_receiver(database_server):
     """Under `up` an expiry causes the alert. Separate processes send the next one. The setting can then be removed."""
     async with endpoint(status(204)) as (url, requests):

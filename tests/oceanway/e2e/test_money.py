@@ -123,6 +123,7 @@ def test_bad_runs_are_listed_and_delay_no_other_bill(pipeline):
     assert _causes(*bad, stuck_after_seconds=0) == [None] * 3
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize(
     "read", ["readAttemptExecutionManifest", "readExecutionEligibilityFact", "readRunExecutionFinalizationForBilling"]
 )
@@ -283,6 +284,7 @@ def _expire(pipeline, seconds):
         pass
 
 
+@pytest.mark.scenario
 def test_runs_abandoned_at_any_step_are_listed_and_then_closed(pipeline):
     """Reported usage is charged, the rest is released, and a late report is still billed."""
     idle, started, reported, closed = (Life(pipeline).admit() for _ in range(4))

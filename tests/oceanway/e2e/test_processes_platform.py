@@ -111,6 +111,7 @@ def test_an_installation_is_made_once(platform: Platform, capsys: pytest.Capture
     assert "made" not in out
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("SEC-01", "SEC-06", "GEN-07")
 @each_process
 def test_a_process_writes_no_table_and_reads_none_unless_it_audits(platform: Platform, process: Process) -> None:
@@ -139,6 +140,7 @@ READ_BY_THE_AUDITOR = {
 """What the views of the settlement chain call as their reader (ORD-08), and the reads of the operations view."""
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("SEC-01", "SEC-06")
 @each_process
 def test_a_process_executes_what_its_kind_needs_and_no_more(platform: Platform, process: Process) -> None:
@@ -170,6 +172,7 @@ def test_a_process_reaches_its_own_database_and_no_other_one(platform: Platform)
                 assert row == (process in processes_of(database),), (login(platform, process), name)
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.req("SET-37")
 @each_process
 def test_a_process_logs_in_as_itself(platform: Platform, process: Process) -> None:
@@ -230,6 +233,7 @@ def _scrape(addresses):
     return [one for text in texts for family in text_string_to_metric_families(text) for one in family.samples]
 
 
+@pytest.mark.scenario
 @pytest.mark.req("MET-01", "MET-02", "MET-04", "MET-05", "RCP-08")
 def test_every_process_exports_metrics(platform, processes, capsys):
     """Five servers show all thirteen processes; the expiry worker has a port, and closes a run that `status` lists."""
@@ -283,6 +287,7 @@ def test_every_process_exports_metrics(platform, processes, capsys):
         assert run(["status", *config]) == ExitCode.DONE
 
 
+@pytest.mark.scenario
 @pytest.mark.req("GEN-14")
 def test_a_killed_process_is_started_again_and_all_of_them_stop_in_order(
     platform: Platform, processes: Supervisor

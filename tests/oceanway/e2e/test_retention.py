@@ -81,6 +81,7 @@ def settled(site):
     return dict(site.admin[Database.BILLING].execute("select run_id, settled from billing.reservation").fetchall())
 
 
+@pytest.mark.scenario
 def test_every_table_is_purged_in_foreign_key_order_or_kept_on_purpose(site):
     """A new table must be added to one of the lists."""
     purged = []
@@ -94,6 +95,7 @@ def test_every_table_is_purged_in_foreign_key_order_or_kept_on_purpose(site):
     assert {table for _, table in site.rows()} - set(purged) == PER_RUN | NOT_OF_RUNS
 
 
+@pytest.mark.scenario
 def test_only_old_settled_runs_are_purged_and_they_cannot_change_again(site):
     """The archives hold exactly the deleted rows. Old runs that were kept still work after their events have gone."""
     plain, debtor = billed(site, "plain", "120"), billed(site, "debtor", "120", "9000")
@@ -136,6 +138,7 @@ def test_only_old_settled_runs_are_purged_and_they_cannot_change_again(site):
     assert prove(site.admin[Database.CORE], new_projection("1")).is_complete
 
 
+@pytest.mark.scenario
 def test_no_row_is_deleted_without_an_exact_archive(site):
     """A legal hold, a damaged file, other rows and a late report each stop a purge, and an interrupted one resumes."""
     life, late = billed(site, "old", "120"), billed(site, "late", "120")
@@ -177,6 +180,7 @@ def test_no_row_is_deleted_without_an_exact_archive(site):
     assert site.facts() + site.archived() == before
 
 
+@pytest.mark.scenario
 def test_a_redelivered_event_of_a_purged_run_changes_nothing(site):
     """Its receipt answers it. Once that has expired, the event is refused, and the proofs still hold."""
     receive, requests = Receiving.receive, []
@@ -206,6 +210,7 @@ def test_a_redelivered_event_of_a_purged_run_changes_nothing(site):
     assert (site.facts(), proofs(site)) == (before, [True, True])
 
 
+@pytest.mark.scenario
 def test_the_read_model_is_rebuilt_from_the_archives(site):
     """Without them, the new version fails its proof."""
     billed(site, "old", "120", "9000", "200")
@@ -226,6 +231,7 @@ def test_the_read_model_is_rebuilt_from_the_archives(site):
     assert first == second != (None,)
 
 
+@pytest.mark.scenario
 def test_a_work_item_superseded_before_its_lease_does_not_block_the_proof(site):
     """Two corrections reach billing before its catch-up worker runs."""
     life = billed(site, "twice", "120")
@@ -238,6 +244,7 @@ def test_a_work_item_superseded_before_its_lease_does_not_block_the_proof(site):
     assert (settled(site), proofs(site)) == ({"run-twice": Decimal("2.8")}, [True, True])
 
 
+@pytest.mark.scenario
 def test_the_policy_runs_in_the_background(site):
     """`running` purges events and then facts, with no other call."""
     billed(site, "old", "120")

@@ -101,6 +101,7 @@ def change(connection: Connection[Any], statement: LiteralString) -> None:
     assert connection.execute(statement).rowcount == 1
 
 
+@pytest.mark.scenario
 @pytest.mark.req("ORD-07", "ORD-08")
 def test_each_owner_proves_its_half_of_the_way(pipeline: Pipeline, settled: tuple[Life, Attempt]) -> None:
     """Published, not told, told, held back, evaluated: at each step exactly one of the two halves is open."""
@@ -191,6 +192,7 @@ def test_a_missing_link_of_billing_is_found(whole: Pipeline, damage: LiteralStri
     assert not found.is_complete
 
 
+@pytest.mark.scenario
 @pytest.mark.req("ORD-08")
 def test_the_command_says_how_each_owner_stands(
     pipeline: Pipeline, settled: tuple[Life, Attempt], tmp_path: Path, capsys: pytest.CaptureFixture[str]

@@ -49,6 +49,7 @@ def test_keys_and_passwords_follow_the_secret():
         trust("short")
 
 
+@pytest.mark.scenario
 @pytest.mark.req("GEN-07")
 def test_an_installation_moves_from_its_folder_to_a_secret(database_server, tmp_path, monkeypatch):
     """`init` sets the derived passwords and writes no file, and the server has the verifier of each."""

@@ -169,6 +169,7 @@ TRANSACTIONS: dict[str, tuple[Callable[[Billing], Action], tuple[str, ...]]] = {
 }
 
 
+@pytest.mark.scenario(cases=6)
 @pytest.mark.req(
     "APP-13", "CASE-04", "CASE-15", "CASE-21", "FIN-02", "FIN-10", "FIN-13", "NEG-46", "TST-01", "TST-02", "TST-12"
 )

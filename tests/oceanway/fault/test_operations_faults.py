@@ -102,6 +102,7 @@ def receipts(connection: Connection[Any], told: Told) -> int:
     return row[0]
 
 
+@pytest.mark.scenario(cases=21)
 @pytest.mark.req("OPS-08", "CASE-08", "CASE-11", "CASE-29", "RCP-03")
 @pytest.mark.parametrize(("what", "place"), POINTS, ids=[f"{what}-{place}" for what, place in POINTS])
 def test_a_fault_after_any_write_leaves_no_row_and_the_redelivery_succeeds(

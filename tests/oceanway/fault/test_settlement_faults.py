@@ -117,6 +117,7 @@ def in_transaction(billing: Billing, action: Callable[[Connection[Any]], object]
     return run
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.req("APP-06", "APP-08", "APP-09", "APP-13", "CAT-21", "TST-01", "TST-12")
 @pytest.mark.parametrize("kind", ["adjust", "request_open", "resolve"])
 def test_a_transition_is_booked_completely_or_not_at_all(billing: Billing, kind: str) -> None:
@@ -200,6 +201,7 @@ def test_a_command_is_carried_out_completely_or_not_at_all(billing: Billing) -> 
     billing.require_balanced()
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.req("CAT-02", "CAT-06", "CAT-11", "TST-16")
 @pytest.mark.parametrize("phase", ["open", "finalized", "superseding"])
 def test_an_input_is_accepted_completely_or_not_at_all(billing: Billing, phase: str) -> None:

@@ -36,6 +36,7 @@ def stored_run(site, pipeline, name):
     return Life(pipeline, name), Attempt(AttemptExecutionManifest.decode(manifest), AttemptRouteBinding.decode(binding))
 
 
+@pytest.mark.slow
 def test_a_rounded_bill_is_not_billed_again(upgraded):
     """Repeated reports and late provider costs post nothing. A correction posts the difference."""
     site, pipeline, ledger = upgraded
@@ -57,6 +58,7 @@ def test_a_rounded_bill_is_not_billed_again(upgraded):
     assert charged() == [0, Decimal("2.014"), 2]
 
 
+@pytest.mark.slow
 def test_an_existing_account_belongs_to_the_default_tenant(upgraded):
     """A tenant named like the start of the account's ID sees neither the account nor its cases."""
     site, pipeline, _ = upgraded

@@ -9,6 +9,7 @@ pytestmark = pytest.mark.timeout(300)
 RULES = "select distinct rules from api.price_book"
 
 
+@pytest.mark.scenario
 @pytest.mark.req("REF-64")
 def test_the_versions_of_release_0_2_get_rules_1():
     """Its programs report nested counts as units of their own."""

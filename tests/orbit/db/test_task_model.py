@@ -333,6 +333,7 @@ def _refused() -> Generator[list[str | None]]:
         codes.append(error.sqlstate)
 
 
+@pytest.mark.scenario
 @pytest.mark.req("orbit:TSK-02", "orbit:TSK-03", "orbit:TSK-22", "orbit:T-P01", "orbit:T-P04", "orbit:AUD-05")
 def test_the_database_is_the_automaton(orbit_database: TestDatabase) -> None:
     """Random walks over tasks of one queue: states, revisions, events, journal, receipts and audit counts agree."""

@@ -60,6 +60,7 @@ def old_connection(
     assert done.code == 0, done.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.req("orbit:T-M01", "orbit:MIG-01", "orbit:MIG-12", "orbit:MIG-13", "orbit:MIG-22", "orbit:MIG-23")
 def test_placeholders_are_kept_disabled_and_keep_their_counts(
     orbit_empty_database: TestDatabase, old_connection: psycopg.Connection[Row]

@@ -240,6 +240,7 @@ def test_metrics_answer_without_a_schema(orbit_empty_database):
         assert "orbit_database_up 0.0" in httpx.get(server.base_url + "/metrics").text
 
 
+@pytest.mark.slow
 @pytest.mark.req("orbit:OPS-09")
 def test_dev_serves_with_one_command_and_keeps_its_data():
     """After a restart with a new queue, the printed token still owns the earlier subscription."""

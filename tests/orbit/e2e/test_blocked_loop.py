@@ -78,6 +78,7 @@ async def test_a_block_in_a_child_task_names_the_running_functions(runner, orbit
     assert f" s during {export.__qualname__};" in message
 
 
+@pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize("case", ["lease outlasts the block", "lost without a block", "lost after a renewal"])
 async def test_nothing_is_blamed_for_another_loss_or_for_none(runner, orbit_scene, monkeypatch, case):
     """A loaded machine can hold the loop for seconds, so only the jump counts as a block."""

@@ -17,6 +17,7 @@ PROGRAM: Final = ("-c", "from orbit.cli.main import main; main()", "demo")
 FLIGHTS: Final = 120
 
 
+@pytest.mark.scenario
 @pytest.mark.req("orbit:T-E01", "orbit:GEN-02", "orbit:EXM-03")
 def test_a_small_run_ends_with_its_evidence(database_server: DatabaseServer) -> None:
     """Server, workers and subscribers as processes; every inbox equals the journal, and the history is clean."""
@@ -42,6 +43,7 @@ def test_a_small_run_ends_with_its_evidence(database_server: DatabaseServer) -> 
     assert re.search(r"[1-9]\d* results deleted", said.getvalue())
 
 
+@pytest.mark.scenario
 def test_an_interrupted_run_leaves_nothing_behind(database_server: DatabaseServer) -> None:
     """SIGTERM in the middle: exit code 130, no process, no folder, no database."""
     database = database_server.create()

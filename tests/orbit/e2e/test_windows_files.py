@@ -1,9 +1,12 @@
 """Values from an environment file with Windows line endings are accepted."""
 
+import pytest
+
 from orbit.sdk import ManagementClient
 from tests.kit.commands import orbit
 
 
+@pytest.mark.scenario
 def test_a_trailing_carriage_return_is_ignored(orbit_server, orbit_scene, tmp_path):
     """By the commands and by the SDK."""
     env = {"ORBIT_DATABASE_URL": orbit_server.dsn + "\r", "ORBIT_AUDIT_DIRECTORY": f"{tmp_path}\r"}

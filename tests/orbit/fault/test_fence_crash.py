@@ -161,6 +161,8 @@ async def _round(crash: Crash, dsn: str, place: Place, subscription_id: str, see
             assert isinstance(end, OrbitError | psycopg.Error | asyncio.CancelledError), end
 
 
+@pytest.mark.slow
+@pytest.mark.scenario(cases=1)
 @pytest.mark.req("orbit:JRN-17", "orbit:SRC-07", "orbit:JRN-06", "orbit:T-C08", "F45")
 @pytest.mark.timeout(60 + 20 * ROUNDS)
 @pytest.mark.parametrize("manner", ["killed behind the fence", "stopped without the fence"])

@@ -15,6 +15,7 @@ from tests.orbit.kit.retention import apply, keep, violations
 from tests.orbit.kit.server import serving_process
 
 
+@pytest.mark.scenario
 @pytest.mark.req("orbit:AUT-15", "orbit:P6-08", "orbit:MAT-12")
 async def test_each_customer_gets_exactly_its_own_results(orbit_database, orbit_scene):
     """Customers 0 to 44 stay connected, 45 to 54 come at the end, and the rest have no task and never come."""

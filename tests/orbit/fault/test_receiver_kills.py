@@ -15,6 +15,7 @@ from tests.orbit.kit.receivers import FAILPOINTS, Receiver, assert_received, sta
 REAL_LEASE_SECONDS_MIN = 30
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(180)
 @pytest.mark.req(
     "orbit:T-C04", "orbit:T-C05", "orbit:T-C06", "orbit:EXM-02", "orbit:EXM-03", "orbit:EXM-04", "orbit:EXM-06",

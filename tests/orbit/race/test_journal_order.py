@@ -175,6 +175,7 @@ def _write(
     return written
 
 
+@pytest.mark.slow
 @pytest.mark.req("F43", "orbit:JRN-05", "orbit:JRN-06", "orbit:T-P01", "orbit:T-R02")
 @pytest.mark.timeout(120)
 def test_many_writers_and_readers_agree_on_one_order(orbit_database: TestDatabase) -> None:

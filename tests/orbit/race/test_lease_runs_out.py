@@ -14,6 +14,7 @@ from tests.orbit.kit.scene import Scene
 LEASE_SECONDS = 30
 
 
+@pytest.mark.scenario
 @pytest.mark.req("orbit:LSE-06", "orbit:LSE-12", "orbit:LSE-22", "orbit:LSE-29", "orbit:T-C03")
 @pytest.mark.timeout(90)
 def test_a_lease_nobody_acknowledged_comes_back_after_thirty_real_seconds(orbit_scene: Scene) -> None:

@@ -128,6 +128,7 @@ class Stress:
                     self.outcomes["retried"] += 1
 
 
+@pytest.mark.scenario
 @pytest.mark.req(
     "orbit:T-R16", "orbit:LCK-01", "orbit:LCK-03", "orbit:LCK-04", "orbit:LCK-09", "orbit:LCK-11", "orbit:T-P01",
     "orbit:T-P02", "orbit:T-P03",
