@@ -17,6 +17,8 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from seapost.adapters._django.routing import project_alias
 from seapost.adapters.django import DjangoTransactions
 from seapost.contracts.identifiers import NAME_LENGTH_MAX
+from seapost.django._celery.discovery import RELAY_QUEUE
+from seapost.django._celery.lanes import RELAY_LANES
 from seapost.django._queues.calls import TaskCall, call_of, name_of, queue_event, stored_name
 from seapost.django._queues.logs import watch_failures
 from seapost.django._tasks.attempt import declared, path_of, run
@@ -24,7 +26,7 @@ from seapost.inbox.inbox import EFFECT_CONCURRENCY_MAX, HANDLER_TIMEOUT_SECONDS,
 from seapost.inbox.metadata import Received
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.task_names import CELERY_PREFIX, DESTINATION_PREFIX
-from seapost.outbox.application import Application
+from seapost.outbox.application import Application, Destination
 from seapost.runtime.retries import TaskQueue
 
 ATTEMPTS: Final = 20
@@ -97,7 +99,8 @@ def _inbox(application: Application, alias: str, queue: str, options: _Options) 
         handler_timeout_seconds=seconds,
         max_attempts=int(limit(options.max_attempts, ATTEMPTS)),
     )
-    application.route(event := queue_event(name), inbox)
+    lanes = RELAY_LANES if queue == RELAY_QUEUE else None
+    application.route(event := queue_event(name), Destination(inbox.destination, fair_lanes=lanes))
     if is_atomic:
         inbox.consumer(event)(partial(_run, alias, queue))
     else:

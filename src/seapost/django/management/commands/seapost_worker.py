@@ -32,7 +32,6 @@ from seapost.runtime.retries import TaskQueue
 from seapost.runtime.signals import interruptible
 from seapost.telemetry import adopt_library_logs, logging
 
-RELAY_BACKOFF_MAX_SECONDS: Final = 30.0
 _CHILD: Final = "SEAPOST_RELOADED"
 
 
@@ -84,12 +83,12 @@ def _start_celery(inboxes: list[Inbox]) -> None:
     """Prepare the relay's queue, or import Celery's tasks if this worker runs them."""
     celery = sys.modules.get("celery")
     if app := relaying_app():
-        from seapost.django._celery.startup import start_relay  # noqa: PLC0415 - Celery is optional
+        from seapost.django._celery.startup import set_up_relay_queue, start_relay  # noqa: PLC0415 - Celery is optional
 
         start_relay(app)
         for inbox in inboxes:
             if isinstance(inbox, TaskQueue) and inbox.destination == relay_destination():
-                inbox.backoff_max_seconds = RELAY_BACKOFF_MAX_SECONDS
+                set_up_relay_queue(inbox)
     elif names_transport(getattr(django_settings, "CELERY_BROKER_TRANSPORT", None)) or (
         celery and has_transport(celery.current_app)
     ):
