@@ -2,6 +2,7 @@
 
 import json
 
+import psycopg
 import pytest
 
 from tests.django_tasks import test_admin_pages as admin
@@ -16,6 +17,9 @@ from django.tasks import task
 @shared_task(bind=True, autoretry_for=(OSError,))
 def invite(self, name, password=None, **more):
     raise KeyError
+
+@shared_task
+def wrapped(name, *args): pass
 
 @task(takes_context=True)
 def djangos(context, name, password=None, **more):
@@ -68,6 +72,8 @@ class Failures(TransactionTestCase):
             lambda: invite.apply_async(["Ada"], {"more": [{"Password": "hunter2"}]}, compression="gzip"),
             lambda: (invite.s("Ada") | invite.s("hunter2") | invite.si("x", "hunter2").set(argsrepr="hunter2"))(),
             lambda: invite.apply_async(["Ada"], link_error=invite.s(password="hunter2")),
+            lambda: wrapped.delay("Ada", "hunter2"),
+            lambda: app.send_task("another.service", ["hunter2"], {"name": "Ada"}),
             lambda: djangos.enqueue("Ada", "hunter2", odd="\ud800"),
             lambda: djangos.enqueue("Ada", more={"$json": 1, "password": "hunter2"}),
         ]):
@@ -139,6 +145,33 @@ def test_a_task_is_shown_as_a_masked_call_and_retry_tells_the_truth(site):
     """In the admin, `event show` and the console's preview."""
     site.write(admin.SETTINGS + SETTINGS, __init__=APP, urls=admin.URLS, tasks=TASKS, tests=TESTS)
     assert "Ran 5 tests" in site.manage("test", "jobs")
+
+
+NAMED = """
+from celery import shared_task
+
+@shared_task(name="accounts.{0}")
+def reset(user, password): pass
+"""
+
+
+def test_masking_needs_no_import_by_the_tasks_name(site):
+    """The command has imported neither module. Without `masked_fields`, an unknown task shows its arguments."""
+    modules = {"tasks": NAMED.format("discovered"), "more": NAMED.format("listed")}
+    site.write(f"{SETTINGS}\nCELERY_IMPORTS = ['jobs.more']", __init__=APP, **modules)
+    site.manage("migrate")
+    send = "app.send_task(f'accounts.{name}', ['Ada', 'hunter2'])"
+    site.manage("shell", "-c", f"from jobs import app\nfor name in ('discovered', 'listed', 'unknown'): {send}")
+    with psycopg.connect(site.database.dsn) as connection:
+        ids = [one for (one,) in connection.execute("select event_id::text from seapost.outbox_events order by 1")]
+
+    def shown(event_id):
+        call = json.loads(site.manage("seapost", "event", "show", event_id, "--payload", "--json"))["payload"]
+        return call["args"], call.get("unnamed_arguments_omitted")
+
+    assert [*map(shown, ids)] == [(["Ada", "***"], None), (["Ada", "***"], None), ([], 2)]
+    (site.folder / "seapost.toml").write_text("[display]\nmasked_fields = []")
+    assert shown(ids[2]) == (["Ada", "hunter2"], None)
 
 
 @pytest.mark.scenario

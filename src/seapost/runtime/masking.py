@@ -30,8 +30,10 @@ def shown_payload(envelope: bytes | str, names: tuple[str, ...]) -> Any:  # noqa
 def _call(path: str, args: Any, kwargs: object, names: tuple[str, ...], *, may_shift: bool = False) -> dict[str, Any]:  # noqa: ANN401
     """With `may_shift`, the result of an earlier task may come before these arguments."""
     parameters, hidden = [one.lower() for find in PARAMETERS for one in find(path)], {*map(str.lower, names)}
-    args = [MASK if hidden & {*parameters[at : at + 1 + may_shift]} else one for at, one in enumerate(args)]
-    return {"task": path, "args": args, "kwargs": kwargs}
+    named = args[: len(parameters)] if names else args
+    shown = [MASK if hidden & {*parameters[at : at + 1 + may_shift]} else one for at, one in enumerate(named)]
+    rest = {"unnamed_arguments_omitted": len(args) - len(named)}
+    return {"task": path, "args": shown, "kwargs": kwargs} | (rest if len(named) < len(args) else {})
 
 
 def _celery_call(path: str, message: Any, names: tuple[str, ...]) -> dict[str, Any]:  # noqa: ANN401 - JSON
