@@ -31,6 +31,7 @@ theme:
 
 hooks:
   - docs/.hooks/reference.py
+  - docs/.hooks/design_links.py
 
 extra_css:
   - assets/site.css
@@ -67,12 +68,6 @@ validation:
     anchors: warn
     not_found: warn
     unrecognized_links: warn
-
-# The index of decisions lists the decisions, and the page on verification links to the two specifications.
-not_in_nav: |
-  /decisions/0*.md
-  /spec/outbox.md
-  /spec/subscriptions.md
 
 nav:
   - Start:
@@ -137,7 +132,7 @@ nav:
       - Errors: reference/errors.md
       - Metrics and logs: reference/metrics.md
       - reference/glossary.md
-  - Design:
+  - Background:
       - Concepts:
           - concepts/lifecycle.md
           - concepts/guarantees.md
@@ -147,17 +142,6 @@ nav:
           - benchmarks/scaling.md
           - benchmarks/method.md
           - Verification: verification/testing.md
-      - Internals:
-          - spec/delivery.md
-          - spec/streams.md
-          - spec/projections.md
-          - spec/orbit.md
-          - spec/oceanway.md
-          - spec/verification.md
-          - spec/field-cases.md
-          - spec/by-design.md
-      - Decisions:
-          - decisions/index.md
   - Orbit:
       - Overview and tutorial: orbit/overview.md
       - orbit/sdk.md

@@ -10,7 +10,7 @@ KILLS ?= 200
 FAULTS ?= 10000
 EVENTS ?= 1000000
 
-TESTED := $(shell find src tests examples benchmarks docs/spec -name '*.py' -o -name '*.sql' -o -name '*.toml' -o -name '*.json' 2>/dev/null)
+TESTED := $(shell find src tests examples benchmarks design -name '*.py' -o -name '*.sql' -o -name '*.toml' -o -name '*.json' 2>/dev/null)
 
 # Database tests that another server cannot change: those of files, of the demo and of their own servers.
 ABOUT_NO_SERVER := archive/test_places.py archive/test_verify.py examples test_embedded.py test_system_user.py testing

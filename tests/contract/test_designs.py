@@ -12,7 +12,7 @@ NUMBERS = ["no", "one", "two", "three", "four", "five", "six", "seven", "eight",
 
 def page(name):
     """The text of a page of the specifications."""
-    return (ROOT / "docs/spec" / name).read_text(encoding="utf-8")
+    return (ROOT / "design" / name).read_text(encoding="utf-8")
 
 
 @pytest.mark.scenario

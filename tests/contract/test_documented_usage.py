@@ -26,8 +26,9 @@ from tests.kit.tree import ROOT, relative
 # The specifications also describe commands that are not built.
 PAGES = sorted(
     page
-    for page in (*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("examples/**/*.md"))
-    if relative(page) not in {"docs/spec/outbox.md", "docs/spec/subscriptions.md"}
+    for pattern in ("*.md", "docs/**/*.md", "design/**/*.md", "examples/**/*.md")
+    for page in ROOT.glob(pattern)
+    if relative(page) not in {"design/outbox.md", "design/subscriptions.md"}
 )
 FENCE = re.compile(r"^ *```(\w*)[^\n]*\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 COMMAND = re.compile(r"(?:[A-Z_]+=\S+ )*((?:seapost|orbit|oceanway|make) [a-z].*)")
@@ -51,9 +52,8 @@ def each_page(check):
 
 
 def test_the_manual_has_at_most_75_pages():
-    """Decisions and specifications do not count. At the limit, merge pages before adding one."""
-    pages = [page.relative_to(ROOT / "docs") for page in ROOT.glob("docs/**/*.md")]
-    assert 0 < len([page for page in pages if page.parts[0] not in {"decisions", "spec"}]) <= 75
+    """At the limit, merge pages before adding one. What no user needs belongs in `design/`."""
+    assert 0 < len(list(ROOT.glob("docs/**/*.md"))) <= 75
 
 
 @cache
@@ -218,7 +218,7 @@ def test_links_paths_and_metrics_exist(page):
     """Relative links, repository paths, and the names of metrics and roles lead somewhere."""
     text = FENCE.sub("", page.read_text(encoding="utf-8"))
     paths = [page.parent / link for link in re.findall(r"\]\(([^):#]+)[)#]", text)]
-    paths += [ROOT / path for path in re.findall(r"`((?:src|tests|docs|examples|benchmarks)/[\w./-]+)`", text)]
+    paths += [ROOT / path for path in re.findall(r"`((?:src|tests|docs|design|examples|benchmarks)/[\w./-]+)`", text)]
     assert [path for path in paths if not path.exists()] == []
     assert set(re.findall(r"`(seapost_\w+)[`{ ]", text)) - _prefixed_names() == set()
 

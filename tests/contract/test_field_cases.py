@@ -10,7 +10,7 @@ import pytest
 from tests.kit.documents import ROOT
 from tests.kit.requirements import load_scope
 
-PAGE: Final = ROOT / "docs" / "spec" / "field-cases.md"
+PAGE: Final = ROOT / "design" / "field-cases.md"
 _ROW: Final = re.compile(r"^\| \*\*(F\d\d)\*\* .*\| ([^|]+) \|$", re.MULTILINE)
 
 

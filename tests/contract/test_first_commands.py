@@ -30,6 +30,7 @@ def test_a_python_without_venv_names_its_package(tmp_path, target):
 def test_shell_blocks_have_no_comments():
     """An interactive zsh passes a comment to the command as arguments."""
     pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("examples/*/README.md")]
+    pages += ROOT.glob("design/**/*.md")
     blocks = [(page, block) for page in pages for block in SHELL_BLOCK.findall(page.read_text(encoding="utf-8"))]
     assert blocks
     assert [(page.name, line) for page, block in blocks for line in re.findall(r".*(?<!\S)# .*", block)] == []

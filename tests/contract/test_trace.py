@@ -99,7 +99,7 @@ def test_the_manual_reports_the_current_scope():
 
 
 def test_the_scope_names_only_what_the_specification_has() -> None:
-    """docs/spec/scope.toml and the specification agree, and the field cases are part of both."""
+    """design/scope.toml and the specification agree, and the field cases are part of both."""
     scope, specification = load_scope(), load_specification()
     assert scope.claimed
     assert set(scope.claimed) | set(scope.review) | set(scope.later) <= set(specification)

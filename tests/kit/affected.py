@@ -40,6 +40,7 @@ RULES = {
     "tests/orbit": "compat orbit durability",
     "tests/suites.toml": "unit/test_suites.py",
     "benchmarks": "db/test_handler_benchmark.py orbit/db orbit/unit unit/benchmarks",
+    "design": f"{DOCUMENTS} model/test_model.py orbit/contract",
     "examples": f"{DOCUMENTS} db/examples e2e orbit/e2e unit/examples",
     **dict.fromkeys(["docs", "mkdocs.yml", *(path.name for path in TESTS.parent.glob("*.md"))], DOCUMENTS),
 }

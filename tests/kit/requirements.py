@@ -1,7 +1,7 @@
 """The specifications as data: every requirement id with its text, and the list of ids in scope.
 
-Two specifications share the marks. The ids of the kernel (`docs/spec/outbox.md`) and the field cases stand
-alone; those of Orbit (`docs/spec/subscriptions.md`, the tests of its section 28 among them) carry the prefix
+Two specifications share the marks. The ids of the kernel (`design/outbox.md`) and the field cases stand
+alone; those of Orbit (`design/subscriptions.md`, the tests of its section 28 among them) carry the prefix
 `orbit:`, because both documents have, say, a `GEN-01`.
 """
 
@@ -15,10 +15,10 @@ from pathlib import Path
 from typing import TypedDict, cast
 
 ROOT = Path(__file__).resolve().parents[2]
-SPECIFICATION = ROOT / "docs" / "spec" / "outbox.md"
-ORBIT_SPECIFICATION = ROOT / "docs" / "spec" / "subscriptions.md"
+SPECIFICATION = ROOT / "design" / "outbox.md"
+ORBIT_SPECIFICATION = ROOT / "design" / "subscriptions.md"
 ORBIT = "orbit:"
-SCOPE = ROOT / "docs" / "spec" / "scope.toml"
+SCOPE = ROOT / "design" / "scope.toml"
 
 _ENTRY = re.compile(r"^- \*\*(?P<id>[A-Z]+-\d+)(?P<title>[^*]*)\*\*(?: \[\w+\])?(?: \{\w+\})? ?(?P<text>.*)$")
 # A row of a table whose first cell is an id; `A-nn` are decisions on open points, not requirements.
@@ -91,5 +91,5 @@ def _read(lists: _Lists, prefix: str) -> Scope:
     listed = claimed + reviewed + [prefix + name for group in lists["later"].values() for name in group]
     twice = sorted({name for name in listed if listed.count(name) > 1})
     if twice:
-        raise ValueError(f"docs/spec/scope.toml lists {', '.join(twice)} more than once")
+        raise ValueError(f"design/scope.toml lists {', '.join(twice)} more than once")
     return Scope(tuple(claimed), review, later)

@@ -66,4 +66,4 @@ def test_the_page_shows_what_the_model_finds() -> None:
     """The counterexample on the page is the one that the model prints."""
     (twin,) = [twin for twin in twins() if twin.name == "no-publication-lock"]
     text = f"twin {twin.name}: {twin.without}\n{twin.explore().violation}\n"
-    assert text in (ROOT / "docs" / "spec" / "verification.md").read_text(encoding="utf-8")
+    assert text in (ROOT / "design" / "verification.md").read_text(encoding="utf-8")

@@ -16,7 +16,7 @@ from tests.kit.tree import ROOT
 from tests.orbit.kit.documents import CLOSE_CODES, DOCUMENTS, asyncapi_document, error_codes, frame_schema
 from tests.orbit.kit.frames import assert_valid, schema
 
-SPECIFICATION: Final = ROOT / "docs" / "spec" / "subscriptions.md"
+SPECIFICATION: Final = ROOT / "design" / "subscriptions.md"
 
 
 def section_25() -> str:

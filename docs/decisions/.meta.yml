@@ -1,3 +1,0 @@
-# Search results from this directory rank after those from the guides.
-search:
-  boost: 0.1
