@@ -10,7 +10,6 @@ from importlib.util import find_spec
 from typing import Any
 
 from django.conf import settings
-from django.core import mail
 from django.utils.module_loading import import_string
 
 
@@ -29,4 +28,5 @@ def task_entries() -> Iterator[tuple[str, dict[str, Any]]]:
 
 def is_testing() -> bool:
     """Whether a test runner has called Django's `setup_test_environment`."""
-    return hasattr(mail, "outbox")
+    state = getattr(sys.modules.get("django.test.utils"), "_TestState", None)
+    return hasattr(state, "saved_data")  # `mail.outbox` also exists in a worker that has the mail backend `locmem`

@@ -12,6 +12,7 @@ from django.db import Error, InterfaceError, InternalError, OperationalError, co
 
 from seapost.adapters._django.routing import project_alias
 from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.forwarding import is_in_loop
 from seapost.telemetry.logging import get_logger
 
 PAUSE_SECONDS_MAX: Final = 1.0
@@ -31,6 +32,7 @@ def reconnecting(write: Callable[[], object], *, waits: bool) -> object:
                 raise
             if failures.bit_count() == 1:  # ever less often
                 get_logger("seapost.inbox").warning(LogEvent.INBOX_UNAVAILABLE, exc_info=error)
-        connection.close()  # it may be broken, or stay read-only
+        if not is_in_loop():  # async code has no connection
+            connection.close()  # it may be broken, or stay read-only
         time.sleep(min(failures / 10, PAUSE_SECONDS_MAX))
         failures += 1
