@@ -22,6 +22,7 @@ from kombu.transport import virtual
 
 from seapost.adapters._django.routing import project_alias
 from seapost.django._celery.discovery import RELAY_QUEUE, App, relaying_app, require_broker
+from seapost.django._celery.lanes import lane_of
 from seapost.django._celery.send import SENDER, Sender, addressed, send
 
 _IN_CELERYS_WORKER: Final = Event()
@@ -38,15 +39,15 @@ _CHANNEL: Final = _Channel(Connection("memory://").transport)
 class _Storing(Producer):
     """Stands in for the broker's producer, for one message. `more` is stored with it."""
 
-    def __init__(self, replies: list[Queue], **more: object) -> None:
+    def __init__(self, replies: list[Queue], lane: int, **more: object) -> None:
         super().__init__(_CHANNEL, auto_declare=False)
-        self._replies, self._more = replies, more
+        self._replies, self._lane, self._more = replies, lane, more
 
     def publish(self, body: object, declare: list[Any] | None = None, **options: Any) -> None:  # pyright: ignore[reportIncompatibleMethodOverride]
         queues = [one.as_dict(recurse=True) for one in [*(declare or ()), *self._replies] if isinstance(one, Queue)]
         options["retry"] = False
         message: Any = super().publish(body, **options)
-        send(RELAY_QUEUE, message | {"relay": self._more | {"queues": queues}})
+        send(RELAY_QUEUE, message | {"relay": self._more | {"queues": queues}}, lane=self._lane)
 
 
 class Relay(AMQP):
@@ -87,6 +88,7 @@ class Relay(AMQP):
         has_reply = isinstance(self.app.backend, RPCBackend) and not message.headers.get("ignore_result")
         storing = _Storing(
             [self.app.backend.binding] if has_reply else [],
+            lane_of(self.app, options),
             app=self.app.main,
             sent_event=message.sent_event,
             is_broadcast=isinstance(options.get("queue"), Broadcast),
