@@ -1,6 +1,7 @@
 """The relay on real Redis and RabbitMQ, with Celery's own worker."""
 
 import json
+import re
 import signal
 import sys
 from contextlib import contextmanager
@@ -200,11 +201,60 @@ def test_rabbitmq_must_route_and_confirm(site, rabbit, kind):
         return len(arrived) == count
 
     with site.worker(), kombu.Connection(url) as connection:
-        status_with(site, "refuses a task")
+        status_with(site, f"refuses a task for the exchange {name!r}")
         eventually(lambda: has(9), deadline_seconds=90)
         connection.default_channel.queue_bind(name, name, "b")
         eventually(lambda: has(10), deadline_seconds=90)
     assert arrived == {*range(10)}
+
+
+@pytest.mark.scenario
+def test_a_task_without_a_binding_stays_stored(site, broker):
+    """As after Redis has restarted empty. A broadcast needs no listener."""
+    url, name = broker[1].format(broker[0]), uuid4().hex
+    write(site, url, IMPATIENT)
+    calls = f"note.apply_async(['sent'], exchange={name!r}, routing_key='video')\n"
+    calls += f"note.apply_async(['unheard'], queue=kombu.common.Broadcast('all{name}'))"
+    site.manage("shell", "-c", ENQUEUE + calls)
+    with kombu.Connection(url) as connection:
+        exchange = kombu.Exchange(name)(connection.default_channel)
+        exchange.declare()
+        kombu.Exchange(f"all{name}", "fanout")(connection.default_channel).declare()
+        with site.worker() as worker:
+            words = f"refuses a task for the exchange {name!r} with the routing key 'video' (no queue takes it)"
+            status_with(site, words)
+            assert words in worker.logged("celery.broker_failed")["advice"]
+            kombu.Queue(name, exchange, "video")(connection.default_channel).declare()
+            settle(site)
+    assert [one.payload[0] for one in drained(url, name)] == [["sent"]]
+
+
+@pytest.mark.scenario
+def test_a_task_that_cannot_be_encoded_is_no_outage(site, rabbit):
+    """Release 0.9.0 stored such tasks. If each held its place as in an outage, the last task would never start."""
+    url = f"amqp://ada:hunter2@127.0.0.1:{rabbit[1]}//"
+    queue = write(site, "memory://")  # for which `delay` takes any header
+    calls = "import uuid\nfor _ in range(8): note.apply_async(['odd'], headers={'user': uuid.UUID(int=2**128 - 1)})\n"
+    site.manage("shell", "-c", ENQUEUE + calls + "note.apply_async(['good'], ignore_result=True)")
+    write(site, url)
+    (site.folder / "jobs" / "outbox.py").write_text(QUICKLY.replace("= 2", "= 600"))
+    with site.worker() as worker:
+        text = status_with(site, f"for the queue {queue!r} (a header or option cannot be encoded)")
+        assert [one.payload[0] for one in eventually(lambda: drained(url, queue), deadline_seconds=60)] == [["good"]]
+        assert not re.search("unreachable|ffffffff", text + "".join(worker.stderr))
+
+
+@pytest.mark.scenario
+def test_a_task_is_published_after_its_queue_has_changed(site, rabbit):
+    """The stored declaration is that of a classic queue."""
+    url = f"amqp://ada:hunter2@127.0.0.1:{rabbit[1]}//"
+    queue = write(site, url)
+    site.manage("shell", "-c", ENQUEUE + "for one in range(40): note.apply_async([one], countdown=1)")
+    with kombu.Connection(url) as connection:
+        kombu.Queue(queue, queue_arguments={"x-queue-type": "quorum"})(connection.default_channel).declare()
+    with site.worker():
+        settle(site)
+    assert sorted(one.payload[0][0] for one in drained(url, queue)) == [*range(40)]
 
 
 @pytest.mark.scenario
