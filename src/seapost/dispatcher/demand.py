@@ -22,15 +22,15 @@ from seapost.model.failure import Blame, Contact
 from seapost.model.outcome import ErrorCode, Retryable
 from seapost.transport.occupancy import Occupancies, Occupancy
 
-WINDOW_FIRST: Final = 8
-GROWTH_MAX: Final = 2
-KNOWN_GROWTH_MAX: Final = 8
-WAIT_SECONDS: Final = 1.0
+WINDOW_FIRST: Final = 8  # as many as a function without `concurrency` starts at once
+GROWTH_MAX: Final = 2  # small steps, because a remote consumer may be near a limit that is unknown here
+KNOWN_GROWTH_MAX: Final = 8  # a local inbox's limit bounds the window, so a large step cannot overshoot
+WAIT_SECONDS: Final = 1.0  # an event that waits longer here could have started on another worker
 LONG_SECONDS: Final = 1.5  # an event that waits for a longer call is often given back
 TIMEOUT_SHARE: Final = 0.75  # replaces that wait for a consumer that shows only when its calls end
 REPORTS_APART_SECONDS: Final = 0.025  # a proxy that buffers passes on all reports at once
-PROBE_SECONDS: Final = 10.0
-IDLE_SECONDS: Final = 60.0
+PROBE_SECONDS: Final = 10.0  # each probe that comes back costs an untried attempt, and delays its event
+IDLE_SECONDS: Final = 60.0  # the ramp forgets its limit after the same time
 
 
 @dataclass(slots=True)

@@ -19,18 +19,18 @@ from typing import Final
 
 from typing_extensions import override
 
-TRANSACTION_SECONDS: Final = 0.1
+TRANSACTION_SECONDS: Final = 0.1  # bounds how long locks are held, and what one rollback repeats
 DECIDING_TRANSACTION_SECONDS: Final = 0.5
 """Longer, because a round reads and writes for all its events at once."""
-BUDGET_SECONDS_MAX: Final = 0.5
-BUDGET_PER_OVERHEAD: Final = 8
+BUDGET_SECONDS_MAX: Final = 0.5  # that bound, where commits are slow
+BUDGET_PER_OVERHEAD: Final = 8  # handlers get this many times as long as BEGIN and COMMIT take
 EVENTS_MAX: Final = 256
 """Each event takes an entry of the server's shared lock table."""
-SLOW_SECONDS: Final = 0.05
+SLOW_SECONDS: Final = 0.05  # no more than two such calls fit a transaction, so sharing saves little
 SERIAL_SECONDS: Final = 5.0
-SERIAL_CALL_SECONDS_MAX: Final = 0.005
-UNSHARED_EVENTS: Final = 32
-UNSHARED_EVENTS_AFTER_ROLLBACK: Final = 500
+SERIAL_CALL_SECONDS_MAX: Final = 0.005  # slower calls go alone and in parallel instead of taking turns
+UNSHARED_EVENTS: Final = 32  # then sharing is tried again, because the handler may have stopped
+UNSHARED_EVENTS_AFTER_ROLLBACK: Final = 500  # more, because a failed try repeats its neighbours
 WIDTH_MIN: Final = 2
 CALLS_PER_BUDGET: Final = 200
 """One transaction of calls this quick keeps a processor busy; slower calls get proportionally more transactions."""

@@ -10,9 +10,9 @@ from typing import Final
 
 from seapost.inbox.scheduling.pacing import Pace
 
-QUICK_SECONDS: Final = 1.0
-SLOW_SECONDS_MIN: Final = 0.2
-SLOW_FACTOR: Final = 10
+QUICK_SECONDS: Final = 1.0  # a slower handler gets no connection kept for it
+SLOW_SECONDS_MIN: Final = 0.2  # a quicker call frees its connection soon enough without yielding
+SLOW_FACTOR: Final = 10  # handlers of similar speed do not yield to each other
 NEXT_CLAIM_SECONDS: Final = 0.25
 """How soon after a transaction the next events of a backlog arrive."""
 NEXT_PROBE_SECONDS: Final = 2.0

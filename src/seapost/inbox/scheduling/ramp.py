@@ -13,11 +13,11 @@ from typing import Final
 
 START: Final = 8
 """Below the 15 connections of SQLAlchemy's default pool."""
-STEADY: Final = 1.05
-SLOWDOWN: Final = 1.3
-QUEUE_CORRELATION: Final = 0.9
-QUICK_SECONDS: Final = 1.0
-FORGET_SECONDS: Final = 60.0
+STEADY: Final = 1.05  # near a limit that was halved, only a round this close to the best one lets it grow
+SLOWDOWN: Final = 1.3  # a round this much slower than the best one shows that the service queues the calls
+QUEUE_CORRELATION: Final = 0.9  # of duration and concurrency; it shows a queue before there is a best round
+QUICK_SECONDS: Final = 1.0  # the best round counts as at least this long, so quicker calls never lower the limit
+FORGET_SECONDS: Final = 60.0  # a limit that has gone unused is no longer evidence about the service
 
 
 class Obstacle(Enum):

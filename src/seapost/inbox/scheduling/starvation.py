@@ -10,10 +10,10 @@ from typing import Any, Final
 
 from seapost.inbox.stepping import stepped
 
-HELD_SECONDS_MIN: Final = 0.01
-LAG_SECONDS: Final = 0.02
-PAUSE_SECONDS: Final = 0.2
-STARVED_SECONDS: Final = 1.0
+HELD_SECONDS_MIN: Final = 0.01  # a call that blocks or computes for less is not judged
+LAG_SECONDS: Final = 0.02  # a thread's computing matters only if the loop learns of its end this late
+PAUSE_SECONDS: Final = 0.2  # time for the loop to renew leases and write receipts
+STARVED_SECONDS: Final = 1.0  # summed over calls, so that one short stall lowers no limit
 
 
 class Usage:
@@ -61,12 +61,12 @@ class Starvation:
             is_throttled: the limit has fallen to one, so a thread that computes no longer shows in the loop's lag.
         """
         held = usage.blocked_seconds or usage.thread_seconds
-        is_constant = 2 * held * calls > usage.ended_at - usage.began_at
+        is_constant = 2 * held * calls > usage.ended_at - usage.began_at  # together, over half of the time
         if usage.blocked_seconds:  # steps also take long while other threads hold the interpreter lock
             starves = is_constant and held > 3 * (usage.process_seconds - usage.thread_seconds)
         elif is_throttled:
             starves = is_constant
-        else:
+        else:  # the loop is late, and these calls use a third of the process's CPU time
             starves = now - usage.ended_at > LAG_SECONDS and 3 * held * calls > usage.process_seconds
         starves &= held > HELD_SECONDS_MIN
         self._seconds = min(self._seconds + held, STARVED_SECONDS) if starves else 0.75 * self._seconds
