@@ -68,6 +68,7 @@ COUNTERS: Final = (
         for name, unit in _TASK_UNITS.items()
         for queue in ("plain", "atomic")
     ),
+    Counter("delay", "round trips per delay of Celery's relay outside a transaction"),
 )
 
 

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 import django
 import psycopg
+from celery import Celery
 from django.conf import settings
 from django.core.management import call_command
 from django.db import connection, connections
@@ -73,14 +74,16 @@ async def _measure(dsn: str) -> dict[str, float]:
             connection_created.connect(_set_up)
             counted[f"queries_{queue}"] = await _run(relay, inbox, 1, batch=1) / QUERIES
             connection_created.disconnect(_set_up)
-        return counted
+        app = Celery(broker="memory://", amqp="seapost.django.celery:Relay")
+        relayed: Any = app.task(query)
+        return counted | {"delay": await _enqueued(relay, relayed.delay, TASKS, 1)}
 
 
 def _project(dsn: str) -> tuple[Any, dict[str, Inbox]]:
     """A migrated project with a queue of each kind: its task, and the inbox of each queue."""
     options, queues = conninfo_to_dict(dsn), ["plain", "atomic"]
     database = {"ENGINE": "django.db.backends.postgresql", "NAME": options.pop("dbname"), "OPTIONS": options}
-    backend = {"BACKEND": "seapost.django.tasks.SeapostBackend", "QUEUES": queues}
+    backend = {"BACKEND": "seapost.django.tasks.SeapostBackend", "QUEUES": [*queues, "celery"]}
     settings.configure(
         DATABASES={"default": database | {"CONN_MAX_AGE": None}},
         INSTALLED_APPS=["seapost.django"],

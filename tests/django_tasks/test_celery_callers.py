@@ -1,12 +1,14 @@
-"""`delay` in a web server's process: with a pool that has no connection left, in async code, and after a fork."""
+"""What the caller of `delay` sees: with an exhausted pool, in async code, after a fork, and with bad options."""
 
 from uuid import uuid4
 
 import psycopg
 import pytest
 
+from tests.brokers.servers import rabbitmq
 from tests.django_tasks.test_celery_relay import APP, PAGE, SETTINGS, TASKS
 from tests.django_tasks.test_task_logs import MIGRATE
+from tests.kit.serving import free_port
 
 pytest.importorskip("celery")
 pytestmark = pytest.mark.req("DJG-03", "DJG-05")
@@ -81,6 +83,51 @@ connection.close()
 request()
 threading.Thread(target=late).start()
 """
+ODD_CALLS = """
+import datetime, decimal, uuid
+from jobs.tasks import *
+for name, options in {
+    "plain": {},
+    "uuid": {"headers": {"user": uuid.uuid4()}},
+    "nested": {"headers": {"days": [{"first": datetime.date.today()}]}},
+    "encodable": {"headers": {"a": [decimal.Decimal("1.5"), datetime.datetime.now(), b"x", None, 2**40]}},
+    "huge": {"headers": {"number": 2**70}},
+    "priority": {"priority": 9},
+    "text": {"priority": "9"},
+    "negative": {"priority": -1},
+    "number": {"task_id": 17},
+    "long": {"task_id": "x" * 256},
+    "queue": {"queue": "x" * 256},
+    "argument": {"queue": kombu.Queue("odd", queue_arguments={"x-owner": uuid.uuid4()})},
+}.items():
+    try:
+        note.apply_async(["ran"], **options)
+    except Exception as error:
+        print("raised", name, type(error).__name__)
+"""
+REFUSED = {"uuid", "nested", "huge", "text", "negative", "number", "long", "queue", "argument"}
+
+
+def raised(site, port, app=APP):
+    """The class of exception that each refused call has raised."""
+    broker = f"CELERY_BROKER_URL = 'amqp://ada:hunter2@127.0.0.1:{port}//'\n"
+    site.write(SETTINGS + broker, __init__=app, tasks=TASKS, script=MIGRATE + ODD_CALLS)
+    output = site.manage("shell", "-c", "import jobs.script")
+    return dict(one.split()[1:] for one in output.splitlines() if one.startswith("raised"))
+
+
+def test_delay_refuses_what_rabbitmqs_client_cannot_encode(site):
+    """It needs no broker for that, and stores only the other calls."""
+    assert {*raised(site, free_port())} == REFUSED
+    with psycopg.connect(site.database.dsn) as connection:
+        assert connection.execute("select count(*) from seapost.outbox_deliveries").fetchone() == (3,)
+
+
+@pytest.mark.scenario
+def test_celery_alone_refuses_the_same_calls(site, tmp_path_factory):
+    """With the same exceptions."""
+    with rabbitmq(tmp_path_factory.mktemp("rabbit")) as (port, *_):
+        assert raised(site, port) == raised(site, port, MODES["transport"][0])
 
 
 @pytest.mark.parametrize("mode", MODES)

@@ -59,7 +59,7 @@ class Relayed(TestCase):
             (lambda: second(other).send_task("x"), ImproperlyConfigured, "no amqp= argument"),
             (lambda: second("seapost://").send_task("x"), ImproperlyConfigured, "both"),
             (lambda: second(other, task_protocol=1).send_task("x"), ImproperlyConfigured, "must be 2"),
-            (lambda: note.delay("x" * 800_000), seapost.ContractError, "jobs.tasks.record elsewhere"),
+            (lambda: note.delay(os.urandom(800_000).hex()), seapost.ContractError, "jobs.tasks.record elsewhere"),
         ]:
             with self.assertRaisesRegex(error, words) as caught:
                 call()

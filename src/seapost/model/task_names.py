@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -22,6 +23,8 @@ PARAMETERS: Final[set[Callable[[str], list[str]]]] = set()
 BACKOFF_MAX_SECONDS: Final = 3_600.0
 _KIND: Final = re.compile(rb'{"aggregate":{"id":"[^"]*","kind":"([\w.-]+)"')
 _CELERY_ID: Final = re.compile(rb'"delivery_tag":"([0-9a-f-]{36})"')
+_KIND_LENGTH_MAX: Final = 200
+_PUNYCODE: Final = "xn--"
 _CLASS: Final = "Exception class: "
 
 
@@ -36,9 +39,25 @@ class TaskCount:
     is_capped: bool
 
 
+def kind_of(name: str) -> str:
+    """A task's name as an aggregate kind. A name with letters outside ASCII becomes Punycode, as a domain's does."""
+    name = "".join(one if one.isprintable() else "_" for one in re.sub(r"[^\w.\x80-\U0010ffff-]", "_", name.lower()))
+    if name.isascii():
+        return re.sub(r"^(?![a-z])", "x", name)
+    return (_PUNYCODE + name.encode("punycode").decode())[:_KIND_LENGTH_MAX]
+
+
+def _name_of(kind: str) -> str:
+    if kind.startswith(_PUNYCODE):
+        with suppress(UnicodeError):
+            if kind_of(name := kind.removeprefix(_PUNYCODE).encode().decode("punycode")) == kind:
+                return name
+    return kind
+
+
 def task_name(event_type: str | None, key: str | None) -> str | None:
     """The name of the task, if the event is one. `key` is the aggregate kind, or kind/ID."""
-    return key.partition("/")[0] if key and (event_type or "").startswith(TYPE_PREFIX) else None
+    return _name_of(key.partition("/")[0]) if key and (event_type or "").startswith(TYPE_PREFIX) else None
 
 
 def task_fields(event_type: str, envelope: bytes, attempt: int) -> dict[str, object]:
@@ -46,7 +65,7 @@ def task_fields(event_type: str, envelope: bytes, attempt: int) -> dict[str, obj
     if not (match := event_type.startswith(TYPE_PREFIX) and _KIND.match(envelope)):
         return {}
     celerys = {"celery_id": found[1].decode()} if (found := _CELERY_ID.search(envelope)) else {}
-    return {"task": match[1].decode(), "attempt": attempt, **celerys}
+    return {"task": _name_of(match[1].decode()), "attempt": attempt, **celerys}
 
 
 def with_class(trace: str | None, error: BaseException) -> str:

@@ -49,6 +49,8 @@ def _celery_call(path: str, message: Any, names: tuple[str, ...]) -> dict[str, A
     facts = {name: headers[name] for name in _HEADERS if headers.get(name)}
     with suppress(ValueError, TypeError, zlib.error):
         body = zlib.decompressobj().decompress(body, _BODY_BYTES_MAX) if headers.get("compression") else body
+        if len(body) == _BODY_BYTES_MAX:
+            return {"task": path, "omitted": "The arguments are too large to show: they have 4 MiB or more."} | facts
         args, kwargs, workflow = json.loads(body, object_hook=plain)
         return _call(path, args, kwargs, names) | facts | {name: one for name, one in workflow.items() if one}
     return {"task": path, "omitted": "The arguments cannot be read as JSON, so they cannot be masked."} | facts

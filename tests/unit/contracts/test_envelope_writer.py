@@ -2,7 +2,7 @@
 
 import json
 import re
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta, timezone
 from enum import StrEnum
 from itertools import product
 
@@ -32,7 +32,7 @@ class Unrouted(Event, type="note.lost"):
 
 
 def test_both_paths_agree():
-    """An explicit ID and time select the general path."""
+    """An explicit ID or a correlation selects the general path."""
     events = [Noted(value=value) for value in ("%b", 1e21, 2**53, "\0", {"\N{SHIP}": 1, "\uff5e": 2})]
     for event, key, revision, tenant in product(
         [*events, Unrouted(), {}],
@@ -42,7 +42,7 @@ def test_both_paths_agree():
     ):
         arguments = {"key": key, "revision": revision, "tenant": tenant}
         try:
-            prepare(event, **arguments, occurred_at=datetime.now(UTC))
+            prepare(event, **arguments, correlation=None)
         except ContractError as error:
             with pytest.raises(type(error), match=re.escape(str(error))):
                 prepare(event, **arguments)
@@ -50,6 +50,18 @@ def test_both_paths_agree():
             fast = prepare(event, **arguments)
             moment = read_exactly(fast.envelope).occurred_at
             assert fast == prepare(event, **arguments, event_id=fast.event_id, occurred_at=moment)
+
+
+def test_both_paths_agree_on_a_given_time():
+    """A task has one. The same times are refused."""
+    east = timezone(timedelta(hours=5, minutes=45))
+    for moment in (datetime(2026, 1, 1, 1, tzinfo=east), datetime(999, 1, 1, 0, 0, 0, 7, UTC)):
+        assert write_from_template(Noted(value=1), None, None, SINGLE_TENANT, None, moment)
+        fast = prepare(Noted(value=1), occurred_at=moment, not_before=None)
+        assert fast == prepare(Noted(value=1), occurred_at=moment, event_id=fast.event_id)
+    for moment in (datetime.now(UTC).replace(tzinfo=None), datetime.min.replace(tzinfo=east), "2026", 0):
+        with pytest.raises(ContractError, match="occurredAt"):
+            prepare(Noted(value=1), occurred_at=moment)
 
 
 def test_the_template_carries_the_trace():

@@ -8,6 +8,7 @@ from functools import cached_property, partial
 from threading import Event
 from typing import Any, Final
 
+from amqp import Message, serialization
 from celery import signals
 from celery.app.amqp import AMQP
 from celery.backends.rpc import RPCBackend
@@ -39,14 +40,16 @@ _CHANNEL: Final = _Channel(Connection("memory://").transport)
 class _Storing(Producer):
     """Stands in for the broker's producer, for one message. `more` is stored with it."""
 
-    def __init__(self, replies: list[Queue], lane: int, **more: object) -> None:
+    def __init__(self, replies: list[Queue], lane: int, *, is_amqp: bool, **more: object) -> None:
         super().__init__(_CHANNEL, auto_declare=False)
-        self._replies, self._lane, self._more = replies, lane, more
+        self._replies, self._lane, self._is_amqp, self._more = replies, lane, is_amqp, more
 
     def publish(self, body: object, declare: list[Any] | None = None, **options: Any) -> None:  # pyright: ignore[reportIncompatibleMethodOverride]
         queues = [one.as_dict(recurse=True) for one in [*(declare or ()), *self._replies] if isinstance(one, Queue)]
         options["retry"] = False
         message: Any = super().publish(body, **options)
+        if self._is_amqp:
+            _encode_for_amqp(message, queues)
         send(RELAY_QUEUE, message | {"relay": self._more | {"queues": queues}}, lane=self._lane)
 
 
@@ -89,6 +92,7 @@ class Relay(AMQP):
         storing = _Storing(
             [self.app.backend.binding] if has_reply else [],
             lane_of(self.app, options),
+            is_amqp=producer.connection.transport.driver_type == "amqp",
             app=self.app.main,
             sent_event=message.sent_event,
             is_broadcast=isinstance(options.get("queue"), Broadcast),
@@ -103,6 +107,16 @@ class Relay(AMQP):
             return False
         is_successor = is_in_task and Sender(vars(task.request)).is_succeeded_by(headers)
         return is_successor or not connections[project_alias()].in_atomic_block
+
+
+def _encode_for_amqp(message: dict[str, Any], queues: list[dict[str, Any]]) -> None:
+    """Raise what RabbitMQ's client would raise in the caller, as for a UUID in a header."""
+    given = message["properties"] | {"application_headers": message["headers"]}
+    fields = [(kind, given[name]) for name, kind in Message.PROPERTIES if given.get(name) is not None]
+    fields += [("s", name) for name in given["delivery_info"].values()]
+    for queue in queues:
+        fields += [("s", queue["name"]), ("F", queue["queue_arguments"])]
+    serialization.dumps("".join(kind for kind, _ in fields), [value for _, value in fields])
 
 
 def _addresses(broker: Any) -> set[str]:  # noqa: ANN401 - Kombu's

@@ -15,10 +15,10 @@ from typing import Final
 
 from django.utils.log import AdminEmailHandler
 
-from seapost.django._queues.calls import name_of
 from seapost.inbox.failures import task_failure_level
 from seapost.inbox.metadata import Received, is_first_failure
 from seapost.model.errors import Reject
+from seapost.model.task_names import kind_of
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.forwarding import handlers_of, print_once
 from seapost.telemetry.logging import prints_details
@@ -128,7 +128,7 @@ def _may_mail(record: logging.LogRecord) -> bool:
     if not (function := getattr(record, "seapost_task", celerys) or fields.get("task") or fields.get("event_type")):
         return True
     with _MAILING:
-        times = _mailed_at[name_of(function)]
+        times = _mailed_at[kind_of(function)]
         if is_allowed := len(times) < MAILS_MAX or monotonic() - times[0] >= MAILS_SECONDS:
             times.append(monotonic())
     return is_allowed
