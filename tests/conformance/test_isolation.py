@@ -3,6 +3,7 @@
 import asyncio
 import io
 from contextlib import suppress
+from contextvars import ContextVar
 
 import psycopg
 import pytest
@@ -187,6 +188,33 @@ async def test_a_failing_commit_callback_affects_no_other_event(rig, log):
             await check(rig, ["apply", word, "good"], ["applied", outcome, "applied"], await rig.warm_up())
     assert called == ["good", "good"]
     assert any("inbox.callback_failed" in line and "ZeroDivisionError" in line for line in log.getvalue().splitlines())
+
+
+@pytest.mark.req("DLV-25")
+async def test_context_variables_last_through_commit_callbacks_and_no_longer(rig):
+    """As in a direct call inside a transaction. Only the ORMs have callbacks."""
+    tenant, inherited, called = ContextVar("tenant", default=None), set(), []
+    has_callbacks = rig.kind.startswith(("django", "sqlalchemy"))
+
+    def chooses(name):
+        async def act(handle):
+            inherited.add(tenant.get())
+            tenant.set(name)
+            if name != "quiet" and rig.kind.startswith("django"):
+                transaction.on_commit(lambda: called.append(tenant.get()), using=handle.handed.alias)
+            elif name != "quiet" and has_callbacks:
+                session = getattr(handle.handed, "sync_session", handle.handed)
+                orm_events.listen(session, "after_commit", lambda _session: called.append(tenant.get()))
+
+        return act
+
+    rig.acts = {name: chooses(name) for name in ("quiet", "acme", "globex")}
+    async with rig.started(concurrency=1):
+        state = await rig.warm_up()
+        for words in (["quiet", "acme", "quiet", "globex"], ["acme"], ["quiet"]):
+            await check(rig, words, ["applied"] * len(words), state)
+    assert inherited == {None}
+    assert called == ["acme", "globex", "acme"] * has_callbacks
 
 
 @pytest.mark.parametrize("rig", ["django", "sqlalchemy"], indirect=True)

@@ -7,6 +7,7 @@ __all__ = ["manage"]
 INBOX = """
 import seapost
 from django.db import transaction
+from contextvars import ContextVar
 from examples.django_shop.models import Invoice
 from seapost.adapters.django import DjangoTransactions, append
 
@@ -29,7 +30,8 @@ def say(word):
 
 @words.consumer(Said)
 def store(connection, event):
-    transaction.on_commit(lambda: seen.append(event.word))
+    (word := ContextVar("word")).set(event.word)
+    transaction.on_commit(lambda: seen.append(word.get()))
     Invoice.objects.create(order_id=event.word, cents=1)
     if event.word == "fails":
         raise KeyError

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator
+from collections.abc import Callable, Collection, Generator
 from contextlib import ExitStack, contextmanager
-from contextvars import ContextVar
+from contextvars import ContextVar, copy_context
+from functools import lru_cache
+from operator import attrgetter
 from typing import Any, Final, cast
 
 from sqlalchemy import Connection
@@ -14,8 +16,8 @@ from sqlalchemy.exc import DisconnectionError
 from sqlalchemy.orm import Session
 from sqlalchemy.pool import ConnectionPoolEntry, Pool
 
+from seapost.adapters import _first_use, uncommitted
 from seapost.adapters import sqlalchemy_calls as calls
-from seapost.adapters import uncommitted
 from seapost.adapters._other_sessions import reporting_lost_writes
 from seapost.database.checkout import has_input
 from seapost.database.forks import IN_CHILD
@@ -28,16 +30,23 @@ _ADVICE: Final = (
     "A handler must not commit, roll back or close its session. Call flush(), or give a unit of work "
     "Session(session.connection(), join_transaction_mode='create_savepoint')."
 )
+_LISTENERS: Final = attrgetter(*(f"{name}.listeners" for name in cast("Any", Session).dispatch._event_names))  # noqa: SLF001
+_OWN_VARIABLES: Final = ("seapost_", "current_context")  # the second is OpenTelemetry's span
 
 
 class SessionWatch:
-    """Finds the state that a handler leaves in a Session without sending a statement."""
+    """Finds the state that a handler leaves in a Session without sending a statement.
 
-    def __init__(self, session: Session, link: Link) -> None:
+    Attributes:
+        after_handler: prepares the Session for the next one.
+    """
+
+    def __init__(self, session: Session, link: Link, handed: object = None) -> None:
         self.link = link
-        self._session = session
+        self.after_handler: Callable[[], None] = lambda: None
+        self._session, self._handed, self._connection = session, handed or session, session.connection()
         self._transaction = session.get_transaction()
-        self._state = self._read()
+        self._state, self._context = self._read(), copy_context()
         self._has_listeners = self._count_listeners() != uncommitted.LISTENERS
         if self._has_listeners:  # they may act on what a failed handler left in memory
             link.monitor.floor = Scope.DATA
@@ -47,7 +56,8 @@ class SessionWatch:
         session = self._session
         if session.get_transaction() is not self._transaction:
             raise TransactionLost(_ADVICE)
-        if self._read() != self._state:
+        self.after_handler()
+        if self._read() != self._state or self._may_pass_variables():
             self.link.monitor.widen(Scope.TRANSACTION)
         elif session.new or session.dirty or session.deleted:
             self.link.monitor.widen(Scope.DATA)
@@ -65,7 +75,22 @@ class SessionWatch:
                 events.remove(self._session, "after_commit", committed)
 
     def _read(self) -> tuple[object, ...]:
-        return dict(self._session.info), self._session.autoflush, self._count_listeners()
+        session, connection = self._session, self._connection
+        hooks = (
+            *_LISTENERS(session.dispatch),
+            connection.dispatch.before_execute,
+            connection.dispatch.before_cursor_execute,
+        )
+        attributes = dict(session.info), dict(vars(session)), dict(vars(self._handed))
+        return attributes, [*map(len, hooks)], connection.get_execution_options()
+
+    def _may_pass_variables(self) -> bool:
+        """Commit listeners need this handler's context variables, and a filter by tenant skips loaded objects."""
+        session = self._session
+        return bool(self._has_listeners or (session.identity_map and session.dispatch.do_orm_execute)) and any(
+            self._context.get(variable) is not value and not variable.name.startswith(_OWN_VARIABLES)
+            for variable, value in copy_context().items()
+        )
 
     def _count_listeners(self) -> tuple[int, ...]:
         listeners = cast("Any", self._session.dispatch)
@@ -99,29 +124,50 @@ def _on_invalidate(connection: object, record: ConnectionPoolEntry, _error: Base
         cast("AdaptedConnection", connection).run_async(lambda _driver: link.wait_closed())
 
 
+@lru_cache(maxsize=8)
+def _observed(base: Any) -> type:  # noqa: ANN401 - a cursor class of SQLAlchemy for asyncpg
+    """A subclass that reports its statements. Those that a listener sends on the cursor fire no event."""
+
+    def observing(name: str) -> Callable[..., object]:
+        def send(self: object, statement: str, *arguments: object, **options: object) -> object:
+            if (link := _LINK.get()) is not None:
+                link.monitor.observe(text_of(statement))
+            return getattr(base, name)(self, statement, *arguments, **options)
+
+        return send
+
+    return type(base.__name__, (base,), {"__slots__": ()} | {one: observing(one) for one in ("execute", "executemany")})
+
+
 @contextmanager
-def watched(session: Session, connection: Connection) -> Generator[SessionWatch]:
-    """Observe the Session and its connection while handlers run."""
-    pooled = connection.connection
-    driver: Any = pooled.driver_connection
+def watched(
+    session: Session, connection: Connection, preset: Collection[str] = (), handed: object = None
+) -> Generator[SessionWatch]:
+    """Observe the Session, the AsyncSession that is `handed` in its place, and the connection while handlers run."""
+    pooled: Any = connection.connection
+    driver, open_cursor = pooled.driver_connection, pooled.cursor
 
     async def evict() -> None:
         pooled.detach()
 
-    def observe(_connection: object, _cursor: object, statement: str, *_arguments: object) -> None:
-        link.monitor.observe(text_of(statement))
+    def observed_cursor(*arguments: object, **options: object) -> object:
+        cursor = open_cursor(*arguments, **options)
+        cursor.__class__ = _observed(cursor.__class__)
+        return cursor
 
     link = pooled.info[_LINK_KEY] = Link(driver, evict=None if connection.dialect.is_async else evict)
     with _commit_blocked(connection), reporting_lost_writes(), ExitStack() as stack:
         if connection.dialect.driver == "asyncpg":
             link.monitor.floor = Scope.DATA
-            events.listen(connection, "before_cursor_execute", observe)
-            stack.callback(events.remove, connection, "before_cursor_execute", observe)
+            pooled.cursor = observed_cursor
+            stack.callback(delattr, pooled, "cursor")
         else:
             stack.enter_context(link.monitor.attached(driver))
         stack.callback(_LINK.reset, _LINK.set(link))
         stack.callback(uncommitted.take, session)  # the inbox commits them, or reports why not
-        yield SessionWatch(session, link)
+        watch = SessionWatch(session, link, handed)
+        watch.after_handler = stack.enter_context(_first_use.repeated(session, connection, preset))
+        yield watch
 
 
 @contextmanager

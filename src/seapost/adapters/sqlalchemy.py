@@ -26,13 +26,14 @@ from uuid import UUID
 
 import psycopg
 from sqlalchemy import Connection, text
-from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, AsyncSession, async_scoped_session
 from sqlalchemy.orm import Session, scoped_session
 from sqlalchemy.pool import QueuePool
 from typing_extensions import override
 
 from seapost.adapters import sqlalchemy_calls as calls
+from seapost.adapters._asyncio import AsyncConnection, AsyncEngine, AsyncSession, async_scoped_session
 from seapost.adapters._engines import databases_of, pool_of
+from seapost.adapters._first_use import begin
 from seapost.adapters._other_sessions import reporting_lost_writes
 from seapost.adapters.session_watch import SessionWatch, watched
 from seapost.contracts.envelope import PreparedEvent
@@ -307,9 +308,7 @@ class SessionTransactions(Transactions):
         try:
             yield
         finally:
-            if isinstance(self.sessions, scoped_session) and self.context is nullcontext:
-                with suppress(Exception):  # its scope needs a context, or its connection is lost
-                    self.sessions.remove()  # pyright: ignore[reportUnknownMemberType]
+            self._remove_scoped()
 
     @override
     def wrap_effect(self, function: Callable[..., Any]) -> Callable[..., Any]:
@@ -325,6 +324,11 @@ class SessionTransactions(Transactions):
 
         return wraps(function)(call_async if is_async(function) else call)
 
+    def _remove_scoped(self) -> None:
+        if isinstance(self.sessions, scoped_session) and self.context is nullcontext:
+            with suppress(Exception):  # its scope needs a context, or its connection is lost
+                self.sessions.remove()  # pyright: ignore[reportUnknownMemberType]
+
     def _pool(self) -> tuple[object, int]:
         with self.context():
             return pool_of(self._session())
@@ -339,10 +343,9 @@ class SessionTransactions(Transactions):
 
     @contextmanager
     def _open(self) -> Generator[SessionTransaction]:
+        self._remove_scoped()  # an earlier function of this thread may have left writes or a tenant in it
         with self.context(), self._session() as session:
-            if isinstance(self.sessions, scoped_session) and self.context is nullcontext:
-                session.rollback()  # an earlier function of this thread may have failed with writes in it
-            with watched(session, session.connection()) as watch:
+            with watched(session, *begin(session)) as watch:
                 yield SessionTransaction(session, watch.link, watch)
             with watch.committing():
                 session.commit()
@@ -384,13 +387,12 @@ class AsyncSessionTransactions(AsyncTransactions):
     @asynccontextmanager
     async def _open(self) -> AsyncGenerator[AsyncSessionTransaction]:
         async with self.sessions() as session:
-            connection = await session.connection()
+            connection, preset = await session.run_sync(begin)
             if connection.dialect.driver == "asyncpg":
                 # SQLAlchemy sends BEGIN with its own first statement, and ours do not go through SQLAlchemy.
-                await begun(
-                    (await connection.get_raw_connection()).driver_connection, connection.execute(_COMMITTED_AT)
-                )
-            with watched(session.sync_session, cast("Connection", connection.sync_connection)) as watch:
+                first = session.run_sync(lambda _: connection.execute(_COMMITTED_AT))
+                await begun(connection.connection.driver_connection, first)
+            with watched(session.sync_session, connection, preset, session) as watch:
                 yield AsyncSessionTransaction(session, watch.link, watch)
             with watch.committing():
                 await session.commit()

@@ -10,11 +10,11 @@ from uuid import UUID
 from sqlalchemy import Connection, bindparam, text
 from sqlalchemy.engine import TwoPhaseTransaction
 from sqlalchemy.exc import InvalidRequestError
-from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession, async_scoped_session
 from sqlalchemy.orm import Session, scoped_session
 from sqlalchemy.types import UserDefinedType
 
 from seapost.adapters import uncommitted
+from seapost.adapters._asyncio import AsyncConnection, AsyncSession, async_scoped_session
 from seapost.contracts.events import Event
 from seapost.database.sqlstates import translated_cause
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting

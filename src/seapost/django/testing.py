@@ -106,13 +106,19 @@ def _prepare_database(*, is_flushed: bool) -> None:
 
 @sync_to_async
 def _in_test_thread(function: Callable[..., object], *arguments: object) -> object:
-    """Call application code, and then its commit callbacks, which Django would never run in a `TestCase`."""
+    with _running_callbacks():
+        return function(*arguments)
+
+
+@contextmanager
+def _running_callbacks() -> Generator[None]:
+    """After the block, run its commit callbacks, which Django would never do in a `TestCase`."""
     with ExitStack() as stack:
         for one in connections.all(initialized_only=True):
             if one.in_atomic_block:
                 stack.callback(_end_call, one, len(one.run_on_commit))
                 stack.enter_context(TestCase.captureOnCommitCallbacks(using=one.alias, execute=True))
-        return function(*arguments)
+        yield
 
 
 def _end_call(connection: Any, callbacks: int) -> None:  # noqa: ANN401 - Django's connection wrapper
@@ -127,7 +133,8 @@ def _join(adapter: object) -> Open | None:
 @contextmanager
 def _savepoint(adapter: DjangoTransactions) -> Generator[DjangoTransaction]:
     connection = connections[adapter.using]
-    with transaction.atomic(using=adapter.using):  # pyright: ignore[reportGeneralTypeIssues]
+    # The callbacks run here, where they have the handler's context variables.
+    with _running_callbacks(), transaction.atomic(using=adapter.using):  # pyright: ignore[reportGeneralTypeIssues]
         link = link_of(connection.connection)
         with guard.guarding(connection, link, adapter.also_writes) as refusals:
             yield DjangoTransaction(connection, link, refusals)

@@ -60,7 +60,7 @@ class BatchTransaction(HandlerTransaction):
     @override
     def _call(self, position: int) -> object:
         handler = self.items[position].handler
-        call = handler.call_async if handler.is_async else handler.call
+        call = handler.call_async if handler.is_async else handler.call_in_context
         return call(self._opened.handed, [item.take_event() for item in self._new], _Metadata(self._new))
 
     @override

@@ -117,7 +117,11 @@ class Handler:
 
     def call(self, transaction: object, event: Event | list[Event], item: Applied) -> object:
         """Run a synchronous function; context variables that it sets do not reach the next one."""
-        require_finished(result := copy_context().run(self._call, transaction, event, item))
+        return copy_context().run(self.call_in_context, transaction, event, item)
+
+    def call_in_context(self, transaction: object, event: Event | list[Event], item: Applied) -> object:
+        """Run a synchronous function, and leave the context variables that it sets to the caller."""
+        require_finished(result := self._call(transaction, event, item))
         if result is not None and not self.decides:
             raise_refusal(result)
         return result

@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext
-from contextvars import copy_context
+from contextvars import Context, copy_context
 from datetime import datetime
 from inspect import isawaitable
 from time import monotonic
@@ -94,6 +94,7 @@ class HandlerTransaction:
         self._is_traced = tracing.is_recording()
         self._monitor = StatementMonitor()
         self._opened: Any = None
+        self._context = Context()  # of the last handler
 
     async def run(self, open_transaction: Open) -> None:
         """Run to the commit.
@@ -103,6 +104,9 @@ class HandlerTransaction:
             NotOpened: no transaction could be opened.
             Exception: the database refused or was lost.
         """
+        await stepped(self._run(open_transaction), copy_context().run)  # no context variable outlasts the transaction
+
+    async def _run(self, open_transaction: Open) -> None:
         try:
             block = open_transaction()
             if isinstance(block, AbstractAsyncContextManager):
@@ -132,6 +136,8 @@ class HandlerTransaction:
             await self._apply(guard)
             if guard.found_change and self.unshared_position is None:
                 self.unshared_position = 0
+        for variable, value in self._context.items():  # only the last handler can have commit callbacks
+            variable.set(value)
         self.is_committing = True
         self._step(None)
         self._is_finished = True
@@ -166,9 +172,7 @@ class HandlerTransaction:
         receipts: list[NewReceipt] = []
         for position in await self._begin(guard, short_locks=is_shared):
             try:
-                handling = self._handle(position)
-                shares_task = is_shared and self.items[position].handler.is_async
-                await (stepped(handling, copy_context().run) if shares_task else handling)
+                await self._handle(position)
             except HandlerFailed as failure:
                 if self._monitor.scope is not _UNUSED or not isinstance(failure.__cause__, Exception):
                     raise
@@ -215,6 +219,11 @@ class HandlerTransaction:
             self.results[0] = None
 
     async def _handle(self, position: int) -> object:
+        """Give one handler and its flush context variables of their own."""
+        self._context = copy_context()
+        return await stepped(self._handle_in_context(position), self._context.run)
+
+    async def _handle_in_context(self, position: int) -> object:
         """Run one handler, and decide whether another may follow it."""
         item, monitor = self.items[position], self._monitor
         monitor.reset()
@@ -254,7 +263,7 @@ class HandlerTransaction:
 
     def _call(self, position: int) -> Any:  # noqa: ANN401 - an awaitable if the handler is asynchronous
         item = self.items[position]
-        call = item.handler.call_async if item.handler.is_async else item.handler.call
+        call = item.handler.call_async if item.handler.is_async else item.handler.call_in_context
         return call(self._opened.handed, item.take_event(), item)
 
     def _span(self, item: Accepted) -> AbstractContextManager[object]:
