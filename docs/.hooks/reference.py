@@ -329,19 +329,26 @@ def _sql_functions() -> Iterator[str]:
         "A released `_vN` keeps its signature and meaning. Errors are SQLSTATEs of class `SP`; "
         "see [errors](errors.md). Functions without a version are internal to the schema and not listed."
     )
+    others: list[str] = []
     for path in sorted((SQL / "functions").rglob("*_v*.sql")):
         text = path.read_text(encoding="utf-8")
         match = _SIGNATURE.search(text)
         if match is None:
             raise ValueError(f"{path.name} has no signature that this page can read")
-        yield ""
-        yield f"## {match['name'].removeprefix('seapost.')}"
-        yield ""
+        name = match["name"].removeprefix("seapost.")
         arguments = " ".join(match["arguments"].split())
         returns = " ".join(match["returns"].split()).replace("( ", "(").replace(" )", ")")
-        yield f"```sql\n{match['name']}({arguments})\nreturns {returns}\n```"
-        yield ""
-        yield from _header(text)
+        if name in DESCRIPTIONS["sql"]["described"]:
+            yield from ("", f"## {name}", "", f"```sql\n{match['name']}({arguments})\nreturns {returns}\n```", "")
+            yield from _header(text)
+        else:
+            others.append(f"{match['name']}({arguments}) returns {returns}")
+    yield from ("", "## Other functions", "")
+    yield (
+        "Seapost's own processes and commands call these. The header of each function's file, under "
+        "`src/seapost/sql/functions`, gives its purpose, locks and errors."
+    )
+    yield from ("", "```sql", *others, "```")
     yield ""
     yield "## Views"
     for path in sorted((SQL / "views").glob("*.sql")):

@@ -65,9 +65,18 @@ def test_the_pages_name_everything(reference: ModuleType) -> None:
         assert f"`{field.variable}`" in pages["settings.md"]
     for function in sql_objects("function"):
         name = function.expected_name.removeprefix("seapost.")
-        assert (f"## {name}\n" in pages["sql-functions.md"]) == (re.search(r"_v\d+$", name) is not None)
+        assert (f"\nseapost.{name}(" in pages["sql-functions.md"]) == (re.search(r"_v\d+$", name) is not None)
     for view in sql_objects("view"):
         assert f"### {view.expected_name}\n" in pages["sql-functions.md"]
+
+
+def test_a_sql_function_that_the_manual_names_is_described(reference):
+    """Add it to `described` in descriptions.toml. The other functions have only a signature."""
+    written = [page.read_text(encoding="utf-8") for page in ROOT.glob("docs/**/*.md")]
+    named = set(re.findall(r"\w+_v\d+\b", " ".join(text for text in written if not text.startswith(reference.NOTICE))))
+    functions = {one.expected_name.removeprefix("seapost.") for one in sql_objects("function")}
+    described = set(re.findall(r"^## (\w+_v\d+)$", reference.pages()["sql-functions.md"], re.MULTILINE))
+    assert named & functions <= described == set(reference.DESCRIPTIONS["sql"]["described"])
 
 
 def test_a_default_that_differs_from_its_value_is_unset(reference):

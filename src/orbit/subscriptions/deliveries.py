@@ -21,7 +21,7 @@ __all__ = ["UNBOUNDED", "Ack", "AckAnswer", "Claim", "ClaimBounds", "Deliveries"
 
 
 class Deliveries:
-    """The operations of section 24.4 and 24.5.
+    """Claims and ACKs (TX-11, TX-12).
 
     Every method raises OrbitError with the codes of AUT-11; only these reject a whole batch of ACKs.
     """

@@ -1,4 +1,4 @@
-"""What the database itself refuses, whoever writes: facts, journal, snapshots, subscriptions, deliveries (23.4)."""
+"""What the database itself refuses, whoever writes: facts, journal, snapshots, subscriptions, deliveries."""
 
 from __future__ import annotations
 

@@ -324,7 +324,7 @@ class Scene:
 
     @contextmanager
     def _unguarded(self) -> Generator[None]:
-        """Turn the guards off for this session; needs a superuser (section 23.4)."""
+        """Turn the guards off for this session; needs a superuser."""
         with self.connection.transaction():
             self.run("set local session_replication_role = replica")
             yield

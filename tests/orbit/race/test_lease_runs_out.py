@@ -1,4 +1,4 @@
-"""One lease that really runs for its thirty seconds; every other test moves the deadline instead (section 23.4)."""
+"""One lease that really runs for its thirty seconds; every other test moves the deadline instead."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
--- Purpose: acknowledges a batch of deliveries of one subscription, each with its own proof (TX-12, 24.5, 24.8). The
+-- Purpose: acknowledges a batch of deliveries of one subscription, each with its own proof (TX-12). The
 --   results are those of sequential ACKs, so a second ACK of a delivery is a duplicate (LSE-36). A proof is valid until
 --   a new claim replaces it, regardless of the lease, connection or status (LSE-23, LSE-30, PAU-03). Epoch and digest
 --   are both compared for every row, the digest blinded with a fresh random value, so timing does not reveal the cause

@@ -1,4 +1,4 @@
--- Purpose: runs one claim of a connection (TX-11, 24.4). Recycles expired leases, materialises the deliveries that fit
+-- Purpose: runs one claim of a connection (TX-11). Recycles expired leases, materialises the deliveries that fit
 --   the window, leases the lowest ready sequences up to the connection's free capacity with one audit row each, and
 --   returns them with their snapshots. If nothing is leased, returns one row with a null `i`. The three floors are the
 --   hints of LSE-35; null means no bound. p_secret_sha256 has one digest per requested delivery, and `i` is the index

@@ -1,4 +1,4 @@
--- Purpose: leases the p_count ready deliveries with the lowest sequences (24.7): sets a new digest and deadline,
+-- Purpose: leases the p_count ready deliveries with the lowest sequences: sets a new digest and deadline,
 --   increments epoch and attempts, and writes one audit row each. Returns them with their snapshots, numbered from 1 in
 --   sequence order. p_audit comes from orbit.delivery_audit_texts. The rows need not be locked first, because
 --   deliveries change only under the subscription's lock.

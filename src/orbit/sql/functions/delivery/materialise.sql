@@ -1,5 +1,5 @@
 -- Purpose: scans the journal after a subscription's cursor, creates the deliveries that fit the window, and updates
---   cursor and pending_count (24.2, MAT-01 to MAT-16). Head, boundary and rows come from one snapshot (MAT-16). At most
+--   cursor and pending_count (MAT-01 to MAT-16). Head, boundary and rows come from one snapshot (MAT-16). At most
 --   100 rows of the queue are examined, in sequence order, and none if the window is full. The scan stops before the
 --   first matching row that does not fit; if all rows match, it reads no further than that row. The cursor moves to
 --   the head only if every row fitted and the queue has no more (MAT-13). The first p_fresh new deliveries are created
