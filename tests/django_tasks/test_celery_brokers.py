@@ -9,6 +9,7 @@ from pathlib import Path
 from uuid import uuid4
 
 import celery
+import django
 import kombu
 import pytest
 
@@ -64,6 +65,15 @@ if "redis" in app.conf.result_backend:
 while len(kinds := {one["type"] for one in events if one.get("uuid") == kept.id}) < 4:
     time.sleep(0.05)
 print(json.dumps([*found, sorted(kinds), any(one.get("uuid") == lost.id for one in events)]))
+"""
+ON_SQLITE = """
+from django.test import TestCase
+from jobs.tasks import *
+
+class Eager(TestCase):
+    def test_both_kinds_run(self):
+        note.delay("ran", "celery")
+        local.enqueue("ran", "django")
 """
 IMPATIENT = """
 TASKS["default"]["OPTIONS"] = {"MAX_ATTEMPTS": 1}
@@ -291,6 +301,18 @@ def test_a_countdown_waits_once_with_quorum_queues(site, rabbit):
         with site.worker():
             settle(site)
             eventually(lambda: "".join(worker.stderr).count("] received") >= 2, deadline_seconds=60)
+
+
+def test_the_recipe_for_tests_on_sqlite(site):
+    """The project keeps the relay and Seapost's apps."""
+    backend = (
+        PAGE["sqlite_settings"] if django.VERSION >= (6,) else PAGE["sqlite_settings"].replace("o.tasks", "o_tasks")
+    )
+    sqlite = "DATABASES = {'default': {'ENGINE': 'django.db.backends.sqlite3'}}\n"
+    sqlite += "INSTALLED_APPS = [one for one in INSTALLED_APPS if not one.startswith('examples.')]\n"
+    site.write(SETTINGS + sqlite + backend, __init__=APP, tasks=TASKS, tests=ON_SQLITE)
+    assert "Ran 1 test" in site.manage("test", "jobs")
+    assert lines(site, "ran") == ["celery", "django"]
 
 
 @pytest.mark.scenario

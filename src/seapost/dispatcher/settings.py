@@ -61,7 +61,7 @@ class DestinationSettings:
         breaker_failures: consecutive failed calls that open the circuit breaker.
         breaker_open_seconds: how long the circuit breaker stays open before one delivery is tried.
         linger_seconds: wait after a partial batch, so that the next is larger. The first delivery after an idle period
-            is claimed immediately.
+            is claimed immediately. For the queue of Celery's relay, the default is 0.05.
         sweep_seconds: interval between claims that scan from the start of the queue to find late commits; extended to
             20 times the duration of such a claim if that is longer.
     """

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import nullcontext
 from datetime import datetime
 from functools import partial
 from itertools import islice
 from threading import get_ident
 from time import monotonic
-from typing import Final
+from typing import Final, cast
 from uuid import UUID
 
 from seapost.database.pool import AsyncPool
@@ -37,7 +37,7 @@ from seapost.inbox.transaction import new_receipt, span
 from seapost.model.causes import NO_RESULTS
 from seapost.store import handler_transaction as store
 from seapost.store.inbox import KnownReceipt, NewReceipt
-from seapost.telemetry import metrics
+from seapost.telemetry import metrics, tracing
 
 RECORD_AGAIN_SECONDS: Final = 1.0
 
@@ -58,6 +58,8 @@ class Effects:
             if (limits := (handler.prepare or handler).effect) is not None
         }
         self._performed: dict[Pending, NewReceipt] = {}
+        self._sharing = inbox._sharing  # noqa: SLF001  # pyright: ignore[reportPrivateUsage]
+        self._unended: set[Run] = set()  # also after their timeout
         self._admitting: set[asyncio.Task[None]] = set()
         self._recorder: asyncio.Task[None] | None = None
         self._is_closed = False
@@ -123,7 +125,7 @@ class Effects:
     def _pump(self, queue: FunctionQueue) -> None:
         now = monotonic()
         is_held = self._is_closed or (queue.handler.prepare and self._scheduler.is_behind)
-        while queue.waiting and not (is_held or queue.is_full):
+        while queue.waiting and not (is_held or queue.is_full) and self._room():
             if (event := queue.waiting.popleft()).state is not State.QUEUED:
                 continue
             if event.call.is_stopping():
@@ -133,10 +135,30 @@ class Effects:
             else:
                 self._start(queue, event, now)
 
+    def _room(self) -> int:
+        """How many events the next call may start. Under `Sharing`, slow receipts hold calls back."""
+        if self._sharing is None:
+            return 1
+        unrecorded = len(self._performed) + sum(len(run.shared) or 1 for run in self._unended)
+        return max(0, min(self._sharing.size_max, self._sharing.unrecorded_max - unrecorded))
+
+    def _share(self, queue: FunctionQueue, first: Pending, now: float) -> list[Pending]:
+        """Start the events of a shared call, if there is to be one. It would have no span for each."""
+        if self._sharing is None or first.size_max == 1 or tracing.is_recording() or not self._sharing.is_ready():
+            return []
+        events, room = [first], self._room()
+        while queue.waiting and len(events) < room:
+            if (event := queue.waiting[0]).state is not State.QUEUED or event.size_max == 1:
+                break
+            queue.waiting.popleft().start(now)
+            events.append(event)
+        return events
+
     def _start(self, queue: FunctionQueue, event: Pending, now: float) -> None:
         event.start(now)
         calls = len(queue.running) + 1
-        run = Run(event, calls, queue.ramp.started(calls, now))
+        run = Run(event, calls, queue.ramp.started(calls, now), self._share(queue, event, now))
+        self._unended.add(run)
         handler = event.item.handler.prepare or event.item.handler
         caller, seconds = Caller(), queue.limits.timeout_seconds
         ended = self._workers.start(partial(self._perform, queue, run, caller), is_async=handler.is_async)
@@ -147,6 +169,10 @@ class Effects:
             queue.sample()
 
     async def _perform(self, queue: FunctionQueue, run: Run, caller: Caller) -> None:
+        if self._sharing and run.shared:
+            caller.thread, caller.must_finish = get_ident(), True
+            run.result = self._sharing.function([one.item.take_event() for one in run.shared])
+            return
         item, adapter, usage = run.event.item, self._inbox.transactions, Usage()
         handler = item.handler.prepare or item.handler
         try:
@@ -184,6 +210,11 @@ class Effects:
         if run.timeout is not None:
             run.timeout.cancel()
         event, now = run.event, monotonic()
+        if ended.done():
+            self._unended.discard(run)
+            if run.shared:
+                self._shared_call_ended(queue, run, ended, now)
+                return
         error = error_of(ended) if ended.done() else HandlerTimedOut()
         if queue.running.pop(ended, None) is None:
             self._ownership.overdue.pop(event, None)
@@ -191,6 +222,7 @@ class Effects:
                 self._failed(event, error)
             elif not (self._is_closed or isinstance(ended, asyncio.Task)):  # a task was cancelled
                 self._succeeded(self._ownership.resume(event), run.result)
+            self._pump(queue)
             return
         if not queue.handler.prepare:
             metrics.apply_seconds(self._inbox.name, now - event.started_at)
@@ -201,6 +233,21 @@ class Effects:
             self._workers.abandon(ended, event.item.event_id)
             if event not in self._ownership.overdue:
                 self._failed(event, error)
+        self._pump(queue)
+
+    def _shared_call_ended(self, queue: FunctionQueue, run: Run, ended: Ended, now: float) -> None:
+        """The events that it has left run next, each alone."""
+        self._ownership.overdue.pop(run.event, None)
+        if queue.running.pop(ended, None):
+            queue.measure(run, None, now)
+        for position, event in enumerate(run.shared):
+            if position in cast("Collection[int]", run.result or ()):
+                metrics.apply_seconds(self._inbox.name, (now - event.started_at) / len(run.shared))
+                self._succeeded(event, None)
+            elif event.state is State.RUNNING:
+                event.requeue()
+                event.size_max = 1
+                event.give_back() if event.call.is_closed else queue.waiting.appendleft(event)
         self._pump(queue)
 
     def _failed(self, event: Pending, error: BaseException) -> None:
@@ -242,6 +289,7 @@ class Effects:
                         event.answer(self._answers.applied(event.item, committed_at))
                 except Exception as error:  # noqa: BLE001 - a custom receipt writer may raise
                     event.answer(self._answers.unavailable(error, label=NO_RESULTS))
+            self._pump_all()
 
     async def _transact(
         self, events: Sequence[Pending], receipts: Sequence[NewReceipt]

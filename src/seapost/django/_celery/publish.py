@@ -59,6 +59,7 @@ class Link:
         options = dict.fromkeys(_TIMEOUTS, PATIENCE_SECONDS) | app.conf.broker_transport_options
         options["confirm_publish"] = True
         self.app, self.broker = app, app.connection_for_write(transport_options=options, heartbeat=HEARTBEAT_SECONDS)
+        self.channels = list[Any]()  # for batches
 
     def open(self) -> None:
         """RabbitMQ in an alarm keeps what it does not confirm. So send nothing first, or each retry leaves a copy."""
@@ -66,7 +67,7 @@ class Link:
         if self.broker.transport.driver_type == "amqp":  # not on the channel that a refused declaration closes
             Producer(channel := self.broker.channel()).publish("", timeout=PATIENCE_SECONDS)
         elif isinstance(channel := self.broker.default_channel, virtual.Channel):
-            channel._lookup = partial(_bound_queues, channel._lookup)  # noqa: SLF001
+            vars(channel)["_lookup"] = partial(_bound_queues, channel._lookup)  # noqa: SLF001
         self.producer = Producer(channel, auto_declare=False)
 
     def declare(self, message: Message) -> None:
@@ -149,13 +150,13 @@ def send(producer: Producer, message: Message) -> None:
         )
 
 
-def _address(message: Message) -> dict[str, str]:
+def _address(message: Message) -> dict[str, Any]:
     address = message["properties"]["delivery_info"]
     is_delayed = address["exchange"].startswith("celery_delayed_")  # the countdown has passed in PostgreSQL
     return address | {"exchange": "celery_delayed_delivery"} if is_delayed else address
 
 
-def _bound_queues(lookup: Any, *address: object) -> object:  # noqa: ANN401 - Kombu's
+def _bound_queues(lookup: Any, *address: object) -> Any:  # noqa: ANN401 - Kombu's
     """Checks the very lookup by which Kombu delivers, so that no binding can vanish in between."""
     if not (queues := lookup(*address)):
         raise _Unroutable("NO_ROUTE")

@@ -15,16 +15,20 @@ from celery import signals
 from celery.app import trace
 from django.core.exceptions import ImproperlyConfigured
 
+from seapost.django._celery.batch import SHARING
 from seapost.django._celery.discovery import App, require_broker, task_entry
 from seapost.django._celery.logs import set_up_logs
 from seapost.django._celery.send import APP, refuse_rpc
 from seapost.django._celery.transport import Transport
+from seapost.django._queues.entries import is_testing
 from seapost.runtime.retries import TaskQueue
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
 HOSTNAME: Final = f"celery@{socket.gethostname()}"
 RELAY_BACKOFF_MAX_SECONDS: Final = 30.0
+RELAY_LINGER_SECONDS: Final = 0.05
+"""A claim with its receipts and acknowledgements costs several times as much as publishing a message."""
 _NO_LIMIT: Final = (
     "A thread cannot be interrupted, so give the task's own calls a timeout. Or keep Celery's workers, with the relay: "
     "Celery(amqp='seapost.django.celery:Relay')."
@@ -104,7 +108,8 @@ def start_relay(app: App) -> None:
 
 def set_up_relay_queue(queue: TaskQueue) -> None:
     """Give the relay's own queue its defaults."""
-    queue.backoff_max_seconds = RELAY_BACKOFF_MAX_SECONDS
+    queue.backoff_max_seconds, queue.linger_seconds = RELAY_BACKOFF_MAX_SECONDS, RELAY_LINGER_SECONDS
+    queue._sharing = None if is_testing() else SHARING  # noqa: SLF001
 
 
 def _warn_of_locks(app: App) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
+from collections.abc import Sequence
 from dataclasses import dataclass
 from time import monotonic
 from typing import Final
@@ -43,11 +44,15 @@ _OBSTACLES: Final = {
 
 @dataclass(slots=True, eq=False)
 class Run:
-    """One call of a function, which started as one of `calls` in a `round` of its ramp."""
+    """One call of a function, which started as one of `calls` in a `round` of its ramp.
+
+    If it is a call of the inbox's `Sharing`, `shared` has all its events.
+    """
 
     event: Pending
     calls: int
     round: int
+    shared: Sequence[Pending] = ()
     result: object = None
     usage: Usage | None = None
     timeout: asyncio.TimerHandle | None = None

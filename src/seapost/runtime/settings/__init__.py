@@ -197,6 +197,7 @@ class DestinationEntry:
     worker: DestinationSettings
     address: AddressSettings
     sets_backoff: bool = field(default=False, kw_only=True, compare=False, repr=False)  # `backoff_max_seconds` is given
+    sets_linger: bool = field(default=False, kw_only=True, compare=False, repr=False)  # `linger_seconds` is given
 
 
 @dataclass(frozen=True, slots=True)
@@ -341,7 +342,8 @@ def _destination(name: str, layer: Layer) -> DestinationEntry:
             found = validate_section(
                 DestinationSettings, place, worker, name=name, backoff_max_seconds=BACKOFF_MAX_SECONDS
             )
-        return DestinationEntry(found, validate_section(AddressSettings, place, address), sets_backoff=sets_max)
+        given = {"sets_backoff": sets_max, "sets_linger": (*place, "linger_seconds") in worker}
+        return DestinationEntry(found, validate_section(AddressSettings, place, address), **given)
     except InvalidSetting as error:
         if "(" not in error.message:  # the destination's name is invalid
             raise InvalidSetting(f"{error.message} ({next(iter(mine.values())).source})") from None
