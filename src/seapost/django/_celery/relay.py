@@ -41,7 +41,8 @@ class _Storing(Producer):
     """Stands in for the broker's producer, for one message. `more` is stored with it."""
 
     def __init__(self, replies: list[Queue], lane: int, *, is_amqp: bool, **more: object) -> None:
-        super().__init__(_CHANNEL, auto_declare=False)
+        super().__init__(None, auto_declare=False)
+        self.channel = _CHANNEL  # as an argument, it would make Kombu copy an exchange
         self._replies, self._lane, self._is_amqp, self._more = replies, lane, is_amqp, more
 
     def publish(self, body: object, declare: list[Any] | None = None, **options: Any) -> None:  # pyright: ignore[reportIncompatibleMethodOverride]
