@@ -145,6 +145,7 @@ class Admin(TransactionTestCase):
     def setUp(self):
         self.client.force_login(User.objects.create_superuser("ada"))
 
+    def test_large_calls_are_masked(self):
         secret = {"password": "hunter2", "shown": "visible"}
         echo.enqueue([secret, *[0.5] * 50_000], "hunter2")
         twice.delay([secret, "x" * 2**20], "hunter2")
