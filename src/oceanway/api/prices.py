@@ -76,9 +76,10 @@ def list_price_books(
     return [_shown(session, row) for row in rows]
 
 
-def choose(session: Session, names: list[str]) -> list[str]:
+def choose(session: Session, names: list[str], former: list[str]) -> list[str]:
     """Those of the names that have a price book, the one in use first."""
-    rows = session.call("price_book_choose_v1", [session.stored(name) for name in names if "|" not in name])
+    stored = ([session.stored(name) for name in some if "|" not in name] for some in (names, former))
+    rows = session.call("price_book_choose_v2", *stored)
     return [name.removeprefix(session.stored("")) for name in rows[0]["value"] or ()]
 
 

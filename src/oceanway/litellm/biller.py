@@ -56,28 +56,36 @@ class Biller:
         if self._replay is None or self._replay.done():
             self._replay = asyncio.get_running_loop().create_task(self._replay_forever())
 
-    async def describe(self, names: Sequence[str]) -> str:
+    async def describe(self, names: Sequence[str], former: Sequence[str] = ()) -> str:
         """A deployment's price book, or why it has none, as soon as OceanWay answers."""
         while True:
             try:
-                return await self._book(names)
+                return await self._book(names, former)
             except Unavailable:
                 await asyncio.sleep(REPLAY_SECONDS)
             except ApiError as error:
                 return f"missing ({error})"
 
-    async def _book(self, names: Sequence[str]) -> str:
+    async def _book(self, names: Sequence[str], former: Sequence[str]) -> str:
         """The one price book among the names that fit. OceanWay keeps the choice, for all workers and restarts."""
         if not (found := self._books.get(tuple(names))):
-            if not (found := await self._send(post("price-books/choose", list[str], names=names))):
+            if not (found := await self._choose(names, former)):
                 raise NotFound(f"price_book: the model has no price; publish one of the price books {', '.join(names)}")
             if found[1:]:
                 advice = "to choose, set the deployment's model_info.oceanway_price_book"
-                _LOG.warning("OceanWay: the price books %s all fit; %s is in use; %s", found, found[0], advice)
+                best = next(name for name in names if name in found)
+                state = f"{found[0]} is in use" + ("" if best == found[0] else f", but {best} fits better")
+                _LOG.warning("OceanWay: the price books %s all fit; %s; %s", found, state, advice)
             if len(self._books) >= NAMES_MAX:
                 self._books.clear()
             self._books[tuple(names)] = found
         return found[0]
+
+    async def _choose(self, names: Sequence[str], former: Sequence[str]) -> list[str]:
+        if former:
+            with suppress(InvalidRequest):  # a server of 0.9.0 rejects the member, and knows the former names
+                return await self._send(post("price-books/choose", list[str], names=names, former_names=former))
+        return await self._send(post("price-books/choose", list[str], names=former or names))
 
     async def admit(self, call: Call, estimate: Mapping[str, int], service_tier: str | None = None) -> None:
         """Hold funds for a call, or raise `Refusal`."""
@@ -109,7 +117,7 @@ class Biller:
             raise Refusal(503, "billing_unavailable", "billing is unavailable; try again later") from None
 
     async def _hold(self, call: Call, estimate: Mapping[str, int], service_tier: str | None = None) -> None:
-        name = await self._book(call.price_books)
+        name = await self._book(call.price_books, call.former_books)
         await self._client.admit(
             call.account,
             name,
@@ -119,7 +127,7 @@ class Biller:
             tags=call.tags,
             service_tier=service_tier,
         )
-        call.price_books, call.is_held = [name], True
+        call.price_books, call.former_books, call.is_held = [name], [], True
 
     def finish(self, call: Call) -> None:
         """Store a call's result, and report it without making the caller wait."""
@@ -188,7 +196,7 @@ class Biller:
     async def _record(self, call: Call) -> str | None:
         fields = call.model_dump(include={"id", "account", "usage", "tags", "occurred_at"})
         try:
-            record = UsageRecord(price_book=await self._book(call.price_books), **fields)
+            record = UsageRecord(price_book=await self._book(call.price_books, call.former_books), **fields)
         except ValidationError as error:
             return "; ".join(f"{one['loc'][0]}: {one['msg']}" for one in error.errors())
         (result,) = await self._client.record([record], bill_expired=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -11,6 +12,11 @@ from oceanway.contracts.providers.counts import SEARCHES
 from oceanway.contracts.providers.members import member
 
 _VERSION: Final = re.compile(r"([-@]\d{4}-?\d\d-?\d\d|-\d{3,4}|-v\d+:\d+|:.*)+$")
+_PATH: Final = re.compile(
+    r"((converse|converse_like|invoke|responses|chat_completions|o_series|gpt5_series)/)*"
+    r"((?P<region>[a-z]{2}(-[a-z]+)+-\d)/)?"
+)
+"""What can stand between a provider and its model: LiteLLM's routes to an API, and a region of AWS."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,6 +27,7 @@ class Deployment:
         model: as in its `litellm_params`, with a wildcard filled in.
         catalog: LiteLLM's prices and limits by model.
         has_substitutes: whether the provider is given other models to fall back on.
+        region: at AWS, where a model's price can depend on it.
     """
 
     model: str
@@ -28,17 +35,31 @@ class Deployment:
     info: object
     catalog: Mapping[str, object]
     has_substitutes: bool = False
+    region: str | None = None
 
     @property
     def _names(self) -> list[str]:
-        names = [member(self.info, "base_model"), self.model, self.model.partition("/")[2], self.model_name]
-        return list(dict.fromkeys(str(name) for name in names if name and "*" not in str(name)))
+        """As in LiteLLM's price file, from the most exact one."""
+        base, (provider, _, rest) = member(self.info, "base_model"), self.model.partition("/")
+        path = _PATH.match(rest)
+        plain = rest[path.end() :] if path else rest
+        region = (path and path["region"]) or self.region
+        place = f"{provider if rest else 'bedrock'}/{region}"
+        regional = [region and name and f"{place}/{bare(name)}" for name in (base, self.model)]
+        own = [self.model, plain and f"{provider}/{plain}", rest, plain]
+        return _distinct(regional[0], base, regional[1], *own, self.model_name)
 
     @property
     def price_books(self) -> list[str]:
         """The names that its price book can have, in order."""
         book = member(self.info, "oceanway_price_book")
         return [str(book)] if book else self._names
+
+    @property
+    def former_books(self) -> list[str]:
+        """The names that releases up to 0.9.0 chose among, if those were others. They are the key of its choice."""
+        names = _distinct(member(self.info, "base_model"), self.model, self.model.partition("/")[2], self.model_name)
+        return [] if member(self.info, "oceanway_price_book") or names == self._names else names
 
     @property
     def own_tools(self) -> dict[str, int]:
@@ -63,6 +84,17 @@ class Deployment:
         entries = (self.catalog.get(one) for name in names for one in (name, bare(name)))
         prices = ((member(one, "input_cost_per_token"), member(one, "output_cost_per_token")) for one in entries)
         return next(filter(any, prices), None)
+
+
+def _distinct(*names: object) -> list[str]:
+    return list(dict.fromkeys(str(name) for name in names if name and "*" not in str(name)))
+
+
+def region_of(params: object) -> str | None:
+    """The region at AWS that LiteLLM sends the calls with these `litellm_params` to."""
+    is_bedrock = str(member(params, "custom_llm_provider") or member(params, "model")).startswith("bedrock")
+    default = is_bedrock and (os.environ.get("AWS_REGION_NAME") or os.environ.get("AWS_REGION"))
+    return str(member(params, "aws_region_name") or default or "") or None
 
 
 def bare(model: object) -> str:

@@ -25,7 +25,7 @@ from oceanway.contracts.providers.members import member
 from oceanway.litellm import relays, requests, settings, watching
 from oceanway.litellm.attempts import Attempt, Request, is_only_usage, was_not_served
 from oceanway.litellm.biller import Biller
-from oceanway.litellm.deployments import Deployment, bare
+from oceanway.litellm.deployments import Deployment, bare, region_of
 from oceanway.litellm.requests import BILLED, GENERATING, ROUTES, Refusal
 from oceanway.litellm.spool import Call
 from oceanway.litellm.watching import ATTEMPT
@@ -71,9 +71,10 @@ async def _announce(biller: Biller) -> None:
     while proxy.llm_router is None:  # noqa: ASYNC110 - the proxy loads its callbacks first, and has no event for this
         await asyncio.sleep(0.1)
     for entry in list(proxy.llm_router.model_list):
-        one = Deployment(entry["litellm_params"]["model"], entry["model_name"], entry.get("model_info"), {})
+        params = entry["litellm_params"]
+        one = Deployment(params["model"], entry["model_name"], entry.get("model_info"), {}, region=region_of(params))
         is_open = "*" in one.model and not member(one.info, "oceanway_price_book")
-        book = "that of the requested model" if is_open else await biller.describe(one.price_books)
+        book = "that of the requested model" if is_open else await biller.describe(one.price_books, one.former_books)
         sys.stderr.write(f"OceanWay: the price book of {one.model_name} ({one.model}) is {book}\n")
 
 
@@ -153,6 +154,7 @@ class Billing(CustomLogger):
             id=f"litellm-{uuid4()}",
             account=request.account,
             price_books=deployment.price_books,
+            former_books=deployment.former_books,
             tags=request.tags,
             occurred_at=datetime.now(UTC),
         )
@@ -275,7 +277,8 @@ def _deployment(request: Request, kwargs: Mapping[str, Any]) -> Deployment:
     if found and found.litellm_params.model != model and "*" not in found.litellm_params.model:
         found = None  # the ID is the caller's
     has_list = bool(kwargs.get("models") or member(kwargs.get("extra_body"), "models"))
-    return Deployment(model, found and found.model_name, found and found.model_info, litellm.model_cost, has_list)
+    name, info, params = (found.model_name, found.model_info, found.litellm_params) if found else (None, None, kwargs)
+    return Deployment(model, name, info, litellm.model_cost, has_list, region_of(params))
 
 
 def _stop(refusal: Refusal) -> Exception:

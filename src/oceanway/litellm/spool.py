@@ -23,6 +23,7 @@ class Call(BaseModel):
 
     Attributes:
         price_books: the names that fit, in order; one, once the call is admitted.
+        former_books: the names among which an earlier plug-in may have chosen.
         is_held: whether OceanWay has confirmed the admission.
         review: why the call cannot be billed. With neither this nor `usage`, the provider did not serve it.
         is_unanswered: the provider sent no full count, and the caller received no output.
@@ -34,6 +35,7 @@ class Call(BaseModel):
     price_books: list[str]
     tags: dict[str, str]
     occurred_at: datetime
+    former_books: list[str] = []
     response_id: str | None = None
     is_held: bool = False
     usage: dict[str, Any] | None = None

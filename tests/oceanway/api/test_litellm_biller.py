@@ -126,6 +126,18 @@ async def test_a_later_price_book_never_replaces_the_one_in_use(api, tenant, tmp
         assert await book("openai/gpt", "gpt", "Our model") == await book("gpt", "retail", client=others) == "gpt"
 
 
+async def test_a_choice_among_the_former_names_stays_and_the_log_names_a_better_book(api, tenant, tmp_path, caplog):
+    """A deployment without such a choice takes the best book."""
+    async with AsyncClient(api.url, api.key(tenant)) as client:
+        describe = biller.Biller(client, settings.read({"spool": tmp_path})).describe
+        for name in ("m", "retail"):
+            await client.publish_prices(name, {"input_tokens": 1})
+        assert await describe(["converse/m", "retail"]) == "retail"
+        assert await describe(["converse/m", "m", "retail"], ["converse/m", "retail"]) == "retail"
+        assert "retail is in use, but m fits better" in caplog.text
+        assert await describe(["invoke/m", "m", "retail"], ["invoke/m", "retail"]) == "m"
+
+
 def test_only_the_master_key_chooses_its_account():
     """Another key pays by its team or user, and its secret is no tag."""
     key, fields = SimpleNamespace(api_key="secret", team_id=None, user_id="ana"), ("team_id", "user_id")

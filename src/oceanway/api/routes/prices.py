@@ -33,7 +33,7 @@ def list_price_books(
 @router.post("/price-books/choose", response_model=list[str])
 def choose_price_book(caller: Meter, body: Candidates) -> Response:
     """List the names that have a price book. The first stays first when others are published. Scope: `meter`."""
-    return caller.respond(lambda session: prices.choose(session, body.names))
+    return caller.respond(lambda session: prices.choose(session, body.names, body.former_names))
 
 
 @router.get("/price-books/find", response_model=models.PriceBook)

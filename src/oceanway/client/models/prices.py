@@ -49,7 +49,10 @@ class NewPriceBook(RequestBody):
 class Candidates(RequestBody):
     """The names that a deployment's price book can have, in order of preference."""
 
-    names: list[TagValue] = Field(min_length=1, max_length=4)
+    names: list[TagValue] = Field(min_length=1, max_length=8)
+    former_names: list[TagValue] = Field(
+        default=[], max_length=4, description="The `names` of an earlier plug-in. A choice among them stays."
+    )
 
 
 class PriceBook(ResponseBody):
