@@ -83,6 +83,7 @@ _OPTIONS = {
         "messages": {"thinking": {"type": "enabled", "budget_tokens": 1024}, "max_tokens": 2000},
     },
     "tools": _tools("look"),
+    "fast": {api: {"service_tier": "fast"} for api in ("chat", "responses")},
     "schema": {
         "chat": {"response_format": {"type": "json_schema", "json_schema": {"name": "x", "schema": _OBJECT}}},
         "responses": {"text": {"format": {"type": "json_schema", "name": "x", "schema": _OBJECT}}},

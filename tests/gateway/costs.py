@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 from collections import Counter, defaultdict
 from decimal import Decimal
 from importlib.metadata import distribution
@@ -14,17 +15,41 @@ from tests.gateway.calls import Kind
 from tests.gateway.check import CALLERS, client_of, say
 
 FILE = distribution("litellm").locate_file("litellm/model_prices_and_context_window_backup.json")
+ENTRIES = json.loads(FILE.read_text(), parse_float=Decimal)
+
+
+def _newest(pattern):
+    """The model in the file with the highest version."""
+    names = (name for name in ENTRIES if re.fullmatch(pattern, name))
+    return max(names, key=lambda name: ([int(one) for one in re.findall(r"\d+", name)], name))
+
+
+GPT, SONNET = _newest(r"gpt-[\d.]+-sol"), _newest(r"claude-sonnet-\d(-\d)?")
+QWEN = "qwen.qwen3-coder-next"
+NEWEST = {
+    "newest-gpt": (f"openai/{GPT}", {}),
+    "newest-responses": (f"openai/responses/{GPT}", {}),
+    "newest-azure": (_newest(r"azure/gpt-[\d.]+-sol"), parity.AZURE),
+    "newest-claude": (f"anthropic/{SONNET}", {}),
+    SONNET: (f"bedrock/converse/us.anthropic.{SONNET}", processes.AWS),  # the public name has a cheaper book
+    "newest-invoke": (f"bedrock/invoke/us.anthropic.{SONNET}", processes.AWS),
+    "newest-gemini": (_newest(r"gemini/gemini-[\d.]+-flash"), {}),
+    "london": (f"bedrock/{QWEN}", processes.AWS | {"aws_region_name": "eu-west-2"}),
+}
 UNLISTED = {"vllm", "running", "openrouter", "langflow", "openai/*"}  # the file has no prices for them
 MODELS = {name: one for name, one in parity.MODELS.items() if name not in UNLISTED} | {
     "server": ("openai/gpt-5", {"use_chat_completions_api": True}),
     "xai": ("xai/grok-4.3", {}),
     "moonshot": ("moonshot/kimi-k2.6", {}),
     "gemini-3": ("gemini/gemini-3.1-pro-preview", {}),  # pays for each search, not for each prompt
+    **NEWEST,
 }
 ROWS = [
     *(row for row in parity.ROWS if row[1] in MODELS and row[2] != "code"),  # refused: a session has no imported price
     *product(parity.APIS, ["gemini-3"], ["tools", "url", "flex"]),
     ("chat", "moonshot", "flat"),
+    *product(parity.APIS, NEWEST, [""]),
+    *product(parity.APIS[:2], ["newest-gpt"], ["fast"]),
 ]
 
 
@@ -61,8 +86,7 @@ def _is_unpriced(served, entry):
 
 async def compare(check):
     """Ask for each row's whole answer, and read LiteLLM's cost from its header."""
-    entries = json.loads(FILE.read_text(), parse_float=Decimal)
-    books = {name: model if model in entries else model.rpartition("/")[2] for name, (model, _) in MODELS.items()}
+    books = {name: model if model in ENTRIES else model.rpartition("/")[2] for name, (model, _) in MODELS.items()}
     proxy, pending, costs = await _start(check, books), iter(ROWS), {}
 
     async def note(answer):
@@ -79,16 +103,16 @@ async def compare(check):
         await asyncio.gather(*(caller(client_of(proxy).with_options(http_client=http)) for _ in range(CALLERS)))
     await check.reported()
     proxy.stop()
-    await _audit(check, costs, {name: entries[book] for name, book in books.items()})
+    await _audit(check, costs, {name: ENTRIES[book] for name, book in books.items()})
 
 
 async def _start(check, books):
-    code, _ = await check.command("prices", "import", FILE, *(f"--model={one}" for one in books.values()))
+    """No deployment names its book, and the import also has those of other regions."""
+    code, _ = await check.command(
+        "prices", "import", FILE, *(f"--model={one}" for one in (*books.values(), f"*{QWEN}"))
+    )
     check.expect("the import of LiteLLM's prices", code, 0)
-    deployments = [
-        processes.deployment(check.provider, name, *MODELS[name]) | {"model_info": {"oceanway_price_book": book}}
-        for name, book in books.items()
-    ]
+    deployments = [processes.deployment(check.provider, name, *rest) for name, rest in MODELS.items()]
     proxy = parity.proxy_for(check, "costs", deployments)
     await check.books.create_account("imported", "USD")
     await asyncio.gather(proxy.start(), check.books.top_up("imported", 1000, reference="imported"))

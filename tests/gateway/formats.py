@@ -40,7 +40,7 @@ def _tool(served, body):
 
 
 def _tier(served):
-    return {"service_tier": "flex"} if served.option == "flex" else {}
+    return {"service_tier": served.option} if served.option in {"flex", "fast"} else {}
 
 
 def _chat_usage(served):
@@ -50,6 +50,8 @@ def _chat_usage(served):
         return usage | {"cached_tokens": served.cached}
     usage["prompt_tokens_details"] = {"cached_tokens": served.cached, "cache_write_tokens": served.written}
     usage["completion_tokens_details"] = {"reasoning_tokens": served.reasoning}
+    if served.option == "estimated":  # hosts of Kimi and GLM
+        usage["completion_tokens_details"] = {"reasoning_tokens": output + 7}
     if served.option == "beside":  # xAI
         usage["completion_tokens"] = served.output
     return usage | ({"server_tool_use": {"web_search_requests": served.searches}} if served.searches else {})

@@ -67,6 +67,7 @@ SIMULATED = [  # LiteLLM asks the provider for a whole answer, and makes a strea
 ROWS = [
     *product(APIS, PROVIDERS, ["reasoning", "tools", "schema", "flex"]),
     *product(APIS, ["server", "vllm"], ["endless", "unnamed", "beside", "flat"]),
+    *product(APIS, ["vllm"], ["estimated"]),
     *product(APIS, ["running"], ["", "endless"]),
     *product(APIS, ["gemini"], ["late", "bare", "blocked", "unsafe", "url"]),
     *product(["chat"], ["azure", "xai"], ["endless", "beside"]),

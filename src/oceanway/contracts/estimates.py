@@ -22,6 +22,7 @@ def highest_cost(limits: Mapping[str, Decimal], prices: Mapping[str, Decimal], s
     tiered = tiers.tiered_units(prices)
     prompt = money.total(limit for unit, limit in limits.items() if _whole(unit) == INPUT)
     units = {name: tiered.get(name, tiers.Tiered(name)) for name in prices}
+    service = service and tiers.priced_service(service, prices)
     if service and all(one.service != service for one in units.values()):
         raise InvalidValue("service_tier", f"has no price; add units such as {INPUT}__{service} to the price book")
     reachable = {

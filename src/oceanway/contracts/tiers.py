@@ -84,6 +84,13 @@ def used(quantities: Iterable[str], units: Collection[str]) -> list[Tiered]:
     return [one for name in quantities if (one := tiered.get(name, Tiered(name))).is_tokens]
 
 
+def priced_service(service: str, units: Collection[str]) -> str:
+    """The name under which a service tier has its prices. OpenAI's `fast` is another name for `priority`."""
+    former = re.sub(r"^fast(?=_|$)", "priority", service)
+    offered = {one.service for one in tiered_units(units).values()} if former != service else ()
+    return former if former in offered and service not in offered else service
+
+
 def apply(quantities: Quantities, units: Collection[str], service: str, contexts: Sequence[Decimal]) -> Quantities:
     """Move a request's quantities to the units of its tier.
 

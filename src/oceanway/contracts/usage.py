@@ -15,6 +15,7 @@ from oceanway.contracts import money, tiers
 from oceanway.contracts.errors import InvalidValue
 from oceanway.contracts.providers import bedrock, beside, chat, cohere, gemini, service_tier, top_level
 from oceanway.contracts.providers.counts import (
+    CACHED,
     INPUT,
     OUTPUT,
     PER_PROMPT,
@@ -44,6 +45,7 @@ __all__ = [
     "parse",
     "priced",
     "read",
+    "require_additional_cache",
     "require_input",
     "require_one_request",
     "require_tier",
@@ -86,6 +88,7 @@ def read(usage: Mapping[str, Any], units: Collection[str], rules: int) -> Quanti
     if rules != TOP_LEVEL:
         return priced(parse(usage, units, rules), units)
     _require_output(usage, units, rules)
+    require_additional_cache(usage)
     try:
         return priced(top_level.read(_inside(usage), units), units)
     except InvalidValue as error:
@@ -100,6 +103,7 @@ def parse(usage: Mapping[str, Any], units: Collection[str], rules: int = ALL_COU
     """The quantities of one request, in its tier. A top-level field that is one of `units` is billed as that unit."""
     others, usage = usage.get(beside.NAME) if rules == WHOLE_RESPONSE else None, _in_tier(usage, units, rules)
     _require_output(usage, units, rules)
+    require_additional_cache(usage)
     own_names = _own_names(usage, units)
     reader = _reader(usage, own_names) or (chat.read if others else None)
     if reader is gemini.read and rules == WHOLE_RESPONSE and "total_token_count" not in own_names:
@@ -123,7 +127,10 @@ def parse(usage: Mapping[str, Any], units: Collection[str], rules: int = ALL_COU
         prompts = counts.prompts or [prompt_length(counts.tokens) + _prompt_units(own)]
     if not found:
         raise InvalidValue("usage", f"has no quantity; expected {', '.join(sorted(units))}")
-    return tiers.apply(found, units, service_tier.read(usage), prompts)
+    service = service_tier.read(usage)
+    if not service_tier.is_special(usage.get("speed")):  # Anthropic's `fast` is not its priority tier
+        service = tiers.priced_service(service, units)
+    return tiers.apply(found, units, service, prompts)
 
 
 def _require_output(usage: Mapping[str, Any], units: Collection[str], rules: int) -> None:
@@ -134,6 +141,20 @@ def _require_output(usage: Mapping[str, Any], units: Collection[str], rules: int
     total, inputs = usage.get("total_tokens"), [usage.get(name) for name in ("prompt_tokens", INPUT)]
     if any(inputs) and (not total or (rules == TOP_LEVEL and total not in inputs)):
         raise InvalidValue(f"usage.{names[0]}", "must not be null; report your own count, or 0 if there was no output")
+
+
+def require_additional_cache(usage: Mapping[str, Any]) -> None:
+    """Reject `cached_input_tokens` that the total shows to be part of the input. Other tools use the name that way."""
+    if not usage.get(CACHED) or not usage.get("total_tokens") or usage.get("cache_read_input_tokens"):
+        return
+    try:
+        counts, total = top_level.read(_inside(usage), ()), money.parse_quantity(usage["total_tokens"])
+    except InvalidValue:
+        return  # the reader names the field
+    fresh, cached, output = (counts.get(unit, Decimal(0)) for unit in (INPUT, CACHED, OUTPUT))
+    if 0 < cached <= fresh and 0 < total < money.total([fresh, cached, output]):
+        rule = "is part of the input tokens, as total_tokens shows, and would be billed twice; name it cached_tokens"
+        raise InvalidValue(f"usage.{CACHED}", rule)
 
 
 def _inside(usage: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -280,6 +301,8 @@ def priced(quantities: Quantities, units: Collection[str]) -> Quantities:
             result[unit] = quantity  # parsed already
         elif unit in units:
             result[unit] = money.parse_quantity(money.total([result.get(unit, Decimal(0)), quantity]), f"usage.{unit}")
+        elif quantity and name == "cached_tokens":  # the list of units would suggest one that is billed in addition
+            raise InvalidValue(f"usage.{name}", "has no price; as a part of the input, put it in input_tokens_details")
         elif quantity:
             raise InvalidValue(f"usage.{name}", f"has no price; the price book has {', '.join(sorted(units))}")
     if not result:

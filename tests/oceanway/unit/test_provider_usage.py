@@ -257,7 +257,7 @@ REFUSED = [
     (CHAT | {"cached_tokens": 101}, "cached_tokens", "must not exceed"),
     (CHAT | {"cached_tokens": 5, "cache_read_input_tokens": 6}, "cache_read_input_tokens", "contradicts"),
     (CHAT | {"prompt_cache_hit_tokens": 5, "prompt_cache_miss_tokens": 6}, "prompt_cache_miss_tokens", "minus"),
-    (CHAT | {"completion_tokens_details": {THINK: 21}}, f"completion_tokens_details.{THINK}", "must not exceed"),
+    ({OUT: 20, "completion_tokens_details": {THINK: 21}}, f"completion_tokens_details.{THINK}", "must not exceed"),
     (CHAT | {"prompt_tokens_details": {"audio_tokens": -1}}, "prompt_tokens_details.audio_tokens", "negative"),
     (CHAT | {"prompt_tokens_details": [1]}, "prompt_tokens_details", "must be an object"),
     (CHAT | {THINK: 5, "search_context_size": "low"}, THINK, "has no price"),

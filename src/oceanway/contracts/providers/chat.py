@@ -82,6 +82,8 @@ def _read_reasoning(counts: Counts, usage: Fields, outputs: Sequence[Fields], to
         return
     if reasoning and counts.surplus(total) == reasoning.value:  # xAI leaves it out of the output count
         counts.add(OUTPUT, reasoning)
+    elif total and not counts.surplus(total) and (output := counts.tokens.get(OUTPUT)):  # some hosts only estimate it
+        reasoning = Count(min(reasoning.value, output), reasoning.field)
     counts.add_part(OUTPUT, reasoning, REASONING, "thinking_tokens")
 
 
