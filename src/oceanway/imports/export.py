@@ -18,22 +18,33 @@ from zoneinfo import ZoneInfo
 
 from oceanway.contracts import money, usage
 from oceanway.contracts.errors import InvalidValue
-from oceanway.contracts.providers.counts import TOKEN_UNITS
+from oceanway.contracts.providers.counts import CACHED, TOKEN_UNITS
 from oceanway.contracts.providers.responses import recorded
 from oceanway.contracts.tiers import Tiered, UnpricedTier
-from oceanway.imports import checksums, files, responses, values
-from oceanway.imports.columns import CACHED_SUBSET, HEADINGS, NESTED, REST, SOURCE, TAG, TIER, UNBILLED, Columns
+from oceanway.imports import checksums, files, providers, responses, survey, values
+from oceanway.imports.columns import (
+    CACHED_SUBSET,
+    EXPORTED,
+    HEADINGS,
+    NESTED,
+    REST,
+    SOURCE,
+    TAG,
+    TIER,
+    UNBILLED,
+    Columns,
+    is_quantity,
+)
 from oceanway.imports.files import BadRow
-from oceanway.imports.options import DateOrder, Options, UnreadableFile
+from oceanway.imports.options import Options, UnreadableFile
+from oceanway.imports.values import CELL_LENGTH_MAX
 
-CELL_LENGTH_MAX: Final = 200
 USAGE_LENGTH_MAX: Final = 50_000
 ROWS_KEPT_MAX: Final = 200_000
 """A longer file is parsed again instead of being kept in memory."""
 _TIME_LENGTHS: Final = range(6, 50)
 _COUNT: Final = re.compile(r"[0-9]{1,18}")
 _SURROGATE: Final = re.compile(r"[\ud800-\udfff]")
-_SUMMARY: Final = re.compile(r"((grand |sub-?)?totals?|sum):?", re.IGNORECASE)
 _ROUNDED_ID: Final = re.compile(r"\d([.,]\d+)?E\+\d+")
 
 _ALWAYS_KNOWN: Final = frozenset({*TOKEN_UNITS, *usage.SYNONYMS, *usage.DETAILS, TIER})
@@ -88,7 +99,9 @@ class Export:
         id_units: the units of all versions of every price book.
 
     Attributes:
+        digest: identifies the file together with the options that it is read with.
         ids: the first line and a hash of the content of each ID.
+        skipped: by line, why a row is no usage.
     """
 
     def __init__(
@@ -109,24 +122,18 @@ class Export:
             cast("Collection[str]", units)
         )
         self.columns = Columns(options, self._units, {unit for book in self._id_units.values() for unit in book})
-        self._text = files.read_text(path, options.encoding)
-        self._order = options.date_order
+        self._text, self._is_guessed = files.read_text(path, options.encoding)
+        self.digest = sha256(ascii(options).encode() + self._text.encode(errors="replace")).hexdigest()
+        self.skipped: dict[int, str] = {}
         self.ids: dict[str, tuple[int, int]] = {}
         self._replaced: dict[int, Row | BadRow] = {}
         try:
             self.row_count, self._kept = self._scan()
         except UnreadableFile:
-            if self._order is not None or (order := self._proven_order()) is None:
-                raise
-            self._order = order
+            self._options = survey.settle(files.split(self._text, self.columns), options)
             self.row_count, self._kept = self._scan()
         if self.columns.required:
             self.row_count, self._kept = self._scan()
-
-    @property
-    def digest(self) -> str:
-        """Identifies the file together with the options that it is read with."""
-        return sha256(ascii(self._options).encode() + self._text.encode(errors="replace")).hexdigest()
 
     def __iter__(self) -> Iterator[Row | BadRow]:
         rows = iter(self._kept) if len(self._kept) == self.row_count else self._parse()
@@ -172,17 +179,19 @@ class Export:
                 yield row
                 continue
             line, cells = row
+            if self.columns.problems:
+                self.columns.require_settled()
+            if kind := survey.skipped_as(cells, self._zone):
+                self.skipped[line] = kind
+                continue
+            if self._is_guessed:
+                _require_ascii(line, cells)
             try:
                 yield self._row(line, cells, occurrences)
             except InvalidValue as error:
                 yield BadRow(line, str(error))
             except values.Ambiguous as error:
                 raise UnreadableFile(f"Line {line}, {error}.") from None
-
-    def _proven_order(self) -> DateOrder | None:
-        rows = (row for row in files.split(self._text, self.columns) if not isinstance(row, BadRow))
-        orders = {values.date_order(str(cells.get("time")).strip()) for _, cells in rows} - {None}
-        return orders.pop() if len(orders) == 1 else None
 
     def _row(self, line: int, cells: dict[str, Any], occurrences: Counter[str]) -> Row:
         source = cells.pop(SOURCE)
@@ -216,8 +225,13 @@ class Export:
         """What to send for a row's usage, and what identifies it."""
         units = self._book_units.get(book, self._units)
         rest = cells.pop(REST)
+        requests, window = cells.pop(providers.REQUESTS, None), cells.pop(providers.CONTEXT, None)
+        if is_export := cells.pop(EXPORTED):
+            cells[TIER] = providers.tier(cells.get(TIER), cells.pop(providers.BATCH, None), units)
         is_nested = cells.get(NESTED) not in (None, "")
         if not is_nested:
+            if cells.get(CACHED) and (total := rest.get(responses.TOTAL, rest.get(responses.LOOSE_TOTAL))):
+                usage.require_additional_cache(self._numbers(cells | {responses.TOTAL: total}))
             rest = responses.beside_columns(rest, self._numbers)
         if (plain := _plain_counts(cells, units)) and not responses.adds_to(plain[0], rest):
             return plain[0], Content(plain[1], plain[1], plain[0])
@@ -225,13 +239,16 @@ class Export:
         reported = self._usage(cells)
         whole = responses.of_line(reported, rest) if is_nested else responses.of_columns(reported, rest)
         quantities, top_level = _read(whole, units, id_units := self._id_units.get(book, units))
+        if is_export:
+            count = self._numbers({"": requests}).get("")
+            quantities = providers.as_sum(whole, count, window, units) or quantities
         if whole != reported:  # earlier releases made the ID from the usage alone
             top_level = usage.identity(reported, id_units)
         columns = frozenset[str]()
         if not is_nested:
             unbilled = self._numbers(others if "id" not in cells else {})
             reported, whole = unbilled | reported, unbilled | whole
-            columns = frozenset(reported) - _ALWAYS_KNOWN
+            columns = frozenset(name for name, one in reported.items() if not isinstance(one, dict)) - _ALWAYS_KNOWN
         return quantities, Content(usage.all_counts(whole, columns), top_level, reported, columns)
 
     def _numbers(self, cells: Mapping[str, Any]) -> dict[str, Decimal]:
@@ -243,7 +260,7 @@ class Export:
         return found
 
     def _instant(self, text: str) -> datetime:
-        return values.instant(text, self._order, self._zone)
+        return values.instant(text, self._options.date_order, self._zone)
 
     def _usage(self, cells: dict[str, Any]) -> dict[str, Any]:
         usage.require_input(cells)
@@ -260,7 +277,7 @@ class Export:
                 found[name] = _cell(cells, name, lambda text: values.number(text, self._options.decimal))
         if CACHED_SUBSET in found:
             found["input_tokens_details"] = {CACHED_SUBSET: found.pop(CACHED_SUBSET)}
-        return found | tier
+        return providers.nest(found) | tier
 
 
 def _plain_counts(cells: dict[str, Any], units: Collection[str]) -> tuple[dict[str, Any], dict[str, str]] | None:
@@ -300,6 +317,13 @@ def _has_older_reading(reported: dict[str, Any], units: Collection[str]) -> bool
     return usage.billed_by_0_2(reported, units) is not None
 
 
+def _require_ascii(line: int, cells: Mapping[str, Any]) -> None:
+    """Other code pages agree with cp1252 in ASCII, and in the no-break space that groups digits."""
+    for name, value in cells.items():
+        if isinstance(value, str) and not value.replace("\xa0", " " if is_quantity(name) else "\xa0").isascii():
+            raise UnreadableFile(f"Line {line}, {name}: the text is not UTF-8; pass --encoding, such as cp1252.")
+
+
 def _tag(value: object, name: str) -> str:
     if isinstance(value, dict | list):
         raise InvalidValue(f"tags.{name}", "must be text or a number")
@@ -322,8 +346,6 @@ def _cell(cells: dict[str, Any], name: str, parse: Callable[[str], ValueT]) -> V
 
 
 def _given_id(text: str) -> str:
-    if _SUMMARY.fullmatch(text):
-        raise ValueError("marks a summary row")
     if _ROUNDED_ID.fullmatch(text):
         raise ValueError("was rounded by a spreadsheet")
     return text

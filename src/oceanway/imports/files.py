@@ -1,20 +1,22 @@
-"""Splits CSV and JSON Lines into rows of named cells."""
+"""Splits CSV, JSON and workbooks into rows of named cells."""
 
 from __future__ import annotations
 
 import codecs
-import csv
 import io
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from decimal import Decimal
 from functools import lru_cache
-from itertools import islice
+from importlib.util import find_spec, module_from_spec
+from itertools import count, islice
 from pathlib import Path
-from typing import Any, Final, cast
+from typing import Any, Final, NamedTuple, cast
 
+from oceanway.imports import workbooks
 from oceanway.imports.columns import Columns
 from oceanway.imports.options import UnreadableFile
 
@@ -22,6 +24,20 @@ FILE_BYTES_MAX: Final = 64 * 2**20
 TITLE_LINES_MAX: Final = 50
 HEADER_LENGTH_MAX: Final = 65_536
 DEFAULTED: Final = frozenset({"time", "price_book_version"})
+_MARKS: Final = {codecs.BOM_UTF8: "utf-8", codecs.BOM_UTF16_LE: "utf-16", codecs.BOM_UTF16_BE: "utf-16"}
+_ARRAY_GAP: Final = re.compile(r"\s*(?:,\s*|(?P<end>\]\s*\Z))")
+
+
+def _own_csv() -> Any:  # noqa: ANN401
+    """A second instance of the module behind `csv`, whose limit on a cell's size would be that of the whole process."""
+    spec = cast("Any", find_spec("_csv"))
+    module = module_from_spec(spec)
+    spec.loader.exec_module(module)
+    module.field_size_limit(FILE_BYTES_MAX)
+    return module
+
+
+_CSV: Final = _own_csv()
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +52,14 @@ Cells = tuple[int, dict[str, Any]]
 """A row's first line, and its values by field or unit."""
 
 
-def read_text(path: Path, encoding: str | None) -> str:
+class Text(NamedTuple):
+    """A file's content. If it `is_guessed` to be cp1252, only its ASCII is certain."""
+
+    content: str
+    is_guessed: bool = False
+
+
+def read_text(path: Path, encoding: str | None) -> Text:
     """The file's text, with every kind of line ending as a newline."""
     try:
         with path.open("rb") as file:
@@ -45,9 +68,22 @@ def read_text(path: Path, encoding: str | None) -> str:
         raise UnreadableFile(f"Cannot read {path}: {error.strerror}.") from None
     if len(content) > FILE_BYTES_MAX:
         raise UnreadableFile(f"The file must be at most {FILE_BYTES_MAX // 2**20} MiB; split it.")
-    if content.startswith((b"PK\x03\x04", b"\xd0\xcf\x11\xe0", b"\x1f\x8b")):
-        raise UnreadableFile("The file is a workbook or an archive; save or extract it as CSV.")
-    encoding = encoding or ("utf-16" if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8")
+    if content.startswith(b"PK\x03\x04"):
+        return Text(workbooks.as_csv(content, FILE_BYTES_MAX))
+    if content.startswith((b"\xd0\xcf\x11\xe0", b"\x1f\x8b")):
+        raise UnreadableFile("The file is an archive, or an old or encrypted workbook; extract or save it as CSV.")
+    encoding = encoding or next((name for mark, name in _MARKS.items() if content.startswith(mark)), None)
+    if encoding is not None:
+        return Text(_decoded(content, encoding))
+    try:
+        return Text(_decoded(content, "utf-8"))
+    except UnreadableFile as error:
+        with suppress(UnreadableFile):
+            return Text(_decoded(content, "cp1252"), is_guessed=True)
+        raise error from None
+
+
+def _decoded(content: bytes, encoding: str) -> str:
     try:
         text = content.decode(encoding)
     except LookupError:
@@ -64,21 +100,42 @@ def split(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
     """The rows, in order. The content decides the format."""
     start = "".join(text[:HEADER_LENGTH_MAX].split())
     if start.startswith("[{"):
-        raise UnreadableFile("The file is a JSON array; write one object per line.")
+        return _objects(_array(text), columns)
     is_json = re.search(r'^ *\{ *"[^"]', text[:HEADER_LENGTH_MAX], re.MULTILINE)  # CSV would double the quote
-    return _json_lines(text, columns) if is_json else _csv(text, columns)
+    return _objects(_lines(text), columns) if is_json else _csv(text, columns)
 
 
-def _json_lines(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
-    match = lru_cache(columns.match)
-    found, omitted, rest = set[str](), set[str](), set[str]()
+def _array(text: str) -> Iterator[tuple[int, object]]:
+    """The elements, numbered from 1 because they can share a line."""
+    position = text.index("{")
+    for number in count(1):
+        try:
+            document, position = _JSON.raw_decode(text, position)
+        except (ValueError, ArithmeticError, RecursionError):
+            raise UnreadableFile(f"Element {number} of the array must be JSON, without repeated keys.") from None
+        if (gap := _ARRAY_GAP.match(text, position)) is None:
+            raise UnreadableFile(f"The array must continue after element {number}, or end with the file.")
+        yield number, document
+        if gap["end"]:
+            return
+        position = gap.end()
+
+
+def _lines(text: str) -> Iterator[tuple[int, object]]:
     for line, content in enumerate(io.StringIO(text), start=1):
         if content.isspace():
             continue
         try:
-            document = json.loads(content, parse_float=Decimal, object_pairs_hook=_without_repeats)
+            document = _JSON.decode(content)
         except (ValueError, ArithmeticError, RecursionError):
             document = None
+        yield line, document
+
+
+def _objects(documents: Iterable[tuple[int, object]], columns: Columns) -> Iterator[Cells | BadRow]:
+    match = lru_cache(columns.match)
+    found, omitted, rest = set[str](), set[str](), set[str]()
+    for line, document in documents:
         if not isinstance(document, dict):
             yield BadRow(line, "must be one JSON object, without repeated keys")
             continue
@@ -90,7 +147,7 @@ def _json_lines(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
         yield line, dict.fromkeys(columns.required) | layout.cells(list(row.values()))
     columns.required = found & omitted
     columns.check(found, rest)
-    columns.check_unknown()
+    columns.require_settled()
 
 
 def _without_repeats(pairs: list[tuple[str, object]]) -> dict[str, object]:
@@ -98,6 +155,9 @@ def _without_repeats(pairs: list[tuple[str, object]]) -> dict[str, object]:
     if len(found) < len(pairs):
         raise ValueError("repeated key")
     return found
+
+
+_JSON: Final = json.JSONDecoder(parse_float=Decimal, object_pairs_hook=_without_repeats)
 
 
 def _csv(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
@@ -114,13 +174,13 @@ def _csv(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
             yield BadRow(line, f"has {len(cells)} cells, but the header has {width}")
         else:
             yield line, layout.cells(cells)
-    columns.check_unknown()
+    columns.require_settled()
 
 
 def _find_header(text: str, columns: Columns) -> tuple[int, str]:
     """The number of title lines and the delimiter, from the first line with the most known headings."""
     scores = {
-        (skipped, delimiter): columns.count_known(next(csv.reader([line], delimiter=delimiter), ()))
+        (skipped, delimiter): columns.count_known(next(_CSV.reader([line], delimiter=delimiter), ()))
         for skipped, line in enumerate(text[:HEADER_LENGTH_MAX].split("\n")[:TITLE_LINES_MAX])
         for delimiter in ",;\t|"
     }
@@ -132,11 +192,11 @@ def _find_header(text: str, columns: Columns) -> tuple[int, str]:
 
 def _csv_rows(text: str, skipped: int, delimiter: str) -> Iterator[tuple[int, list[str]]]:
     lines = (line.rstrip(" \n") + "\n" for line in islice(io.StringIO(text), skipped, None))
-    reader = csv.reader(lines, delimiter=delimiter, skipinitialspace=True, strict=True)
+    reader = _CSV.reader(lines, delimiter=delimiter, skipinitialspace=True, strict=True)
     line = skipped + 1
     try:
         for cells in reader:
             yield line, [cell.strip() for cell in cells]
             line = skipped + reader.line_num + 1
-    except csv.Error as error:  # after a stray quote, the boundaries of the remaining rows are unknown
+    except _CSV.Error as error:  # after a stray quote, the boundaries of the remaining rows are unknown
         raise UnreadableFile(f"Line {line} is not valid CSV: {error}.") from None

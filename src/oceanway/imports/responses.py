@@ -15,6 +15,8 @@ from oceanway.contracts.providers.responses import NAMES, recorded
 from oceanway.contracts.usage import SYNONYMS
 
 TOTAL: Final = "total_tokens"
+LOOSE_TOTAL: Final = "total with ignored tokens "
+"""Takes its place if a column of tokens is ignored, so that the total may exceed the others."""
 _INSIDE: Final = (
     "server_tool_use",
     "server_tool_use_details",

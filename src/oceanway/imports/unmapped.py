@@ -11,11 +11,12 @@ from oceanway.contracts.providers import service_tier
 from oceanway.imports import values
 
 _TIME: Final = re.compile(r"\b(\w*time|\w*stamp|date|ts|day|month|period|when|at$|datum|\w*zeit\w*|fecha)\b")
-_DURATION: Final = re.compile(r"latency|elapsed|response time|\b(ttft|queue|processing|first|total|took|zone)\b")
+_DURATION: Final = re.compile(r"latency|elapsed|response time|\b(ttft|queue|processing|first|total|took|zone|ms)\b")
 _VERSION: Final = re.compile(r"^version$|tariff|(price|pricing|rate) ?(book|list|card|plan|ver|rev)")
 _TIER: Final = re.compile(r"^((service|pricing|price|processing) )?tier$|^(is )?batch$")
 _LABEL: Final = re.compile(r"\b(service tier|speed|inference geo|data residency|traffic type)$")
 _TIERS: Final = frozenset({"batch", "flex", "priority", "scale", "true", "yes"})
+TIER_VALUES: Final = frozenset({True, *(case(one) for one in _TIERS for case in (str.lower, str.title, str.upper))})
 _QUANTITY: Final = re.compile(
     r"\b(count|quantity|qty|usage|used|volume|num|n|input|output|prompt|completion|cached?|reasoning|audio"
     r"|\w{2,}[^\Wsu]s)\b"  # a plural
@@ -52,6 +53,8 @@ def meaning(heading: str, samples: Sequence[object], units: Collection[str]) -> 
 def _tier_field(words: str, texts: Sequence[str]) -> str | None:
     if (match := _LABEL.search(words)) and any(map(service_tier.is_special, texts)):
         return match[1].replace(" ", "_")
+    if words in {"usage type", "variant"} and "batch" in map(str.casefold, texts):  # Anthropic's and OpenRouter's
+        return "service_tier"
     return "service_tier" if _TIER.search(words) and any(text.casefold() in _TIERS for text in texts) else None
 
 

@@ -10,6 +10,7 @@ from typing import Final
 
 from oceanway.imports.options import DateOrder, DecimalMark
 
+CELL_LENGTH_MAX: Final = 200
 _NUMBERS: Final = {
     DecimalMark.POINT: re.compile(r"(?P<whole>[+-]?(\d*|[1-9]\d{0,2}(,\d\d)*([, '’]\d{3})+))(\.(?P<part>\d*))?"),
     DecimalMark.COMMA: re.compile(r"(?P<whole>[+-]?(\d*|[1-9]\d{0,2}([. '’]\d{3})+))(,(?P<part>\d*))?"),
@@ -46,6 +47,14 @@ def number(text: str, mark: DecimalMark | None) -> str:
     if not readings:
         raise ValueError("must be a number")
     return readings.pop()
+
+
+def decimal_mark(text: str) -> DecimalMark | None:
+    """The mark that this number proves, if any: 1,025,000 and 0.5 both prove the point."""
+    if text.isdigit() or len(text) > CELL_LENGTH_MAX:
+        return None
+    marks = [mark for mark, pattern in _NUMBERS.items() if pattern.fullmatch(text)]
+    return marks[0] if len(marks) == 1 else None
 
 
 def date_order(text: str) -> DateOrder | None:

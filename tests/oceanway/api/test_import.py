@@ -74,7 +74,7 @@ def test_spellings_give_the_same_row(read, content):
         (PLAIN.replace("time", "time,date"), "Both 'time' and 'date'"),
         (PLAIN.replace("time", "time,customer"), "omit --account"),
         ("input_tokens\n1", "told apart"),
-        (PLAIN.encode() + b"\xe9", "Line 3.*--encoding"),
+        (PLAIN.encode() + b"\x81", "Line 3.*--encoding"),
         ("", "No header"),
     ],
 )
@@ -96,7 +96,8 @@ def test_options_and_other_rows_resolve_ambiguity(read):
 def test_bad_rows_keep_their_line_numbers(read):
     """Title rows and multi-line cells count, and a total is not billed as usage."""
     rows = read('Title\nid,input_tokens,note\na,1,"two\nlines"\nb,-1,\nc,1\nd,,\n1.2E+17,1,\ne,1,\nTotal,4,')
-    assert [row.line for row in rows if isinstance(row, BadRow)] == [5, 6, 7, 8, 10]
+    assert [row.line for row in rows if isinstance(row, BadRow)] == [5, 6, 7, 8]
+    assert rows[-1].id == "e"
     assert "must not be empty" in read(PLAIN.replace("1200", ""))[0].reason
     rows = read('# export\n{"id":1,"input_tokens":1}\n{"id":2,"usage":{"prompt_tokens":null,"completion_tokens":1}}')
     assert [row.line for row in rows if isinstance(row, BadRow)] == [1, 3]

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -41,7 +42,7 @@ StallOption = Annotated[
 
 
 def import_file(
-    file: Annotated[Path | None, typer.Argument(metavar="[FILE]", help="CSV or JSON Lines file.")] = None,
+    file: Annotated[Path | None, typer.Argument(metavar="[FILE]", help="CSV, JSON or Excel file.")] = None,
     account: Annotated[str | None, typer.Option(help="Account to bill, if the file has no such column.")] = None,
     price_book: Annotated[str | None, typer.Option(help="Price book, if the file has no such column.")] = None,
     price_version: Annotated[str | None, typer.Option(help="Default: the version in effect at a row's time.")] = None,
@@ -102,7 +103,7 @@ def import_file(
         with output.progress("settling runs", len(imported.runs)) as bar:
             pending = importer.wait(client, imported.runs, stall_seconds=wait, progress=bar)
         lacking = importer.shortfalls(client, imported) if dry_run else {}
-    _report(output, imported, import_id, pending, sorted(export.columns.ignored), lacking)
+    _report(output, imported, import_id, pending, export, lacking)
     if imported.rejected or lacking:
         return ExitCode.CHECK_FAILED
     return ExitCode.UNREACHABLE if pending and wait else ExitCode.DONE
@@ -167,10 +168,11 @@ def _report(
     imported: Imported,
     import_id: str | None,
     pending: int,
-    ignored: list[str],
+    export: Export,
     lacking: Mapping[str, Decimal],
 ) -> None:
     counts = {"accepted": imported.accepted, "duplicates": imported.duplicates}
+    ignored, skipped = sorted(export.columns.ignored), Counter(export.skipped.values())
     if not output.as_json:
         for row in imported.rejected:
             write_stderr(inert(f"line {row.line}: {row.reason}"))
@@ -188,6 +190,8 @@ def _report(
     }
     if imported.metered:
         shown["metered calls"] = ", ".join(f"{count} {state}" for state, count in sorted(imported.metered.items()))
+    if skipped:
+        shown["skipped rows"] = f"{skipped['totals']} of totals, {skipped['idle']} without usage"
     if imported.long_context:
         shown["long-context rows"] = f"{imported.long_context}, each priced as one request"
     document = {
@@ -195,6 +199,7 @@ def _report(
         "amounts": {currency: money.text(amount) for currency, amount in imported.amounts.items()},
         "accounts": accounts,
         "metered": dict(imported.metered),
+        "skippedRows": {"totals": skipped["totals"], "idle": skipped["idle"]},
         "longContextRows": imported.long_context,
         "pendingRuns": pending,
         "ignoredColumns": ignored,

@@ -1,0 +1,74 @@
+"""Looks at a file's cells before they are read: which rows are no usage, and how dates and numbers are written."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from datetime import UTC, time, tzinfo
+from typing import Any, Final
+
+from oceanway.imports import values
+from oceanway.imports.columns import REST, is_quantity
+from oceanway.imports.files import BadRow, Cells
+from oceanway.imports.options import DateOrder, Options, UnreadableFile
+
+_TOTALS: Final = re.compile(r"((grand |sub-?)?totals?|sum):?", re.IGNORECASE)
+_SUBTOTALS: Final = re.compile(rf"(.{{1,200}} )?{_TOTALS.pattern}", re.IGNORECASE)
+
+
+def skipped_as(cells: Mapping[str, Any], zone: tzinfo) -> str | None:
+    """`totals` or `idle` for a row that is no usage. An ID, or a model and a time of day, show a call."""
+    name, when = (str(cells.get(field) or "").strip() for field in ("id", "time"))
+    if _TOTALS.fullmatch(name) or _SUBTOTALS.fullmatch(when):
+        return "totals"
+    if not name and not when:
+        labels = (cells.get("account"), cells.get("price_book"), *cells[REST].values())
+        return "totals" if any(_SUBTOTALS.fullmatch(str(one)) for one in labels) else None
+    if name or any(one not in (None, "") for field, one in cells.items() if is_quantity(field)):
+        return None
+    if not cells.get("price_book", True):
+        return "idle"
+    with suppress(ValueError, values.Ambiguous):
+        start = values.instant(when, values.date_order(when) or DateOrder.DMY, zone)
+        return "idle" if time() in {start.time(), start.astimezone(zone).time()} else None
+    return None
+
+
+def settle(rows: Iterable[Cells | BadRow], options: Options) -> Options:
+    """The options, with the date order and the decimal mark that the rows prove. Raises with all that is left open."""
+    orders, marks, doubts, problems = {options.date_order}, {options.decimal}, dict[str, tuple[int, str]](), list[str]()
+    try:
+        for line, cells in (row for row in rows if not isinstance(row, BadRow)):
+            orders.add(options.date_order or values.date_order(str(cells.get("time")).strip()))
+            for name, value in cells.items():
+                if is_quantity(name) and isinstance(value, str):
+                    marks.add(options.decimal or values.decimal_mark(value))
+                if name not in doubts and _doubt(name, value, options):
+                    doubts[name] = line, value
+    except UnreadableFile as error:
+        problems.append(str(error))
+    orders, marks = orders - {None}, marks - {None}
+    proven = replace(
+        options, date_order=orders.pop() if len(orders) == 1 else None, decimal=marks.pop() if len(marks) == 1 else None
+    )
+    for name, (line, value) in doubts.items():
+        if doubt := _doubt(name, value, proven):
+            problems.append(f"Line {line}, {name}: {value!r} {doubt}.")
+    if problems:
+        raise UnreadableFile("\n".join(problems))
+    return proven
+
+
+def _doubt(name: str, value: object, options: Options) -> values.Ambiguous | None:
+    try:
+        if name == "time" and len(text := str(value).strip()) <= values.CELL_LENGTH_MAX:
+            values.instant(text, options.date_order, UTC)
+        elif is_quantity(name) and isinstance(value, str) and len(value) <= values.CELL_LENGTH_MAX:
+            values.number(value, options.decimal)
+    except ValueError:
+        return None
+    except values.Ambiguous as error:
+        return error
+    return None
