@@ -69,6 +69,7 @@ COMPARISON = {
     "completeness_is_archive_settled_v1",
     "completeness_accepted_v2",
     "completeness_seen_v1",
+    "projection_changes_v1",
     "completeness_legacy_waived_v1",
 }
 RECONCILIATION = {"reconcile_events_v1", "reconcile_state_v1"}
@@ -291,6 +292,7 @@ EXECUTE: dict[str, set[str]] = {
         "projection_pause_v1",
         "projection_register_v1",
         "projection_register_v2",
+        "projection_extend_v1",
         "projection_retire_v1",
         "quarantine_acknowledge_v1",
         "retention_hold_v1",

@@ -11,7 +11,7 @@ from uuid import UUID
 import typer
 
 from seapost.cli.projection_producers import LocalOption, ProjectionArgument, connected, database_of, producers_of
-from seapost.model.errors import InvalidArgument
+from seapost.model.errors import InvalidArgument, ProjectionChanged
 from seapost.projections import completeness
 from seapost.projections.problems import doubts
 from seapost.runtime.cli.exit_codes import ExitCode
@@ -51,7 +51,11 @@ def prove(
     found = load_projection(projection)
     with connected(database_of(consumer, dsn, config)) as connection:
         covered = producers_of(consumer=consumer, dsn=dsn, config=config, local=local).consult(connection, found)
-        proof = completeness.prove(connection, found, rehash=rehash, producers=covered)
+        try:
+            proof = completeness.prove(connection, found, rehash=rehash, producers=covered)
+        except ProjectionChanged as error:
+            Output(as_json=as_json).note(str(error))
+            return ExitCode.CHECK_FAILED
     _show(Output(as_json=as_json), proof)
     return ExitCode.DONE if proof.is_complete else ExitCode.CHECK_FAILED
 

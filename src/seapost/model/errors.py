@@ -243,7 +243,7 @@ class SwitchUnderWay(SeapostError):
 
 
 class ProjectionChanged(SeapostError):
-    """The projection version is registered with different events or tables; use a new version."""
+    """The code or tables of a registered projection version have changed; the message names the remedy."""
 
     sqlstate = "SP035"
 

@@ -49,10 +49,12 @@ from seapost.inbox.handler import raise_refusal, require_finished
 from seapost.inbox.inbox import HANDLER_TIMEOUT_SECONDS, EventT, TakesSecond
 from seapost.inbox.stray_writes import Watched
 from seapost.model.delivery_set import ProjectionTarget
-from seapost.model.errors import ContractError, InvalidSetting, Retry
+from seapost.model.errors import ContractError, InvalidSetting, ProjectionChanged, Retry
+from seapost.projections.changes import describe
 from seapost.projections.folded import Folded
 from seapost.projections.rounds import Revisions, key_of
 from seapost.store import completeness as completeness_store
+from seapost.store import projection_changes
 from seapost.store import projections as store
 
 if TYPE_CHECKING:
@@ -213,15 +215,26 @@ class Projection:
 
         Requires the operator role. No event is applied before registration. The first version becomes `active`, and
         later ones `building`. `migration` runs in the same transaction, so the calling role owns the tables.
-        Events that are already stored need a rebuild; `seapost projection cutover` does both.
+        A registered version gains the event types of new handlers and upcasters. Events that are already stored need
+        a rebuild; `seapost projection cutover` does both.
 
         Raises:
-            ProjectionChanged: the version is registered with different events or tables; use a new version. Or one
-                of its tables belongs to another version.
+            ProjectionChanged: the version has lost an event type or a table's rows, has passed over an event of a type
+                that it gains, or is registered with other tables; use a new version. Or one of its tables belongs to
+                another version.
         """
         with connection.transaction():
             if self.migration is not None and not store.is_registered(connection, target=self.target):
                 _ = connection.execute(self.migration)
+            changes = projection_changes.changes(connection, self.target, self.pairs)
+            if "replaced" in changes and "dropped" not in changes:  # a copy with the same rows is as good
+                _ = completeness_store.watch(connection, target=self.target)
+                if not projection_changes.changes(connection, self.target, (), reads_rows=True):
+                    del changes["replaced"]
+            if changes.keys() - {"gained", "unbuilt"}:
+                raise ProjectionChanged(describe(self.target, changes))
+            if "gained" in changes and not projection_changes.extend(connection, self.target, self.pairs, actor=actor):
+                raise ProjectionChanged(describe(self.target, {"passed": changes["gained"]}))
             state = store.register(
                 connection,
                 target=self.target,

@@ -29,7 +29,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, TypeVar, run
 from uuid import UUID
 
 from seapost.database.pool import open_sync_pool
-from seapost.model.errors import InvalidSetting
+from seapost.model.errors import InvalidSetting, ProjectionChanged
 from seapost.projections.batch_reader import (
     BATCH_DEFAULT,
     BATCH_MAX,
@@ -38,6 +38,7 @@ from seapost.projections.batch_reader import (
     OnPoison,
     Step,
 )
+from seapost.projections.changes import unregistered_change
 from seapost.store import completeness
 from seapost.store import projection_feed as store
 from seapost.store.projection_feed import FIRST, Slot, SourceEvent
@@ -214,6 +215,7 @@ class Rebuild:
 
         Raises:
             ClaimFenced: another rebuild took the version over.
+            ProjectionChanged: the version is registered with other event types than it handles.
             Poisoned: an event cannot be applied, and the policy is to stop.
             psycopg.Error: the database stayed unreachable.
         """
@@ -228,6 +230,8 @@ class Rebuild:
             behind_pooler=settings.behind_pooler,
         ) as pool:
             with pool.connection() as connection:
+                if change := unregistered_change(connection, self._projection.target, self._projection.pairs):
+                    raise ProjectionChanged(change)
                 token = store.claim(connection, target=self._projection.target, actor=self._actor)
                 expected = store.expected(connection, target=self._projection.target)
                 # The console shows progress against this total. A cursor of None would count as a finished pass.

@@ -2,31 +2,36 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterable, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-
-import psycopg
 
 from seapost.contracts.delivery_set import projection_versions
 from seapost.database.advice import as_typed
 from seapost.database.sessions import SessionOptions, connect
 from seapost.model.delivery_set import ProjectionTarget
-from seapost.model.errors import SeapostError
 from seapost.outbox.application import Application
 from seapost.runtime.databases import dsn_of
+from seapost.runtime.operator.connections import UNREADABLE, Readers
+from seapost.runtime.operator.projection_notices import read_change
 from seapost.runtime.settings import Settings
+from seapost.store import projection_routes
 from seapost.store.projections import is_registered
 
 
 def unregistered(settings: Settings, routes: Iterable[Application], named: Mapping[ProjectionTarget, str]) -> list[str]:
-    """A line for each routed or named version that the consumers' database lacks. A name is `module:attribute`."""
+    """A line for each routed or named version that is not registered, or has changed. A name is `module:attribute`."""
     routed = projection_versions(route for one in routes for route in one)
     targets = {ProjectionTarget(name, one): "APP" for name in routed for one in sorted(routed[name])} | dict(named)
     database, flag = settings.consumer, "" if settings.is_one_database else " --consumer"
     options = SessionOptions(database.timeouts, database.role, database.behind_pooler)
+    lines: list[str] = []
     if targets:
-        with suppress(psycopg.Error, SeapostError), connect(dsn_of(database), options, autocommit=True) as connection:
-            return [
+        with suppress(*UNREADABLE), ThreadPoolExecutor(1) as thread:  # the caller's may be running an event loop
+            lines += thread.submit(asyncio.run, _changed(settings, targets)).result()
+        with suppress(*UNREADABLE), connect(dsn_of(database), options, autocommit=True) as connection:
+            lines += [
                 as_typed(
                     f"version {target.version} of the projection {target.name} is not registered in the database "
                     f"{connection.info.dbname}; `seapost projection cutover {app}{flag}` sets it up"
@@ -34,4 +39,12 @@ def unregistered(settings: Settings, routes: Iterable[Application], named: Mappi
                 for target, app in targets.items()
                 if not is_registered(connection, target=target)
             ]
-    return []
+    return lines
+
+
+async def _changed(settings: Settings, apps: Mapping[ProjectionTarget, str]) -> list[str]:
+    readers = Readers(settings)
+    async with readers.connection() as outbox:
+        routed = {ProjectionTarget(name, version): None for name, version, _ in await projection_routes.routed(outbox)}
+        found = [await read_change(outbox, readers, settings, one, apps.get(one, "APP")) for one in routed]
+    return [as_typed(line) for line in found if line]

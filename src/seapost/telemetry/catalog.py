@@ -337,6 +337,7 @@ class LogEvent(StrEnum):
     LIMIT_IGNORED = "inbox.max_attempts_ignored"
     WRITES_NOT_COMMITTED = "inbox.writes_not_committed"
     PROJECTION_WRITES_APART = "inbox.projection_writes_apart"
+    PROJECTION_UNORDERED = "inbox.projection_unordered"
     FOLLOWING_FAILED = "inbox.following_failed"
     DEFINITION_UNREADABLE = "routes.definition_unreadable"
     APPEND_NOT_COMMITTED = "outbox.append_not_committed"

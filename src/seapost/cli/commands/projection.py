@@ -24,6 +24,7 @@ from seapost.cli.projection_proofs import prove, status, waive
 from seapost.database.advice import as_typed
 from seapost.database.pool import open_sync_pool
 from seapost.projections.batch_reader import BATCH_DEFAULT, OnPoison, refusing_poison
+from seapost.projections.changes import describe
 from seapost.projections.cutover import finish_if_followed
 from seapost.projections.feed import Feed
 from seapost.projections.problems import producer_problems
@@ -34,7 +35,7 @@ from seapost.runtime.cli.output import Output, Table
 from seapost.runtime.databases import dsn_of
 from seapost.runtime.signals import stopping
 from seapost.runtime.user_code import load_projection
-from seapost.store import projection_cutover, projection_feed, projection_routes, projections
+from seapost.store import projection_changes, projection_cutover, projection_feed, projection_routes, projections
 from seapost.upkeep.archive.places import open_place
 from seapost.upkeep.archive.reading import Archive, places_at
 from seapost.upkeep.archive.source import ArchiveSource, needed_archives, registered_archives
@@ -91,6 +92,7 @@ def register(
     with connected(database_of(consumer, dsn, config)) as connection:
         state = found.register(connection, actor=actor_name(actor))
         is_lacking = state == "building" or projection_routes.lacks_history(connection, found.target)
+        is_lacking |= "unbuilt" in projection_changes.changes(connection, found.target, found.pairs)
     emit(output, found, state=state)
     if state != "retired" and (is_lacking or producers.databases):
         events = "Stored events" if is_lacking else "Any earlier events of its producers"
@@ -129,6 +131,9 @@ def rebuild(
     database = database_of(consumer, dsn, config)
     archives = [Archive(place) for url in places or () for place in places_at(open_place(url))]
     with connected(database) as connection:
+        if projection_changes.changes(connection, found.target, found.pairs).keys() - {"unbuilt"}:
+            _ = found.register(connection, actor=actor_name(actor))  # only this needs the operator's role
+        shrunk = describe(found.target, projection_changes.changes(connection, found.target, (), reads_rows=True))
         covered = producers_of(consumer=consumer, dsn=dsn, config=config, local=local).gather(connection, found)
         if registered:
             archives += registered_archives(connection)
@@ -158,7 +163,7 @@ def rebuild(
         with refusing_poison(found):
             report = run.run(display)
         interrupted = stop.is_set()
-    for problem in (problem for producer in covered for problem in producer_problems(producer)):
+    for problem in filter(None, [shrunk, *(problem for one in covered for problem in producer_problems(one))]):
         output.note(problem)
         report = replace(report, is_complete=False)
     if report.left_over:

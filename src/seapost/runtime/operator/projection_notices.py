@@ -7,9 +7,12 @@ from contextlib import suppress
 from datetime import timedelta
 from typing import Final
 
+from seapost.model.delivery_set import ProjectionTarget
+from seapost.projections.changes import describe
 from seapost.runtime.databases import Session
 from seapost.runtime.operator.connections import UNREADABLE, Readers
 from seapost.runtime.settings import Settings
+from seapost.store import projection_changes
 from seapost.store import projection_routes as store
 from seapost.store.status import COUNT_CEILING
 
@@ -61,13 +64,33 @@ async def read_notices(
         if name in routed
     ]
     for name, versions in routed.items():
-        notices += await _unfinished(connection, name, current.get(name, max(versions)), is_known=name in current)
+        target = ProjectionTarget(name, current.get(name, max(versions)))
+        if change := await read_change(connection, readers, settings, target):
+            notices.append(change)
+        else:
+            notices += await _unfinished(connection, name, target.version, is_known=name in current)
     return notices + [
         f"The active version of {name} could not apply the event {event_id}; `seapost projection list` shows why. "
         "Fix its handler or waive the event, then run `seapost projection rebuild APP`."
         for name, event_id in stalled.items()
         if name in routed
     ]
+
+
+async def read_change(
+    connection: Session, readers: Readers, settings: Settings, target: ProjectionTarget, app: str = "APP"
+) -> str:
+    """How the outbox's routes or the version's tables differ from its registration, with the remedy; or nothing."""
+    routes = await projection_changes.routes(connection, target)
+    found = await projection_changes.changes_async(connection, target, routes)
+    if not (settings.is_one_database or await store.current(connection, [target.name])):
+        with suppress(*UNREADABLE):
+            async with readers.connection("consumer") as consumer:
+                found, app = await projection_changes.changes_async(consumer, target, routes), f"{app} --consumer"
+    _ = found.pop("lost", None)  # another producer may route those types
+    if lost := sorted(event_type for (event_type, _), is_routed in routes.items() if not is_routed):
+        found["lost"] = ", ".join(lost)
+    return describe(target, found, app)
 
 
 async def _unfinished(connection: Session, name: str, version: str, *, is_known: bool) -> list[str]:

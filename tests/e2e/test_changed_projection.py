@@ -1,0 +1,339 @@
+"""A deployed projection changes, and the change is rolled back: readers see a fold of the stored events, or are told.
+
+Each story runs in one database and in two, and follows the remedy that `migrate` and `status` name.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import signal
+from collections import Counter
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+import seapost
+from seapost.database.installer import GuardLevel
+from tests.kit import commands
+from tests.kit.database import DatabaseServer, TestDatabase
+from tests.kit.eventually import eventually
+
+pytestmark = pytest.mark.req("REF-05", "AMB-39")
+
+RELEASE = """
+import seapost
+
+class Paid(seapost.Event, type="order.paid@1", producer="shop", aggregate="order"):
+    cents: int
+
+class Refunded(seapost.Event, type="order.refunded@1", producer="shop", aggregate="order"):
+    cents: int
+
+class PaidEuros(seapost.Event, type="order.paid@2", producer="shop", aggregate="order"):
+    euros: int
+
+def version(number, *events):
+    table = f"public.sales_{{number}}"
+    sales = seapost.Projection(
+        "sales", number, tables=(table,), migration=f"create table {{table}} (id text, cents int)"
+    )
+    def add(transaction, event, context):
+        cents = event.cents if isinstance(event, Paid) else -event.cents
+        transaction.execute(f"insert into {{table}} values (%s, %s)", (context.received.aggregate.id, cents))
+    for event in events:
+        if event is PaidEuros:
+            sales.inbox.upcaster(PaidEuros, Paid)(lambda other: Paid(cents=other.euros * 100))
+        else:
+            sales.on(event)(add)
+    return sales, events
+
+versions = [{versions}]
+sales, events = versions[-1]
+served = [one.inbox for one, _ in versions]
+application = seapost.Application("shop")
+for event in (Paid, Refunded, {declared}):
+    application.event(event)
+for event in events:
+    application.route(event, sales)
+"""
+NEW_VERSION = "Define a new version"
+WITH_REFUNDS = {"order.paid@1": lambda one: one["cents"], "order.refunded@1": lambda one: -one["cents"]}
+PAYMENTS = {"order.paid@1": lambda one: one["cents"], "order.paid@2": lambda one: one["euros"] * 100}
+
+
+class Paid(seapost.Event, type="order.paid@1", producer="shop", aggregate="order"):
+    """A payment."""
+
+    cents: int
+
+
+class PaidEuros(seapost.Event, type="order.paid@2", producer="shop", aggregate="order"):
+    """Another version of it."""
+
+    euros: int
+
+
+class Refunded(seapost.Event, type="order.refunded@1", producer="shop", aggregate="order"):
+    """A refund."""
+
+    cents: int
+
+
+@dataclass
+class Shop:
+    """A service, and the release that it runs."""
+
+    folder: Path
+    outbox: TestDatabase
+    views: TestDatabase
+    releases: int = 0
+
+    @property
+    def env(self) -> dict[str, str]:
+        """The settings of its commands."""
+        return {"SEAPOST_DATABASE_DSN": self.outbox.dsn, "SEAPOST_CONSUMER_DSN": self.views.dsn}
+
+    def run(self, line: str, *codes: int) -> str:
+        """Run a command, check its exit code and return what it said."""
+        words = line.replace("APP", f"release{self.releases}:sales").split()
+        done = commands.seapost(*words, folder=self.folder, env=self.env)
+        assert done.code in (codes or (0,)), done
+        return " ".join((done.stdout + done.stderr).split())
+
+    def projection(self, command: str, *codes: int) -> str:
+        """Run a command on the version that the release routes to."""
+        return self.run(f"projection {command} APP{' --consumer' * (self.views is not self.outbox)}", *codes)
+
+    def deploy(self, *versions: str, declared: str = "") -> str:
+        """Migrate to a release that serves these versions and routes to the last. Return what `migrate` said."""
+        self.releases += 1
+        text = RELEASE.format(versions=", ".join(f"version({one})" for one in versions), declared=declared)
+        (self.folder / f"release{self.releases}.py").write_text(text)
+        return self.run(f"migrate --app release{self.releases}")
+
+    def notices(self) -> list[str]:
+        """What `status` says about projections."""
+        done = commands.seapost("status", "--json", folder=self.folder, env=self.env)
+        return json.loads(done.stdout)["projectionNotices"]
+
+    def told(self, migrated: str) -> str:
+        """The one notice of `status`, which `migrate` has also printed."""
+        [notice] = self.notices()
+        assert notice in migrated
+        return notice
+
+    def follow(self, notice: str) -> None:
+        """Run the command that a notice names."""
+        [command] = re.findall(r"`seapost (.+?)`", notice)
+        self.run(command)
+
+    def append(self, **events: seapost.Event) -> None:
+        """Commit one event for each key."""
+        with self.outbox.connect() as connection:
+            for key, event in events.items():
+                seapost.append(connection, event, key=key, revision="next")
+
+    def work(self) -> None:
+        """Run the release's worker until nothing is owed."""
+        owed = "select from seapost.outbox_deliveries where status <> 'acknowledged'"
+        app = f"release{self.releases}:served"
+        with (
+            commands.Running("dispatch", "--app", app, folder=self.folder, env=self.env) as worker,
+            self.outbox.connect(autocommit=True) as connection,
+        ):
+            eventually(lambda: not connection.execute(owed).fetchall())
+            worker.signal(signal.SIGTERM)
+            worker.finish()
+
+    def sql(self, statements: str) -> None:
+        """Change the read model's database."""
+        with self.views.connect() as connection:
+            connection.execute(statements)
+
+    def is_right(self, amounts: dict[str, Callable[[dict[str, int]], int]]) -> bool:
+        """Whether readers see, for each order, the sum of these amounts over the producer's stored events."""
+        folded = Counter[str]()
+        with self.outbox.connect() as connection:
+            for (stored,) in connection.execute("select envelope from seapost.event"):
+                event = json.loads(stored)
+                if event["eventType"] in amounts:
+                    folded[event["aggregate"]["id"]] += amounts[event["eventType"]](event["payload"])
+        with self.views.connect() as connection:
+            [(number,)] = connection.execute("select seapost.projection_current('sales')")
+            rows = connection.execute(f"select id, sum(cents) from public.sales_{number} group by 1")  # noqa: S608
+            return dict(rows.fetchall()) == folded
+
+    def goes_on_right(self, amounts: dict[str, Callable[[dict[str, int]], int]]) -> None:
+        """It is right and has no notice, also after further events of old and new orders."""
+        assert self.is_right(amounts)
+        self.append(a=Refunded(cents=1), z=Paid(cents=11))
+        self.append(a=Paid(cents=13), b=Paid(cents=17))
+        self.work()
+        assert (self.is_right(amounts), self.notices()) == (True, [])
+
+    def is_never_called_complete(self, notice: str) -> None:
+        """The commands refuse with the notice's own words."""
+        for command in ("rebuild", "cutover"):
+            assert notice.partition("`")[0] in self.projection(command, 1)
+        self.projection("prove", 7)
+
+
+@pytest.fixture(params=["two databases", "one database"])
+def shop(request, database: TestDatabase, database_server: DatabaseServer, tmp_path: Path) -> Iterator[Shop]:
+    """A shop without a release."""
+    views = database if request.param == "one database" else database_server.create(GuardLevel.LEAN)
+    yield Shop(tmp_path, database, views)
+    if views is not database:
+        database_server.drop(views)
+
+
+def begin(shop: Shop, version: str, declared: str = "") -> None:
+    """The first release has run. The last event of order `a` is a refund."""
+    shop.deploy(version, declared=declared)
+    shop.append(a=Paid(cents=1000), b=Paid(cents=200))
+    shop.append(a=Refunded(cents=300), c=Refunded(cents=40))
+    shop.projection("cutover")
+    shop.work()
+
+
+def gained_handler(shop: Shop) -> None:
+    """The stored refunds are applied. The rollback loses a type, and needs a new version."""
+    begin(shop, "'1', Paid")
+    shop.projection("prove")
+    notice = shop.told(shop.deploy("'1', Paid, Refunded"))
+    shop.append(b=Refunded(cents=50))
+    shop.work()
+    assert not shop.is_right(WITH_REFUNDS)
+    assert "has gained" in shop.projection("prove", 7)
+    shop.projection("status", 7)
+    shop.follow(notice)
+    shop.goes_on_right(WITH_REFUNDS)
+    shop.projection("prove")
+
+    notice = shop.told(shop.deploy("'1', Paid"))
+    assert NEW_VERSION in notice
+    shop.is_never_called_complete(notice)
+    shop.deploy("'1', Paid", "'2', Paid")
+    shop.projection("cutover")
+    shop.goes_on_right(PAYMENTS)
+
+
+def gained_handler_that_was_passed_over(shop: Shop) -> None:
+    """No message advises a cutover of this version. Once it was routed refunds, it would wait for each of them."""
+    begin(shop, "'1', Paid")
+    shop.append(a=Paid(cents=5))
+    shop.work()
+    notice = shop.told(shop.deploy("'1', Paid, Refunded"))
+    assert NEW_VERSION in notice
+    assert "`" not in notice
+    shop.is_never_called_complete(notice)
+    shop.deploy("'1', Paid", "'2', Paid, Refunded")
+    shop.projection("cutover")
+    shop.goes_on_right(WITH_REFUNDS)
+
+    shop.deploy("'2', Paid, Refunded", "'1', Paid")
+    if shop.views is shop.outbox:
+        assert "new version" in shop.projection("rollback", 1)
+        assert shop.is_right(WITH_REFUNDS)
+    else:  # only the producer knows that refunds were once routed to it
+        shop.projection("rollback")
+        assert shop.is_right(PAYMENTS)
+        assert NEW_VERSION in shop.notices()[0]
+    shop.deploy("'2', Paid, Refunded", "'3', Paid")
+    shop.projection("cutover")
+    shop.goes_on_right(PAYMENTS)
+
+
+def gained_upcaster(shop: Shop) -> None:
+    """`register` alone leaves the notice, and `rebuild` ends it. The former release then runs as it did."""
+    begin(shop, "'1', Paid", declared="PaidEuros")
+    shop.append(d=PaidEuros(euros=7))
+    assert "has gained" in shop.told(shop.deploy("'1', Paid, PaidEuros"))
+    assert "still need a rebuild" in shop.projection("register")
+    assert "may lack its stored events" in shop.notices()[0]
+    shop.projection("rebuild")
+    shop.append(b=PaidEuros(euros=2))
+    shop.work()
+    shop.goes_on_right(PAYMENTS)
+
+    shop.deploy("'1', Paid")
+    shop.goes_on_right(PAYMENTS)
+
+
+def removed_handler(shop: Shop) -> None:
+    """Either remedy works: a rollback, with the refunds in between, or a new version."""
+    begin(shop, "'1', Paid, Refunded")
+    notice = shop.told(shop.deploy("'1', Paid"))
+    assert "cannot lose the event type order.refunded@1" in notice
+    shop.is_never_called_complete(notice)
+    shop.append(b=Refunded(cents=9))
+    shop.deploy("'1', Paid, Refunded")
+    shop.follow(notice)
+    shop.goes_on_right(WITH_REFUNDS)
+
+    assert NEW_VERSION in shop.told(shop.deploy("'1', Paid"))
+    shop.deploy("'1', Paid", "'2', Paid")
+    shop.projection("cutover")
+    shop.goes_on_right(PAYMENTS)
+
+
+def new_version(shop: Shop) -> None:
+    """Both directions are right, although the former version gains an upcaster meanwhile."""
+    begin(shop, "'1', Paid")
+    first, second = "'1', Paid, PaidEuros", "'2', Paid, PaidEuros, Refunded"
+    shop.deploy(first, second)
+    assert (shop.is_right(PAYMENTS), shop.notices()) == (True, [])
+    shop.projection("cutover")
+    shop.append(b=PaidEuros(euros=2))
+    shop.work()
+    shop.goes_on_right(PAYMENTS | WITH_REFUNDS)
+
+    shop.deploy(second, first)
+    shop.projection("rollback")
+    shop.goes_on_right(PAYMENTS)
+
+
+def table_dropped_and_created_again(shop: Shop) -> None:
+    """A new version is right. The rollback is refused until the former table has its rows again."""
+    begin(shop, "'1', Paid")
+    shop.sql("create table backup as table sales_1; drop table sales_1")
+    assert "has lost its table public.sales_1" in shop.projection("cutover", 1)
+    shop.sql("create table sales_1 (id text, cents int)")
+    notice = shop.told(shop.deploy("'1', Paid"))
+    assert NEW_VERSION in notice
+    for command in ("rebuild", "cutover"):
+        assert notice.partition("`")[0] in shop.projection(command, 1)
+    assert shop.notices() == [notice]
+    shop.deploy("'2', Paid")
+    shop.projection("cutover")
+    shop.goes_on_right(PAYMENTS)
+
+    shop.deploy("'1', Paid")
+    assert "restore the rows" in shop.projection("rollback", 1)
+    shop.sql("insert into sales_1 table backup")
+    shop.follow(notice)
+    shop.goes_on_right(PAYMENTS)
+    shop.sql("truncate sales_1")
+    assert "A rebuild does not refill a table" in shop.projection("rebuild", 8)
+
+
+@pytest.mark.scenario(cases=2)
+@pytest.mark.parametrize(
+    "story",
+    [
+        gained_handler,
+        gained_handler_that_was_passed_over,
+        gained_upcaster,
+        removed_handler,
+        new_version,
+        table_dropped_and_created_again,
+    ],
+)
+def test_a_deployment_and_its_rollback_are_right_or_name_their_remedy(
+    shop: Shop, story: Callable[[Shop], None]
+) -> None:
+    """The oracle is a sum over the envelopes that the producer has stored."""
+    story(shop)
