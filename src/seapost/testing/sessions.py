@@ -10,10 +10,10 @@ from typing import Any, cast
 from unittest.mock import patch
 
 from sqlalchemy import Connection
-from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession, async_scoped_session
 from sqlalchemy.orm import Session, scoped_session
 
 from seapost.adapters import uncommitted
+from seapost.adapters._asyncio import AsyncConnection, AsyncSession, async_scoped_session
 from seapost.adapters.sqlalchemy import AsyncSessionTransactions, SessionTransactions
 from seapost.inbox.transaction import Open
 from seapost.model.errors import InvalidSetting
