@@ -11,14 +11,16 @@ from uuid import UUID
 import typer
 
 from seapost.cli.projection_producers import LocalOption, ProjectionArgument, connected, database_of, producers_of
-from seapost.model.errors import InvalidArgument, ProjectionChanged
+from seapost.model.errors import InvalidArgument
 from seapost.projections import completeness
+from seapost.projections.changes import describe
 from seapost.projections.problems import doubts
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, ConsumerOption, DsnOption, JsonOption, actor_name
 from seapost.runtime.cli.output import Block, Fields, Output, Table
 from seapost.runtime.user_code import load_projection
 from seapost.store import completeness as store
+from seapost.store import projection_changes
 from seapost.upkeep.origins import LISTED_MAX
 
 if TYPE_CHECKING:
@@ -50,12 +52,11 @@ def prove(
     """
     found = load_projection(projection)
     with connected(database_of(consumer, dsn, config)) as connection:
-        covered = producers_of(consumer=consumer, dsn=dsn, config=config, local=local).consult(connection, found)
-        try:
-            proof = completeness.prove(connection, found, rehash=rehash, producers=covered)
-        except ProjectionChanged as error:
-            Output(as_json=as_json).note(str(error))
+        if (changes := projection_changes.changes(connection, found.target, found.pairs)).keys() - {"unbuilt"}:
+            Output(as_json=as_json).note(describe(found.target, changes, projection + " --consumer" * consumer))
             return ExitCode.CHECK_FAILED
+        covered = producers_of(consumer=consumer, dsn=dsn, config=config, local=local).consult(connection, found)
+        proof = completeness.prove(connection, found, rehash=rehash, producers=covered)
     _show(Output(as_json=as_json), proof)
     return ExitCode.DONE if proof.is_complete else ExitCode.CHECK_FAILED
 

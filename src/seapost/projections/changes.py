@@ -34,7 +34,7 @@ def describe(target: ProjectionTarget, changes: Changes, arguments: str = "APP")
     return ""
 
 
-def unregistered_change(connection: Connection[Any], target: ProjectionTarget, pairs: Pairs) -> str:
-    """Why a rebuild or proof would cover other event types than the code handles, or nothing."""
+def unregistered_types(connection: Connection[Any], target: ProjectionTarget, pairs: Pairs) -> str:
+    """Why a rebuild or proof would leave out an event type that the code handles, or nothing."""
     found = changes_of(connection, target, pairs)
-    return describe(target, found) if found.keys() & {"gained", "passed", "lost"} else ""
+    return describe(target, found) if found.keys() & {"gained", "passed"} else ""

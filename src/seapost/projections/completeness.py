@@ -23,7 +23,7 @@ from psycopg import IsolationLevel
 
 from seapost.contracts.canonical import check_canonical
 from seapost.model.errors import ContractError, InvalidSetting, ProjectionChanged
-from seapost.projections.changes import unregistered_change
+from seapost.projections.changes import unregistered_types
 from seapost.projections.problems import problems_of
 from seapost.projections.semantic_check import CheckResult
 from seapost.store import completeness as store
@@ -113,11 +113,11 @@ def prove(
 
     Raises:
         InvalidSetting: the connection is inside a transaction, or the semantic check has raised.
-        ProjectionChanged: the version is registered with other event types than it handles.
+        ProjectionChanged: the version has gained an event type since its registration.
     """
     with _snapshot(connection):
         semantic = _semantic(connection, projection)
-        if change := unregistered_change(connection, projection.target, projection.pairs):
+        if change := unregistered_types(connection, projection.target, projection.pairs):
             raise ProjectionChanged(change)
         manifest = store.prove(
             connection, target=projection.target, semantic=semantic, rehash=rehash, producers=producers
@@ -134,7 +134,7 @@ def compare(connection: Connection[Any], projection: Projection, *, producers: S
     """Compare a version with its last proof, in a read-only transaction of its own.
 
     A semantic check that raises makes the answer `unverified` with the reason `guard_unavailable` (ORD-14). A
-    producer that is not covered makes a complete proof `stale`, and so does a change of the handled event types.
+    producer that is not covered makes a complete proof `stale`, and so does a gained event type.
     """
     with _snapshot(connection):
         try:
@@ -143,7 +143,7 @@ def compare(connection: Connection[Any], projection: Projection, *, producers: S
             semantic, log = None, get_logger("seapost.projections")
             log.exception(LogEvent.CHECK_FAILED, projection=projection.target.name, exc_info=error.__cause__)
         found = store.query(connection, target=projection.target, semantic=semantic)
-        is_changed = unregistered_change(connection, projection.target, projection.pairs)
+        is_changed = unregistered_types(connection, projection.target, projection.pairs)
     if found["projectionCompleteness"] == COMPLETE and (is_changed or not all(one["isCovered"] for one in producers)):
         found |= {"snapshotCurrency": "stale", "projectionCompleteness": "unknown"}
     as_of: dict[str, str] = found["completenessAsOf"] or {}

@@ -38,7 +38,7 @@ from seapost.projections.batch_reader import (
     OnPoison,
     Step,
 )
-from seapost.projections.changes import unregistered_change
+from seapost.projections.changes import unregistered_types
 from seapost.store import completeness
 from seapost.store import projection_feed as store
 from seapost.store.projection_feed import FIRST, Slot, SourceEvent
@@ -215,7 +215,7 @@ class Rebuild:
 
         Raises:
             ClaimFenced: another rebuild took the version over.
-            ProjectionChanged: the version is registered with other event types than it handles.
+            ProjectionChanged: the version has gained an event type since its registration.
             Poisoned: an event cannot be applied, and the policy is to stop.
             psycopg.Error: the database stayed unreachable.
         """
@@ -230,7 +230,7 @@ class Rebuild:
             behind_pooler=settings.behind_pooler,
         ) as pool:
             with pool.connection() as connection:
-                if change := unregistered_change(connection, self._projection.target, self._projection.pairs):
+                if change := unregistered_types(connection, self._projection.target, self._projection.pairs):
                     raise ProjectionChanged(change)
                 token = store.claim(connection, target=self._projection.target, actor=self._actor)
                 expected = store.expected(connection, target=self._projection.target)
