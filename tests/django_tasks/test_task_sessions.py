@@ -110,11 +110,63 @@ LENT = [*SETS, "receiver", "close"]
 KEPT = [*LENT, "function", "table", "driver"]
 TABLE = {"default": KEPT, "celery": KEPT, "wide": LENT, "once": [*SETS, "function", "callback"]}
 STATUSES = "select distinct status from seapost.outbox_deliveries"
+BACKEND = """
+import psycopg
+from django.db.backends.postgresql import base
+
+def prepared(opened):
+    opened.execute("set search_path = staging, public; set app.tenant = 'shop'")
+    opened.commit()
+    return opened
+
+class Proxy:
+    def __init__(self, inner): vars(self)["inner"] = inner
+    def __getattr__(self, name): return getattr(self.inner, name)
+    def __setattr__(self, name, value): setattr(self.inner, name, value)
+    def __delattr__(self, name): delattr(self.inner, name)
+
+class DatabaseWrapper(base.DatabaseWrapper):
+"""
+OPENS = "    def get_new_connection(self, given):\n        "
+BACKENDS = {
+    "sets": OPENS + "return prepared(super().get_new_connection(given))",
+    "configures": """
+    def _configure_connection(self, opened):
+        return super()._configure_connection(prepared(opened))""",
+    "decorates": OPENS
+    + """opened = super().get_new_connection(given)
+        opened.add_notice_handler(lambda notice: None)
+        opened.cursor_factory = type("Timed", (opened.cursor_factory,), {"is_timed": True})
+        return opened""",
+    "varies": OPENS
+    + """from jobs.tasks import TENANT
+        return super().get_new_connection(given | {"options": f"-c search_path=t{TENANT.get()},public"})""",
+    "prepares": OPENS
+    + """opened = super().get_new_connection(given)
+        opened.execute("prepare lookup as select 1")
+        return prepared(opened)""",
+    "connects": OPENS + "return prepared(psycopg.connect(**given))",
+    "wraps": OPENS + "return Proxy(prepared(super().get_new_connection(given)))",
+}
+DRIVER = """
+import os
+plain_ask = ask
+def ask(statement, alias="default"):
+    if statement != SESSION:
+        return plain_ask(statement, alias)
+    seen, driver = plain_ask(SESSION, alias), connections[alias].connection
+    if "WORKER" in os.environ:
+        record("pids", driver.info.backend_pid)
+    layers = sum("is_timed" in vars(one) for one in driver.cursor_factory.__mro__)
+    is_nested = hasattr(vars(driver).get("inner"), "inner")
+    return [seen, driver.isolation_level, len(driver._notice_handlers), layers, is_nested]
+WAYS["isolation"] = lambda n, alias: setattr(connections[alias].connection, "isolation_level", 2 + n)
+"""
 
 
-def compare(site, settings, cases):
+def compare(site, settings, cases, tasks=TASKS):
     """Each task leaves its tenant set, as one that fails would."""
-    site.write(f"{SETTINGS}{settings}\nDATABASES['other'] = dict(FIRST)", __init__=APP, tasks=TASKS)
+    site.write(f"{SETTINGS}{settings}\nDATABASES['other'] = dict(FIRST)", __init__=APP, tasks=tasks)
     connection = site.database.connect(autocommit=True)
     connection.execute(FUNCTIONS)
     site.manage("shell", "-c", f"{START}for case in {cases}: run(*case)")
@@ -133,13 +185,34 @@ def compare(site, settings, cases):
         pytest.param("FIRST |= {'CONN_MAX_AGE': 600, 'CONN_HEALTH_CHECKS': True}", TABLE, id="max-age"),
         pytest.param(POOL, TABLE, id="pool"),
         pytest.param("FIRST['OPTIONS']['assume_role'] = FIRST['USER']", TABLE, id="assume-role"),
-        pytest.param("SEAPOST = {'SETTINGS': {'database': {'connections_max': 14}}}", {"default": LENT}, id="scarce"),
+        pytest.param("SEAPOST = {'SETTINGS': {'database': {'connections_max': 14}}}", {"default": KEPT}, id="scarce"),
     ],
 )
 def test_no_task_sees_the_session_of_another(site, settings, table):
     """Each way to set a tenant, in each kind of queue, on Seapost's database and on a second one."""
     ways = [(kind, way, alias) for kind in table for way in table[kind] for alias in ("default", "other")]
     compare(site, settings, [(*one, tenant) for one in ways for tenant in (1, 2, 0)])
+
+
+@pytest.mark.scenario(cases=1)
+@pytest.mark.parametrize(
+    ("backend", "settings", "is_reused"),
+    [
+        pytest.param("sets", "", True, id="sets"),
+        pytest.param("configures", POOL, True, id="configures-pool"),
+        pytest.param("sets", POOL, True, id="sets-pool"),
+        pytest.param("decorates", "", True, id="decorates"),
+        *(pytest.param(one, "", False, id=one) for one in ("varies", "prepares", "connects", "wraps")),
+    ],
+)
+def test_a_reset_connection_is_what_the_backend_would_have_opened(site, backend, settings, is_reused):
+    """The worker opens another only where it cannot give the backend the old one."""
+    (site.folder / "own").mkdir()
+    (site.folder / "own" / "base.py").write_text(BACKEND + BACKENDS[backend])
+    ways = ["path", "receiver", "isolation"] * 3
+    cases = [("default", way, "default", tenant) for way in ways for tenant in (1, 2, 0)]
+    compare(site, f"FIRST['ENGINE'] = 'own'\n{settings}", cases, TASKS + DRIVER)
+    assert not is_reused or len({*lines(site, "pids")}) < len(cases)
 
 
 @pytest.mark.scenario
@@ -173,6 +246,9 @@ def test_a_hundred_waiting_tasks_share_connections(site):
     ("settings", "queues"),
     [
         pytest.param(POOL, ["default", "more"] * 4, id="pool-of-the-default-size"),
+        pytest.param(
+            POOL.replace("True", "{'min_size': 1, 'timeout': 0.001}"), ["default", "more"] * 4, id="pool-of-one"
+        ),
         pytest.param("OPTIONS['TIMEOUT_SECONDS'] = 0.5", ["default"] * 8, id="timed-out"),
     ],
 )
@@ -181,16 +257,6 @@ def test_tasks_that_keep_their_connections_do_not_starve_the_next(site, settings
     start_waiting(site, settings, queues)
     with site.worker(WORKER="1"):
         assert len({*counted(site, "waiting", 8)}) == 8
-
-
-@pytest.mark.scenario
-def test_a_task_waits_for_a_small_pool_without_failing(site):
-    """Each has one attempt, and the pool's own timeout is over at once."""
-    start_waiting(site, POOL.replace("True", "{'min_size': 1, 'max_size': 1, 'timeout': 0.001}"), ["default"] * 8)
-    (site.folder / "go").touch()
-    with site.worker(WORKER="1"):
-        counted(site, "done", 8)
-    assert len({*lines(site, "waiting")}) == 1
 
 
 @pytest.mark.scenario

@@ -10,7 +10,8 @@ from __future__ import annotations
 import os
 import re
 import time
-from threading import RLock
+from collections.abc import Callable
+from threading import RLock, Thread
 from typing import Any, Final
 from weakref import WeakSet
 
@@ -20,6 +21,8 @@ from psycopg import BaseConnection, conninfo
 from seapost.database.cancellation import abort_connection
 
 HOLD_SECONDS: Final = 10.0
+WHEN_SHUT_OUT: Final[list[Callable[[], object]]] = []
+"""Each may close a connection outside the pools. It runs in a thread when a pool that has none is refused."""
 
 # libpq exposes no SQLSTATE for a failed connection attempt. With translated messages, pools simply keep retrying.
 _LIMIT: Final = re.compile(r"too many connections for (role|database)|too many clients|remaining connection slots")
@@ -100,6 +103,8 @@ class Slots:
                 largest.release_one()
             else:
                 self._hold()
+                for make_room in () if self.count else WHEN_SHUT_OUT:
+                    Thread(target=make_room, name="seapost-make-room", daemon=True).start()
         return True
 
     def scope(self, limit: str | None) -> list[object]:

@@ -24,6 +24,7 @@ from seapost.django._queues.logs import watch_failures
 from seapost.django._tasks.attempt import declared, path_of, run
 from seapost.inbox.inbox import EFFECT_CONCURRENCY_MAX, HANDLER_TIMEOUT_SECONDS, TIMEOUT_SECONDS_MAX, Inbox
 from seapost.inbox.metadata import Received
+from seapost.inbox.permits import KEEPING_CONCURRENCY_MAX
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.task_names import CELERY_PREFIX, DESTINATION_PREFIX
 from seapost.outbox.application import Application, Destination
@@ -31,7 +32,6 @@ from seapost.runtime.retries import TaskQueue
 
 ATTEMPTS: Final = 20
 CONCURRENCY: Final = 4
-KEEPING_CONCURRENCY_MAX: Final = 16
 
 _Count = Annotated[int, Field(ge=1, le=EFFECT_CONCURRENCY_MAX)]
 _Seconds = Annotated[float, Field(gt=0, le=TIMEOUT_SECONDS_MAX)]
@@ -50,11 +50,10 @@ class _Options(BaseModel):
 
 
 class _TaskTransactions(DjangoTransactions):
-    """A plain task keeps its connections until it returns, unless they are scarce (DJG-04)."""
+    """A plain task keeps its connections until it returns, unless its queue has a high concurrency (DJG-04)."""
 
     def outside(self) -> AbstractContextManager[None]:
-        keeps = self.threads <= min(KEEPING_CONCURRENCY_MAX, self._lender.permits.ceiling)
-        return self._lender.lending(connections.all(), keeps=keeps)
+        return self._lender.lending(connections.all(), keeps=self.threads <= KEEPING_CONCURRENCY_MAX)
 
 
 def parts_of(alias: str) -> tuple[Application | Inbox, ...]:

@@ -62,6 +62,11 @@ class Link:
         return isinstance(connection, Connection | AsyncConnection) and connection.pgconn.transaction_status == _ACTIVE
 
     @property
+    def is_interrupted(self) -> bool:
+        """Whether `interrupt` has ended the session. Ask before `release`."""
+        return self._is_released
+
+    @property
     def may_commit(self) -> bool:
         """Whether COMMIT may travel with the receipt. If the session has ended, that would raise a needless doubt."""
         return self.is_pipelined and not has_input(cast("Any", self.connection))

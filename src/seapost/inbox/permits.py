@@ -2,25 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass
-from threading import Condition
+from dataclasses import dataclass, field
+from threading import Condition, RLock
 from time import monotonic
 from typing import Final
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, WeakSet
 
+from seapost.database.slots import WHEN_SHUT_OUT
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
 OVERDUE_MAX: Final = 16
+KEEPING_CONCURRENCY_MAX: Final = 16
+"""Up to this concurrency, a plain task keeps its connections until it returns (DJG-04)."""
 LOOK_SECONDS: Final = 1.0
 WARN_SECONDS: Final = 60.0
 _ADVICE: Final = (
-    "A task or effect has waited a minute for a database connection. Raise database.connections_max, the max_size of "
-    "Django's pool or the server's limit. In an effect, close cursors and end transactions before calling another "
-    "service, or raise `threads` of DjangoTransactions."
+    "A task or effect has waited a minute for a database connection. Raise database.connections_max or the server's "
+    "limit. A task must not wait for another of its own queue. In an effect, close cursors and end transactions before "
+    "calling another service, or raise `threads` of DjangoTransactions."
 )
 
 
@@ -36,6 +39,29 @@ class Caller:
     """No timeout may repeat the call, as when a task's own function has returned."""
     timed_out_at: float = 0.0
     """When its attempt failed by a timeout, if it has."""
+    is_cut_off: bool = False
+    _closers: set[Callable[[], None]] = field(default_factory=set[Callable[[], None]])
+    _lock: RLock = field(default_factory=RLock)
+
+    @contextmanager
+    def holding(self, close: Callable[[], None]) -> Generator[None]:
+        """Surround the use of one connection. Another thread may `close` it during the block, and never afterwards."""
+        with self._lock:
+            self._closers.add(close)
+            if self.is_cut_off and not self.must_finish:
+                self.cut_off()
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._closers.discard(close)
+
+    def cut_off(self) -> None:
+        """Close the call's connections. Its function gets no others, because they would lack its tenant."""
+        with self._lock:
+            self.is_cut_off = True
+            while self._closers:
+                self._closers.pop()()
 
     @contextmanager
     def waiting(self) -> Generator[None]:
@@ -59,14 +85,28 @@ class Permits:
         self.size, self.ceiling = size, size + OVERDUE_MAX
         self._holders: set[Caller] = set()
         self._changed = Condition()
+        _ALL.add(self)
 
-    def acquire(self, caller: Caller) -> None:
-        """Wait for a permit, however long that takes."""
+    def acquire(self, caller: Caller) -> bool:
+        """Wait for a permit; at the ceiling, take that of a call that has timed out. False if the caller is cut off."""
+        while caller.must_finish or not caller.is_cut_off:
+            with self._changed:
+                has_place = sum(not one.is_overdue for one in self._holders) < self.size
+                if caller in self._holders or (has_place and len(self._holders) < self.ceiling):
+                    self._holders.add(caller)
+                    return True
+                if not (has_place and self.timed_out()):
+                    with caller.waiting():
+                        self._changed.wait(LOOK_SECONDS)
+                    continue
+            with caller.waiting():
+                cut_off_oldest(self)
+        return False
+
+    def timed_out(self) -> list[Caller]:
+        """The holders whose attempts have failed, and whose functions still run."""
         with self._changed:
-            while len(self._holders) >= min(self.ceiling, self.size + sum(one.is_overdue for one in self._holders)):
-                with caller.waiting():
-                    self._changed.wait(LOOK_SECONDS)
-            self._holders.add(caller)
+            return [one for one in self._holders if one.timed_out_at and not one.must_finish]
 
     def release(self, caller: Caller) -> None:
         """Return the caller's permit."""
@@ -75,5 +115,17 @@ class Permits:
             self._changed.notify()
 
 
+def cut_off_oldest(among: Permits | None = None) -> bool:
+    """Take the connections and permit of the holder that timed out first, by default in any inbox, if one has."""
+    found = {caller: permits for permits in ([among] if among else [*_ALL]) for caller in permits.timed_out()}
+    if found:
+        oldest = min(found, key=lambda one: one.timed_out_at)
+        oldest.cut_off()
+        found[oldest].release(oldest)
+    return bool(found)
+
+
+WHEN_SHUT_OUT.append(cut_off_oldest)
+_ALL: Final = WeakSet[Permits]()
 PERMITS: Final[WeakKeyDictionary[object, Permits]] = WeakKeyDictionary()
 """By adapter, for those that lend connections to effects."""

@@ -12,8 +12,9 @@ import psycopg
 from seapost.database.pool import AsyncPool
 from seapost.inbox.drivers import CONCURRENCY, Transactions
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.permits import PERMITS
+from seapost.inbox.permits import KEEPING_CONCURRENCY_MAX, PERMITS
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.retries import TaskQueue
 from seapost.runtime.settings import DatabaseSettings, Settings
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -51,8 +52,12 @@ class Budget:
         self, settings: Settings, inboxes: Sequence[Inbox], pools: Sequence[int] = (), single: int = 0
     ) -> None:
         size, sizes = inbox_pool_size(inboxes, settings.consumer), [*pools]
+        self._tasks: dict[str, int] = {}  # by queue, where each running task holds a connection
         for inbox in inboxes:
-            sizes += _job_pools(inbox, size, is_explicit=bool(settings.consumer.pool_size))
+            sizes += (own := _job_pools(inbox, size, is_explicit=bool(settings.consumer.pool_size)))
+            if isinstance(inbox, TaskQueue) and isinstance(adapter := inbox.transactions, Transactions):
+                holds = inbox.transaction_per_event or adapter.threads <= KEEPING_CONCURRENCY_MAX
+                self._tasks[inbox.destination] = min([adapter.threads, *own]) if holds else 0
         projections = [one.projection.name for one in inboxes if one.projection]
         single += len(projections) > len({*projections})
         if settings.maintenance.delete_after_days or settings.maintenance.archive_to:
@@ -74,11 +79,19 @@ class Budget:
         return min(size, self.share or size)
 
     async def warn(self, pool: AsyncPool) -> None:
-        """Log if this process alone could use up the connections of the pool's login. A pooler has its own limit."""
+        """Log each queue that runs fewer tasks, and if this process alone could use up its login's connections."""
+        for destination, tasks in self._tasks.items():
+            if (cut := self.cut(tasks)) < tasks:
+                advice = (
+                    f"Under database.connections_max, this queue runs {cut} instead of {tasks} tasks at once, if they "
+                    "use the database. Raise that setting, or set the queue's CONCURRENCY to match."
+                )
+                log = get_logger("seapost.database")
+                log.warning(LogEvent.CONNECTIONS_SCARCE, destination=destination, limit=cut, advice=advice)
         with suppress(psycopg.Error):
             async with pool.connection(timeout=5) as connection:
                 [(limit,)] = await (await connection.execute(_LIMIT)).fetchall()
-            if self.total >= limit and not getattr(connection, "is_pooled", False):
+            if self.total >= limit and not getattr(connection, "is_pooled", False):  # a pooler has its own limit
                 advice = (
                     f"This worker can open {self.total} connections, and its login may have {limit} in all. Set "
                     "database.connections_max (SEAPOST_DATABASE_CONNECTIONS_MAX) to one worker's part, such as "

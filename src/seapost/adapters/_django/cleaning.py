@@ -5,6 +5,8 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Generator
+from contextlib import contextmanager
 from threading import local
 from time import monotonic
 from typing import Any, Final
@@ -12,8 +14,11 @@ from typing import Any, Final
 from asgiref.sync import SyncToAsync
 from django.conf import settings
 from django.db import connections
+from psycopg_pool import ConnectionPool
 
 from seapost.database.forks import IN_CHILD
+from seapost.inbox.link import Link
+from seapost.inbox.permits import Caller
 
 SHARED_SECONDS: Final = 1.0
 
@@ -80,11 +85,27 @@ def _after_fork() -> None:
 IN_CHILD.append(_after_fork)
 
 
+@contextmanager
+def timing_out(connection: Any, link: Link, others: Caller) -> Generator[None]:  # noqa: ANN401 - Django's
+    """Surround handlers, inside `atomic`. After a timeout, their `others` connections may go to the next call."""
+
+    async def evict() -> None:
+        others.timed_out_at = monotonic()
+
+    link.evict = evict
+    try:
+        yield
+    finally:
+        if link.is_interrupted:
+            connection.close()  # or `atomic` would open another, which no limit counts
+
+
 def close_if_broken(connection: Any) -> None:  # noqa: ANN401 - Django's connection wrapper
-    """Also returns a connection to Django's own pool, which may be smaller than the number of threads."""
+    """Also returns one that is from Django's own pool, which may be smaller than the number of threads."""
     if connection.connection is None:
         return
-    if getattr(connection.connection, "closed", False) or connection.settings_dict["OPTIONS"].get("pool"):
+    is_pooled = isinstance(getattr(connection.connection, "_pool", None), ConnectionPool)
+    if is_pooled or getattr(connection.connection, "closed", False):
         connection.close()
     elif connection.errors_occurred or not connection.get_autocommit():
         connection.close_if_unusable_or_obsolete()

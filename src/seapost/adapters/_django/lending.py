@@ -1,7 +1,7 @@
 """Lends connections to the threads that run tasks, effects and `prepare` functions, and resets them between calls.
 
-A call keeps its connection until it returns, if there is one for every call. Otherwise it holds one only while it has
-an open cursor or transaction, or has changed the session's state.
+A call with `keeps` holds its connection until it returns. Any other holds one only while it has an open cursor or
+transaction, or has changed the session's state.
 """
 # pyright: basic
 # Django has no types of its own.
@@ -17,13 +17,15 @@ from functools import partial
 from threading import get_ident
 from typing import Any
 
+from psycopg import Error, OperationalError
 from psycopg.pq import TransactionStatus
-from psycopg_pool import PoolTimeout
 
-from seapost.adapters._django.resetting import remember, reset
+from seapost.adapters._django.resetting import as_new
+from seapost.database.cancellation import abort_connection
 from seapost.database.slots import is_limit_reached
 from seapost.database.statement_monitor import StatementMonitor
-from seapost.inbox.permits import CALLER, LOOK_SECONDS, Caller, Permits
+from seapost.inbox.link import CANCEL_SECONDS
+from seapost.inbox.permits import CALLER, LOOK_SECONDS, Caller, Permits, cut_off_oldest
 
 
 class Lender:
@@ -38,10 +40,10 @@ class Lender:
         self.free: defaultdict[str, OrderedDict[object, Any]] = defaultdict(OrderedDict)
 
     @contextmanager
-    def lending(self, wrappers: Iterable[Any], *, keeps: bool = False) -> Generator[None]:
+    def lending(self, wrappers: Iterable[Any], *, keeps: bool = False, caller: Caller | None = None) -> Generator[None]:
         """Let these PostgreSQL connections of this thread borrow during the block; with `keeps`, until its end."""
         holders: set[_Borrower] = set()
-        caller = CALLER.get(None) or Caller()
+        caller = caller or CALLER.get(None) or Caller()
         with ExitStack() as stack:
             for wrapper in wrappers:
                 if wrapper.vendor == "postgresql" and not wrapper.in_atomic_block:
@@ -73,7 +75,6 @@ class _Borrower:
         self._monitor = StatementMonitor()
         self._observing = ExitStack()
         self._is_connecting = self._keeps = False
-        self._has_pool = bool(wrapper.settings_dict["OPTIONS"].get("pool"))
         self._aside = wrapper.connection
 
     @contextmanager
@@ -110,11 +111,10 @@ class _Borrower:
 
     def _connect(self, connect: Callable[[], None]) -> None:
         """Take back this call's connection as it left it. Any other is set up again, because that can vary by call."""
-        if not self._holders:
-            self._lender.permits.acquire(self._caller)
         self._holders.add(self)
         self._is_connecting = True
         try:
+            self._acquire()
             if (own := self._free.pop(self, None)) is None:
                 connect()
             else:
@@ -127,27 +127,31 @@ class _Borrower:
         self._observing.close()
         self._monitor = StatementMonitor()
         self._observing.enter_context(self._monitor.attached(self._wrapper.connection))
+        self._observing.enter_context(self._caller.holding(partial(_close_from_outside, self._wrapper.connection)))
+
+    def _acquire(self) -> None:
+        if not self._lender.permits.acquire(self._caller):
+            raise OperationalError("This call has timed out, and its connection was closed to make room for another.")
 
     def _reuse(self, open_new: Callable[..., object], *arguments: object) -> object:
-        """Django then prepares the connection, as it does a new one. At the limit of the server or the pool, wait."""
+        """Django then prepares the connection, as it does a new one. At the server's limit, wait."""
+        is_refused = False
         while True:
+            used = None
             with suppress(KeyError):
-                while not reset(driver := self._free.popitem(last=False)[1]):  # the least likely to be wanted back
-                    pass
-                return driver
+                used = self._free.popitem(last=False)[1]  # the least likely to be wanted back
             try:
-                with self._caller.waiting() if self._has_pool else nullcontext():
-                    driver = open_new(*arguments)
+                with self._caller.waiting() if is_refused else nullcontext():
+                    return as_new(self._wrapper, partial(open_new, *arguments), used)
             except Exception as error:
-                if not (is_limit_reached(error) or (self._keeps and isinstance(error, PoolTimeout))):
+                if not (is_refused := is_limit_reached(error)):
                     raise
-            else:
-                remember(driver, self._wrapper)
-                return driver
             if self._aside is not None:
                 self._aside.close()
             with self._caller.waiting():
+                cut_off_oldest()
                 time.sleep(LOOK_SECONDS)
+            self._acquire()
 
     def _track(self, make: Callable[[object], Any], driver_cursor: object) -> object:
         cursor = make(driver_cursor)
@@ -168,7 +172,7 @@ class _Borrower:
         """Between two queries, Django sees no connection to close."""
         if (own := self._free.pop(self, None)) is not None:
             own.close()
-        self._before_close()
+        self._observing.close()
         self._then_release(close)
 
     def _disown(self, close_if_old: Callable[[], None]) -> None:
@@ -176,15 +180,6 @@ class _Borrower:
         if (own := self._free.pop(self, None)) is not None:
             self._free[object()] = own
         close_if_old()
-
-    def _before_close(self) -> None:
-        """Django's pool hands the connection to another thread as it is."""
-        self._observing.close()
-        if self._has_pool and (driver := self._wrapper.connection) is not None:
-            if self._is_spoiled:
-                driver.close()
-            else:
-                reset(driver)
 
     @property
     def _is_spoiled(self) -> bool:
@@ -209,7 +204,7 @@ class _Borrower:
         if driver is None or (driver.closed and not is_needed):  # a new connection would silently lack the tenant
             self._discard()
         elif not (self._cursors or is_needed) and wrapper.autocommit:
-            if self._has_pool or wrapper.errors_occurred or self._is_spoiled:
+            if wrapper.errors_occurred or self._is_spoiled:
                 self._discard()
             elif driver.info.transaction_status == TransactionStatus.IDLE:
                 self._observing.close()
@@ -218,9 +213,8 @@ class _Borrower:
                 self._leave()
 
     def _discard(self) -> None:
-        """Close the connection, or return it to Django's own pool."""
         try:
-            self._before_close()
+            self._observing.close()
             type(self._wrapper).close(self._wrapper)
         finally:
             self._leave()
@@ -230,3 +224,14 @@ class _Borrower:
         self._holders.remove(self)
         if not self._holders:
             self._lender.permits.release(self._caller)
+
+
+def _close_from_outside(driver: Any) -> None:  # noqa: ANN401 - psycopg's
+    """A busy backend notices only a cancel request. The call's own thread leaves libpq once the socket is shut."""
+    with suppress(Error):
+        if driver.pgconn.transaction_status == TransactionStatus.ACTIVE:
+            driver.cancel_safe(timeout=CANCEL_SECONDS)
+    abort_connection(driver)
+    if driver.lock.acquire(timeout=CANCEL_SECONDS):
+        driver.close()
+        driver.lock.release()

@@ -17,10 +17,9 @@ from django.apps import apps
 from django.conf import settings as django_settings
 from django.core.management import execute_from_command_line
 from django.core.management.base import BaseCommand, CommandError, CommandParser
-from django.db import connections
 
 from seapost import runtime
-from seapost.adapters.django import THREADS, DjangoTransactions
+from seapost.adapters._django.opening import empty_pools
 from seapost.django import project
 from seapost.django._celery.discovery import has_transport, names_transport, relay_destination, relaying_app
 from seapost.django._queues.logs import watch_failures
@@ -62,21 +61,11 @@ class Command(BaseCommand):
             _start_celery(inboxes)
             adopt_library_logs()
             watch_failures()
-            _widen_pools(inboxes)
+            empty_pools()
             report = runtime.Worker(*found.applications, *inboxes, settings=settings, destinations=chosen).run()
         if not report["drained"]:
             raise CommandError(report["summary"], returncode=ExitCode.NOT_DRAINED)
         return str(report["summary"])
-
-
-def _widen_pools(inboxes: list[Inbox]) -> None:
-    """Django's pool has four connections unless the project gives a size. Four long tasks would hold them all."""
-    queues = [one.transactions for one in inboxes if isinstance(one, TaskQueue)]
-    tasks = sum(min(one.threads, THREADS) for one in queues if isinstance(one, DjangoTransactions))
-    for wrapper in connections.all():
-        given = wrapper.vendor == "postgresql" and wrapper.settings_dict["OPTIONS"].get("pool")
-        if given is True or (given and not given.keys() & {"min_size", "max_size"}):
-            wrapper.pool.resize(wrapper.pool.min_size, wrapper.pool.min_size + tasks)
 
 
 def _start_celery(inboxes: list[Inbox]) -> None:

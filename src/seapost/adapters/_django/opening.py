@@ -1,0 +1,83 @@
+"""Opens the connections of tasks, effects and handlers through the project's backend, but outside Django's `pool`.
+
+That pool's size suits a web process, so one queue's long tasks would hold all of it. It also hides the server's
+refusals, and replaces each closed connection whether or not the worker may have another.
+"""
+# pyright: basic
+# Django has no types of its own.
+
+from __future__ import annotations
+
+import operator
+import time
+from collections.abc import Callable, Generator
+from contextlib import contextmanager
+from functools import partial
+from threading import local
+from types import SimpleNamespace
+from typing import Any, Final
+
+from django.db import OperationalError, connections
+
+from seapost.database.slots import is_limit_reached
+from seapost.inbox.permits import LOOK_SECONDS, cut_off_oldest
+
+_NO_POOL: Final = SimpleNamespace(putconn=operator.methodcaller("close"))
+_thread: Final = local()
+
+
+def empty_pools() -> None:
+    """Let Django's pools open connections only on demand. In a worker they serve only threads that a task starts."""
+    for wrapper in connections.all():
+        if pool := _pool_of(wrapper):
+            wrapper.close()
+            wrapper.close_pool()
+            options = wrapper.settings_dict["OPTIONS"]
+            given = {} if options["pool"] is True else options["pool"]
+            options["pool"] = given | {"min_size": 0, "max_size": pool.max_size}
+
+
+def connect_for_handlers(wrapper: Any) -> None:  # noqa: ANN401 - Django's
+    """Give the thread its own connection, if need be in place of that of a call that has timed out."""
+    while wrapper.connection is None:
+        try:
+            with providing(wrapper, operator.call):
+                wrapper.ensure_connection()
+        except OperationalError as error:
+            if not (is_limit_reached(error) and cut_off_oldest()):
+                raise
+            time.sleep(LOOK_SECONDS)
+        else:
+            if pool := _pool_of(wrapper):  # with a pool, `CONN_MAX_AGE` must be 0
+                wrapper.close_at = time.monotonic() + pool.max_idle
+
+
+@contextmanager
+def providing(wrapper: Any, provide: Callable[..., Any]) -> Generator[None]:  # noqa: ANN401 - Django's
+    """In the block, the backend's driver connection is `provide(connect, *arguments)`, where `connect` opens one."""
+    if pool := _pool_of(wrapper):
+        if not isinstance(pool.getconn, partial):
+            pool.getconn = partial(_getconn, pool, pool.getconn)
+        _thread.pool, _thread.provide = pool, provide
+    module = wrapper.Database
+    wrapper.Database = SimpleNamespace(**vars(module) | {"connect": partial(provide, module.connect)})
+    try:
+        yield
+    finally:
+        wrapper.Database, _thread.pool = module, None
+
+
+def _pool_of(wrapper: Any) -> Any:  # noqa: ANN401 - psycopg's
+    return wrapper.vendor == "postgresql" and getattr(wrapper, "pool", None)
+
+
+def _getconn(pool: Any, getconn: Callable[..., object], *args: Any, **kwargs: Any) -> object:  # noqa: ANN401 - as above
+    """A connection of the pool's class and parameters. Django closes one by returning it to its `_pool`."""
+    if getattr(_thread, "pool", None) is not pool:
+        return getconn(*args, **kwargs)
+    _thread.pool = None  # a receiver of `connection_created` may use the pool itself
+    driver = _thread.provide(pool._connect)  # noqa: SLF001
+    if driver._pool is _NO_POOL and pool._configure:  # noqa: SLF001 - it has been reset
+        pool._configure(driver)  # noqa: SLF001
+    driver._pool = _NO_POOL  # noqa: SLF001
+    return driver
