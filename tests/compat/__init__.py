@@ -9,6 +9,7 @@ RELEASES = {
     "0.6.0": "b0fa2c5a",
     "0.7.0": "3a9bc3f3",
     "0.8.0": "9e2f8866",
+    "0.9.0": "501e5d0a",
 }
 """The commit of each release, oldest first."""
 
