@@ -31,7 +31,7 @@ from seapost.model.causes import advice_for, cause_of, in_words
 from seapost.model.deliveries import DeliveryFilter
 from seapost.model.errors import SeapostError
 from seapost.model.redelivery import RedeliveryOptions, Selection
-from seapost.model.task_names import split_class, task_name
+from seapost.model.task_names import kind_of, split_class, task_name
 from seapost.runtime.masking import shown_payload
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.error_details import class_and_place
@@ -97,7 +97,7 @@ class DeliveryAdmin(admin.ModelAdmin):
     def _list(self, request: _Request, operator: Operator) -> HttpResponse:
         state = request.GET.get("state", "all").replace("failing", "retrying")  # links of 0.7.0
         task, destination = request.GET.get("task", ""), request.GET.get("destination", "")
-        states, key = FILTERS.get(state, [state]), f"{task}/" if task else None
+        states, key = FILTERS.get(state, [state]), f"{kind_of(task)}/" if task else None
         where = DeliveryFilter(states=states, destination=destination or None, key=key)
         if "retire_all" in request.POST:
             return self._retire_all(request, operator, where)
