@@ -22,6 +22,7 @@ PARTS = {
     **dict.fromkeys(["customers_data", "tasks_data"], "0.6.0"),
     "results_data": "0.7.0",
     **dict.fromkeys(["celery_data", "pickles_data"], "0.8.0"),
+    "relay_data": "0.9.0",
 }
 """Each writer, and the first release that has its features."""
 COMPAT = Path(__file__).resolve().parents[1]
