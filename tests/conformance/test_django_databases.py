@@ -15,6 +15,7 @@ from psycopg import sql
 
 from seapost import Inbox
 from seapost.inbox.receive import Receiving
+from seapost.inbox.stray_writes import is_write
 from seapost.model.errors import InvalidSetting
 from seapost.transport.inprocess import InProcessTransport
 from tests.conformance.inbox_rig import ids, rig_of
@@ -22,7 +23,7 @@ from tests.kit import consumer
 from tests.kit.drivers.django_drivers import add_database, atomic, connections
 from tests.kit.eventually import eventually_async
 
-from seapost.adapters._django import lending, routing  # isort: skip - after Django's settings
+from seapost.adapters._django import lending  # isort: skip - after Django's settings
 from seapost.adapters.django import DjangoTransactions, append  # isort: skip
 
 COUNT = "update public.counter set total = total + 1 where id = 1"
@@ -54,7 +55,7 @@ def test_writes_are_told_from_reads():
         "select 1 into copy",
         b"call bill()",
     ]
-    assert [one for one in reads + writes if routing.is_write(one)] == writes
+    assert [one for one in reads + writes if is_write(one)] == writes
 
 
 async def test_a_handler_writes_to_another_database_only_if_that_is_declared(database):

@@ -5,9 +5,9 @@ import sys
 import pytest
 
 import seapost
-from seapost.adapters._django.routing import is_write
 from seapost.database.statement_monitor import text_of
 from seapost.errors import InvalidSetting
+from seapost.inbox.stray_writes import is_write
 from tests.conformance.inbox_rig import rig_of
 from tests.kit.consumer import Ordered
 

@@ -22,11 +22,10 @@ from django.db import connections, transaction
 from django.db.backends.signals import connection_created
 from psycopg.errors import ReadOnlySqlTransaction
 
-from seapost.adapters._django.routing import is_write, keywords_of
 from seapost.database.forks import IN_CHILD
 from seapost.database.statement_monitor import Scope
 from seapost.inbox.link import Link
-from seapost.inbox.stray_writes import WATCHED
+from seapost.inbox.stray_writes import WATCHED, is_write, keywords_of
 from seapost.model.errors import InvalidSetting
 
 _COPY_FROM: Final = re.compile(r"\bfrom\s+stdin\b")

@@ -4,32 +4,11 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
-from typing import Final
 
 from django.apps import apps
 from django.conf import settings
 from django.db import DEFAULT_DB_ALIAS, connections, router
-
-from seapost.database.statement_monitor import text_of
-
-_QUOTED: Final = re.compile(r"""--[^\n]*|/\*.*?\*/|'[^']*'|"[^"]*"|`[^`]*`""", re.DOTALL)
-_WRITE: Final = re.compile(
-    r"(?:^|;)(?![\s(]*(?:(?:select|with|values|table|show|explain|set|reset|begin|start|commit|rollback|savepoint"
-    r"|release|declare|fetch|close|pragma)\b|;|$))"
-    r"|\b(?:into|delete\s+from|update\s+(?!of\b)[^;()]*?\bset)\b"
-)
-
-
-def is_write(statement: object) -> bool:
-    """Whether the text of a statement changes data. It does not show what a function in a query does."""
-    return _WRITE.search(keywords_of(statement)) is not None
-
-
-def keywords_of(statement: object) -> str:
-    """The text of a statement in lower case, without comments, strings and quoted names."""
-    return _QUOTED.sub(" ", text_of(statement)).lower()
 
 
 def routed_models() -> Iterator[tuple[str, str | None]]:
