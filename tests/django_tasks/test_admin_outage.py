@@ -9,6 +9,7 @@ TESTS = r"""
 import re
 from unittest.mock import patch
 from django.contrib.auth.models import Permission, User
+from django.db import connection
 from django.test import TransactionTestCase
 from django.utils.html import strip_tags
 from jobs.tasks import *
@@ -22,7 +23,7 @@ class Outage(TransactionTestCase):
         rows = [strip_tags(row.replace("><", "> <")).split() for row in table.split("<tr>")[2:]]
         return {row[0].rpartition(".")[2]: " ".join(row[-5:]) for row in rows}
 
-    @patch("seapost.django.admin.admin._SELECTION_MAX", 2)
+    @patch.multiple("seapost.django.admin._changes", PAGE_SIZE=2, SECONDS=600)
     def test_outage(self):
         refused = {refuse.enqueue("Reject").id for _ in range(5)}
         flaky.using(queue_name="Once").enqueue(9)
@@ -51,11 +52,54 @@ class Outage(TransactionTestCase):
         form = dict(re.findall(r'name="(newest|retire_all)" value="(.*?)"', asked.content.decode()))
         self.client.post(page, form | {"reason": "old"})
         self.assertEqual(self.counts(), {"Total": "2 2 0 0 0", "refuse": "1 1 0 0 0", "flaky": "1 1 0 0 0"})
+
+    def follow(self, form):
+        # Presses the button of each page, and returns what the pages said.
+        said = []
+        while form:
+            page = self.client.post(LIST, form, follow=True).content.decode()
+            said += re.findall(r"\d+ of \d+ [^<]*|(?:At least )?\d+ (?:is|are) left|Give up [\w ]*\d", page)
+            form = dict(re.findall(r'name="(after|newest|reason|retry_all|retire_all)" value="(.*?)"', page))
+            form = {"reason": "old"} | form if {"after", "newest"} & {*form} else None
+        return said
+
+    def jobs(self):
+        with connection.cursor() as cursor:
+            return [state for (state,) in cursor.execute("select state from seapost.redelivery_job")]
+
+    def fail_tasks(self, count):
+        self.client.force_login(User.objects.create(username="ada", is_staff=True, is_superuser=True))
+        for _ in range(count):
+            refuse.enqueue("Reject")
+        run_until_idle()
+
+    @patch.multiple("seapost.django.admin._changes", PAGE_SIZE=1, SECONDS=0)
+    def test_a_request_stops_and_the_next_goes_on(self):
+        self.fail_tasks(3)
+        said = self.follow({"retry_all": ""})
+        queued = "1 of 1 queued for another attempt."
+        self.assertEqual(said, [queued, "2 are left", queued, "1 is left", queued])
+        self.assertEqual(self.counts()["refuse"], "3 0 0 0 3")
+        for _ in range(9):
+            refuse.enqueue("Reject")
+        run_until_idle()
+        said = self.follow({"retire_all": ""})
+        retired = "1 of 1 retired."
+        self.assertEqual(said[:5], ["Give up at least 10", retired, "At least 10 are left", retired, "10 are left"])
+        self.assertEqual((self.counts(), self.jobs()), ({"Total": "0 0 0 0 0"}, ["finished"] * 15))
+
+    def test_waiting_cancels_the_job(self):  # the last by name, because its limit outlasts it
+        self.fail_tasks(5)
+        with connection.cursor() as cursor:
+            cursor.execute("select seapost.backpressure_set_v1('tasks-default', 6, 'refuse', 0, 'ada')")
+        [said] = self.follow({"retry_all": ""})
+        self.assertIn("3 of 5 queued for another attempt. A backpressure limit holds up 2; repeat", said)
+        self.assertEqual((self.counts()["refuse"], self.jobs()), ("5 2 0 0 3", ["cancelled"]))
 """
 
 
 @pytest.mark.scenario
 def test_staff_count_filter_and_retry_all_that_match(site):
-    """They retire them too. Over several selections, and without touching another task."""
+    """They retire them too. Over several selections and requests, and without touching another task."""
     site.write(admin.SETTINGS + SETTINGS, urls=admin.URLS, tasks=TASKS, tests=TESTS)
-    assert "Ran 1 test" in site.manage("test", "jobs")
+    assert "Ran 3 tests" in site.manage("test", "jobs")

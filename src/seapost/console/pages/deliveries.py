@@ -18,6 +18,7 @@ from seapost.model.deliveries import STATES, DeliveryFilter
 from seapost.model.errors import InvalidSetting
 from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, Selection
 from seapost.runtime import Operator
+from seapost.runtime.operator.brief_jobs import run_briefly
 from seapost.runtime.operator.deliveries import SELECTION_MAX, cursor_before
 from seapost.store.inspection import REQUIRES_APPROVAL
 
@@ -108,14 +109,17 @@ async def act(visit: Visit, operator: Operator) -> Response:
 async def _run_job(visit: Visit, operator: Operator, kind: JobKind, event_ids: list[UUID]) -> str:
     as_of, is_retry = _as_of(visit), kind == "redeliver"
     selection = Selection(destination=visit.text("destination"), event_ids=event_ids, until=as_of if is_retry else None)
-    job = await operator.redelivery.run(
+    job = await run_briefly(
+        operator.redelivery,
         replace(await operator.redelivery.preview(kind, selection), as_of=as_of),
         key=visit.text("key"),
         case=NO_CASE if is_retry and not visit.get("case") else visit.text("case"),
         authorization=_authorization(visit),
-        options=_OPTIONS,
     )
     notice = _notice(job, f" of {len(event_ids):,}")
+    if job.state == "cancelled":
+        left = (await operator.redelivery.preview(kind, selection)).total
+        notice += f" A request works for only a few seconds. Repeat the action for the {left:,} left."
     if unanswered := await operator.redelivery.unanswered(job):
         notice += f" With an attempt in doubt: {unanswered.count:,}. The consumer may have applied them, or still may."
     return notice

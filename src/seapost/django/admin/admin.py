@@ -6,11 +6,11 @@ from __future__ import annotations
 
 import json
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator
-from dataclasses import asdict, replace
+from collections.abc import Callable
+from dataclasses import asdict
 from itertools import groupby
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
-from uuid import UUID, uuid4
+from uuid import UUID
 
 from asgiref.sync import async_to_sync
 from django.conf import settings
@@ -23,14 +23,15 @@ from django.urls import path
 from psycopg.errors import InsufficientPrivilege
 
 from seapost import runtime
+from seapost.contracts.envelope import new_event_id
 from seapost.django import project
 from seapost.django.admin._calls import call_text, retry_limits
+from seapost.django.admin._changes import FAILED, Changes, Failed
 from seapost.django.admin._counts import FILTERS, count_table, query_of
 from seapost.django.admin.models import Delivery
 from seapost.model.causes import advice_for, cause_of, in_words
 from seapost.model.deliveries import DeliveryFilter
 from seapost.model.errors import SeapostError
-from seapost.model.redelivery import RedeliveryOptions, Selection
 from seapost.model.task_names import kind_of, split_class, task_name
 from seapost.runtime.masking import shown_payload
 from seapost.telemetry.catalog import LogEvent
@@ -43,9 +44,7 @@ if TYPE_CHECKING:
 __all__ = ["DeliveryAdmin"]
 
 _Request: TypeAlias = Any  # middleware adds `user`
-_FAILED: Final = frozenset({"quarantined", "retrying"})
 _SEARCH_SECONDS: Final = 10.0
-_SELECTION_MAX: Final = 10_000
 
 
 @admin.register(Delivery)
@@ -99,10 +98,11 @@ class DeliveryAdmin(admin.ModelAdmin):
         task, destination = request.GET.get("task", ""), request.GET.get("destination", "")
         states, key = FILTERS.get(state, [state]), f"{kind_of(task)}/" if task else None
         where = DeliveryFilter(states=states, destination=destination or None, key=key)
-        if "retire_all" in request.POST:
-            return self._retire_all(request, operator, where)
+        for action in ("retire", "retry"):
+            if f"{action}_all" in request.POST:
+                return self._change_all(request, operator, where, action)
         if request.method == "POST":
-            return _retry_all(request, operator, where) if "retry_all" in request.POST else self._act(request, operator)
+            return self._act(request, operator)
         page = async_to_sync(operator.deliveries)(
             where, limit=100, cursor=request.GET.get("cursor"), search_seconds=_SEARCH_SECONDS, messages=True
         )
@@ -111,7 +111,7 @@ class DeliveryAdmin(admin.ModelAdmin):
             error = _error(request, one.error_message, one.cause, one.error_code)
             rows.append((one, task_name(one.event_type, one.key) or one.event_type, error))
         filters = {"states": list(FILTERS), "state": state, "task": task, "destination": destination}
-        filters |= {"query": query_of(state, task, destination), "has_failed": _FAILED & {*states}}
+        filters |= {"query": query_of(state, task, destination), "has_failed": FAILED & {*states}}
         filters["counts"] = async_to_sync(count_table)(operator)
         return self._render(request, "list", title="Unfinished deliveries", rows=rows, next=page.next, **filters)
 
@@ -137,17 +137,28 @@ class DeliveryAdmin(admin.ModelAdmin):
         }
         return self._render(request, "show", delivery=found.delivery, attempts=attempts, payload=payload, **about)
 
-    def _retire_all(self, request: _Request, operator: Operator, where: DeliveryFilter) -> HttpResponse:
-        """Confirm the count first. Events that are newer than all of those stay."""
-        if not _may(request, "retire_delivery"):
+    def _change_all(self, request: _Request, operator: Operator, where: DeliveryFilter, action: str) -> HttpResponse:
+        """Work for a few seconds, and offer to continue. Retiring needs a confirmation, and spares newer events."""
+        if not _may(request, f"{action}_delivery"):
             raise PermissionDenied
-        if case := request.POST.get("reason", "").strip():
-            for name, ids in _failed(request, operator, where):
-                if counted := [one for one in ids if str(one) <= request.POST.get("newest", "")]:
-                    messages.add_message(request, *async_to_sync(_change)(operator, "retire", name, counted, case))
-        elif found := [one for _, part in _failed(request, operator, where) for one in part.items()]:
-            ids, names = [one for one, _ in found], Counter(name for _, name in found).most_common()
-            return self._render(request, "retire", title="Retire all", count=len(ids), newest=max(ids), names=names)
+        case = "admin retry" if action == "retry" else request.POST.get("reason", "").strip()
+        newest = request.POST.get("newest", "") if case and action == "retire" else None
+        failed, changes = Failed(operator, where, request.POST.get("after"), newest), Changes(operator, action, case)
+        if not case and ((found := failed.read()) or failed.cursor):
+            names = Counter(task_name(one.event_type, one.key) or one.event_type for one in found).most_common()
+            newest = max([one.event_id for one in found] + [new_event_id()] * bool(failed.cursor))
+            counted = {"count": len(found), "is_more": bool(failed.cursor), "names": names, "newest": newest}
+            return self._render(request, "retire", title="Retire all", **counted)
+        with changes.reported(request):
+            for page in failed.pages() if case else ():
+                for name, items in groupby(page, lambda one: one.destination):
+                    changes.apply(name, [one.event_id for one in items])
+        if (after := failed.cursor) and ((count := len(failed.read())) or failed.cursor):
+            kept = {"after": after, "reason": case, "newest": newest or ""}.items()
+            left = {"action": action, "kept": kept, "count": count, "is_more": bool(failed.cursor)}
+            return self._render(request, "more", title=f"{action.title()} all", **left)
+        if not changes.counts:
+            messages.warning(request, "No retrying or quarantined delivery matches.")
         return HttpResponseRedirect(request.get_full_path())
 
     def _act(self, request: _Request, operator: Operator) -> HttpResponse:
@@ -164,52 +175,10 @@ class DeliveryAdmin(admin.ModelAdmin):
             messages.warning(request, "Select at least one delivery.")
         elif not case:
             return self._render(request, "retire", title="Retire deliveries", ticked=ticked, count=len(ticked))
-        for destination, event_ids in selected.items():
-            messages.add_message(request, *async_to_sync(_change)(operator, action, destination, event_ids, case))
+        with (changes := Changes(operator, action, case)).reported(request):
+            for destination, event_ids in selected.items():
+                changes.apply(destination, event_ids)
         return HttpResponseRedirect(request.get_full_path())
-
-
-def _retry_all(request: _Request, operator: Operator, where: DeliveryFilter) -> HttpResponse:
-    if not _may(request, "retry_delivery"):
-        raise PermissionDenied
-    for name, ids in _failed(request, operator, where):
-        messages.add_message(request, *async_to_sync(_change)(operator, "retry", name, [*ids], "admin retry"))
-    return HttpResponseRedirect(request.get_full_path())
-
-
-def _failed(request: _Request, operator: Operator, where: DeliveryFilter) -> Iterator[tuple[str, dict[UUID, object]]]:
-    """The failed deliveries that match, with their names. The cursor only advances, so none is met twice."""
-    where, cursor, is_empty = replace(where, states=_FAILED & {*where.states}), None, True
-    while True:
-        page = async_to_sync(operator.deliveries)(
-            where, limit=_SELECTION_MAX, cursor=cursor, search_seconds=_SEARCH_SECONDS
-        )
-        for name, items in groupby(page.items, lambda one: one.destination):
-            is_empty = False
-            yield name, {one.event_id: task_name(one.event_type, one.key) or one.event_type for one in items}
-        if (cursor := page.next) is None:
-            break
-    if is_empty:
-        messages.warning(request, "No retrying or quarantined delivery matches.")
-
-
-async def _change(operator: Operator, action: str, destination: str, ids: list[UUID], case: str) -> tuple[int, str]:
-    """Returns the level and text of a message. The job comes first, so that nothing has changed if it is refused."""
-    jobs, count, doubtful, is_retry = operator.redelivery, 0, None, action == "retry"
-    preview = await jobs.preview(
-        "redeliver" if is_retry else "retire", Selection(destination=destination, event_ids=ids)
-    )
-    if preview.total:
-        job = await jobs.run(preview, key=f"admin-{uuid4()}", case=case, options=RedeliveryOptions(wait_seconds=5))
-        count, doubtful = job.processed, await jobs.unanswered(job)
-    if is_retry and count < len(ids):
-        count += await operator.retry_now(destination, ids)
-    text = f"In {destination}: {count} of {len(ids)} {'queued for another attempt' if is_retry else 'retired'}."
-    if count < len(ids):
-        text += f" The others are {'scheduled, already due, ' * is_retry}running or finished."
-    if doubtful:
-        text += f" An earlier attempt at {doubtful.count} of them may have taken effect."
-    return messages.WARNING if doubtful or count < len(ids) else messages.SUCCESS, text
 
 
 def _may(request: _Request, permission: str) -> bool:

@@ -41,6 +41,7 @@ declare
     v_former_names constant text[] := array(
         select distinct m.destination from seapost.delivery_set_member as m where m.member_id = any (v_former));
     v_missed constant boolean := p_selection @> '{"missed": true}';
+    v_is_whole constant boolean := p_selection - 'destination' = '{}';
     v_superseded constant uuid[] := array(
         select seapost.delivery_set_superseded(v_destination, min(t.at), max(t.at), null)
         from unnest(p_event_ids) as u (id), seapost.retention_moment(u.id) as t (at)
@@ -59,6 +60,7 @@ begin
           where v_destination is null and q.event_id = any (p_event_ids)) as k
     where not p_selection ? 'eventIds'
       or k.event_id in (select jsonb_array_elements_text(p_selection -> 'eventIds')::uuid);
+    p_selection := p_selection - 'eventIds';  -- otherwise each row below would read the whole list from TOAST
     return query
     select s.event_id, s.destination, s.generation, w.member_id, e.event_type, e.schema_version, e.digest,
         case when x.is_expired then 'expired' else t.state end, s.reason,
@@ -119,7 +121,7 @@ begin
     where coalesce(p_selection -> 'eventTypes' ? e.event_type, true) and case p_kind
         when 'redeliver' then t.state = 'quarantined' and s.settled_at >= v_since and s.settled_at < v_until
             and coalesce(p_selection -> 'reasons' ? s.reason, true)
-        when 'retire' then t.state in ('queued', 'quarantined') and (p_selection - 'destination' = '{}'
+        when 'retire' then t.state in ('queued', 'quarantined') and (v_is_whole
             -- The destination may be live, so a selection covers nothing that was queued after the preview.
             or not exists (
                 select from seapost.event as n where n.event_id = s.event_id and n.created_at > p_as_of offset 0)
