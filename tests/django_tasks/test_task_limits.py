@@ -54,6 +54,7 @@ TESTS = r"""
 import json
 import celery, seapost
 from unittest.mock import patch
+from django.conf import settings
 from django.contrib.auth.models import User
 from django.db import connection
 from django.test import TestCase, TransactionTestCase
@@ -63,9 +64,9 @@ from seapost.django.testing import run_until_idle
 LIST = "/admin/seapost_admin/delivery/"
 numbers = random.Random(1)
 LARGE = {
-    "rows": [{"sku": f"A{n}", "quantity": n % 7, "price": n / 4, "name": "Bolt"} for n in range(10_000)],
-    "floats": [round(numbers.random(), 12) for _ in range(60_000)],
-    "text": "".join(numbers.choices("абвгдежзиклмнопрстуфхцчшщыэюя", k=200_000)) + "\0",
+    "rows": lambda: [{"sku": f"A{n}", "quantity": n % 7, "price": n / 4, "name": "Bolt"} for n in range(10_000)],
+    "floats": lambda: [round(numbers.random(), 12) for _ in range(60_000)],
+    "text": lambda: "".join(numbers.choices("абвгдежзиклмнопрстуфхцчшщыэюя", k=200_000)) + "\0",
 }
 
 def rows(query):
@@ -81,13 +82,12 @@ class Limits(TestCase):
         seen.clear()
 
     def test_large_data_fits_as_an_argument_and_as_a_result(self):
-        for name, value in LARGE.items():
-            seen.clear()
-            ours, celerys = echo.enqueue(value), twice.delay(value)
-            run_until_idle()
-            ours.refresh()
-            found = [ours.args[0], ours.return_value, *seen, celerys.get(timeout=1)]
-            self.assertEqual([repr(one) == repr(value) for one in found], [True] * 5, name)
+        value = LARGE[settings.LARGE]()
+        ours, celerys = echo.enqueue(value), twice.delay(value)
+        run_until_idle()
+        ours.refresh()
+        found = [ours.args[0], ours.return_value, *seen, celerys.get(timeout=1)]
+        self.assertEqual([repr(one) == repr(value) for one in found], [True] * 5)
 
     def test_a_small_retry_of_a_compressed_task_is_read(self):
         twice.delay("x" * 2**21, then=["small"])
@@ -95,10 +95,11 @@ class Limits(TestCase):
         self.assertEqual([len(one) for one in seen], [2**21, 5])
 
     def test_a_lone_surrogate_survives(self):
-        result = echo.enqueue(["\ud800\\", *[0.5] * 60_000])
+        value = ["\ud800\\" + "я" * 200_000, 1.0]
+        result = echo.enqueue(value)
         run_until_idle()
         result.refresh()
-        self.assertEqual(result.return_value[:2], ["\ud800\\", 0.5])
+        self.assertTrue(repr(result.return_value) == repr(value))
 
     def test_small_arguments_are_stored_as_in_earlier_releases(self):
         echo.enqueue({"b": 1.0, "a": [2**53, "é\n", "\0", None, True], 3: {"$json": 1}})
@@ -114,12 +115,12 @@ class Limits(TestCase):
 
     def test_what_is_far_too_large_is_neither_packed_nor_compressed(self):
         with patch("seapost.django._queues.calls.packed", None):
-            for call, value in [(echo.enqueue, [0.5] * 270_000), (twice.delay, "x" * 2**24)]:
+            for call, value in [(echo.enqueue, "я" * 2**19), (twice.delay, "x" * 2**24)]:
                 self.assertRaisesRegex(seapost.ContractError, "limit is .* jobs.tasks.* elsewhere", call, value)
 
     def test_what_is_a_little_too_large_or_too_deep_is_refused(self):
         for call, value, words in [
-            (echo.enqueue, [""] * 250_000, "elsewhere"),
+            (echo.enqueue, "\0" * 170_000, "elsewhere"),
             (echo.enqueue, json.loads("[" * 70 + "]" * 70), "levels deep"),
             (twice.delay, noise(1_500_000), "even with compression"),
         ]:
@@ -147,7 +148,7 @@ class Admin(TransactionTestCase):
 
     def test_large_calls_are_masked(self):
         secret = {"password": "hunter2", "shown": "visible"}
-        echo.enqueue([secret, *[0.5] * 50_000], "hunter2")
+        echo.enqueue([secret, LARGE["text"]()], "hunter2")
         twice.delay([secret, "x" * 2**20], "hunter2")
         twice.delay([secret, "x" * 2**22], "hunter2")
         ids = rows("select event_id from seapost.event order by 1")
@@ -163,7 +164,20 @@ class Admin(TransactionTestCase):
 """
 
 
+def run(site, large, *arguments):
+    """Run the project's tests, with one kind of large data."""
+    settings = f"{test_admin_pages.SETTINGS}{SETTINGS}LARGE = {large!r}\n"
+    site.write(settings, __init__=APP, tasks=TASKS, tests=TESTS, urls=test_admin_pages.URLS)
+    return site.manage("test", "jobs", *arguments)
+
+
 def test_limits_count_the_users_data(site):
     """For Django's tasks and Celery's, under `run_until_idle` and in the admin."""
-    site.write(test_admin_pages.SETTINGS + SETTINGS, __init__=APP, tasks=TASKS, tests=TESTS, urls=test_admin_pages.URLS)
-    assert "Ran 11 tests" in site.manage("test", "jobs")
+    assert "Ran 11 tests" in run(site, "text")
+
+
+@pytest.mark.scenario(cases=1)
+@pytest.mark.parametrize("large", ["floats", "rows"])
+def test_many_values_fit(site, large):
+    """Field by field, they would be more than an event may have."""
+    assert "Ran 1 test " in run(site, large, "-k", "large_data_fits")
