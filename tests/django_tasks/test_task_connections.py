@@ -1,0 +1,246 @@
+"""A worker's tasks with too few connections: under `connections_max`, at the server's limit and after timeouts."""
+
+import pytest
+from psycopg.conninfo import make_conninfo
+
+from tests.django_tasks.test_task_logs import MIGRATE, lines
+from tests.django_tasks.test_task_sessions import POOL, counted
+from tests.kit.eventually import eventually, eventually_row
+
+pytestmark = pytest.mark.req("DJG-04")
+
+SETTINGS = """
+import os
+INSTALLED_APPS.remove("examples.django_shop")
+OPTIONS = {"ATOMIC_QUEUES": ["once"], "MAX_ATTEMPTS": 1, "CONCURRENCY": {}}
+QUEUES = ["default", "once"]
+TASKS = {"default": {"BACKEND": "seapost.django.tasks.SeapostBackend", "QUEUES": QUEUES, "OPTIONS": OPTIONS}}
+FIRST = DATABASES["default"]
+FIRST["OPTIONS"] = {"application_name": "tasks"}
+SEAPOST = {"SETTINGS": {}}
+"""
+TASKS = """
+import json, threading, time
+from pathlib import Path
+from django.db import Error, connections
+from django.tasks import task
+
+def ask(statement, alias="default"):
+    with connections[alias].cursor() as cursor:
+        cursor.execute(statement)
+        return cursor.fetchone()[0]
+
+def record(file, value):
+    with open(file, "a") as out:
+        out.write(json.dumps(value) + "\\n")
+
+def until(file):
+    while not Path(file).exists():
+        time.sleep(0.05)
+
+@task
+def hangs(number, alias="default"):
+    record("hung", [number, ask("select pg_backend_pid()", alias)])
+    until("go")
+    seen = []
+    for _ in range(2):
+        try:
+            seen.append(ask("select 'kept'", alias))
+        except Error:
+            seen.append("raised")
+            connections[alias].close()
+    record("late", [number, seen])
+    return number
+
+@task
+def blocks():
+    record("hung", [0, ask("select pg_backend_pid()")])
+    ask("select pg_sleep(3600)")
+
+@task
+def lingers():
+    ask("select 1")
+    record("hung", 0)
+    until("go")
+    record("late", 0)
+
+@task
+def slow():
+    ask("select 1")
+    record("quick", "began")
+    time.sleep(0.2)
+    record("quick", "ended")
+
+@task
+def quick():
+    record("quick", ask("select 1"))
+
+@task
+def in_a_thread():
+    def run():
+        record("quick", [ask("select 1"), connections["default"].pool.get_stats()["pool_size"]])
+        connections.close_all()
+    ask("select 1")
+    (thread := threading.Thread(target=run)).start()
+    thread.join()
+"""
+SOON_OVERDUE = """
+from seapost.django import _inboxes
+from seapost.inbox import permits
+_inboxes.HANDLER_TIMEOUT_SECONDS = type(_inboxes.HANDLER_TIMEOUT_SECONDS)(1)
+permits.WARN_SECONDS = 3
+"""
+SESSIONS = "select pid from pg_stat_activity where application_name = 'tasks' and datname = current_database()"
+FAILED = "select from seapost.outbox_deliveries where status = 'quarantined' having count(*) = {}"
+TIMEOUT = "OPTIONS['TIMEOUT_SECONDS'] = {'default': 2}\n"
+
+
+def at_most(connections):
+    """Settings. Of eight, each of the two queues gets two; of six, one."""
+    return f"SEAPOST['SETTINGS']['database'] = {{'connections_max': {connections}}}\n"
+
+
+def start(site, settings, **modules):
+    """Migrate, and return a connection."""
+    site.write(SETTINGS + settings, tasks=TASKS, **modules)
+    site.manage("shell", "-c", MIGRATE)
+    return site.database.connect(autocommit=True)
+
+
+def enqueue(site, calls):
+    """Run these statements beside the tasks."""
+    site.manage("shell", "-c", f"from jobs.tasks import *\n{calls}")
+
+
+def failed(connection, count):
+    """Wait until so many tasks have timed out."""
+    eventually(lambda: connection.execute(FAILED.format(count)).rowcount, what="the timeouts", deadline_seconds=120)
+
+
+def sessions(connection):
+    """The process IDs of the connections that Django has opened."""
+    return {pid for (pid,) in connection.execute(SESSIONS)}
+
+
+@pytest.mark.scenario
+def test_under_connections_max_fewer_tasks_run_and_the_worker_says_so(site):
+    """The others wait for longer than their timeout, and have only one attempt."""
+    connection = start(site, at_most(6) + TIMEOUT + "OPTIONS['CONCURRENCY'] = {'default': 16, 'once': 1}")
+    enqueue(site, "for _ in range(16): slow.enqueue()")
+    with site.worker() as worker:
+        record = worker.logged("database.connections_scarce")
+        assert (record["destination"], record["limit"]) == ("tasks-default", 1)
+        assert counted(site, "quick", 32) == ["began", "ended"] * 16
+        query = "select true from seapost.outbox_deliveries having every(status = 'acknowledged')"
+        eventually_row(connection, query, deadline_seconds=60)
+    assert "".join(worker.stderr).count("tasks at once") == 1
+
+
+@pytest.mark.scenario(cases=1)
+@pytest.mark.parametrize("settings", ["", POOL], ids=["plain", "pool"])
+def test_the_call_that_timed_out_first_loses_its_connection(site, settings):
+    """It gets no other, even after `close`. The second keeps its own, and both can still store their values."""
+    connection = start(site, at_most(8) + TIMEOUT + settings)
+    with site.worker(WORKER="1"):
+        for number in (1, 2):
+            enqueue(site, f"hangs.enqueue({number})")
+            failed(connection, number)
+        pids = dict(counted(site, "hung", 2))
+        assert {*pids.values()} <= sessions(connection)
+        enqueue(site, "quick.enqueue()")
+        counted(site, "quick", 1)
+        eventually(lambda: pids[1] not in sessions(connection), what="the end of the first session")
+        (site.folder / "go").touch()
+        assert dict(counted(site, "late", 2)) == {1: ["raised"] * 2, 2: ["kept"] * 2}
+        eventually_row(connection, "select true from seapost.task_result having count(*) = 2", deadline_seconds=60)
+
+
+@pytest.mark.scenario
+def test_a_running_statement_is_cancelled_with_its_connection(site):
+    """The server would otherwise keep the session until the statement ends."""
+    connection = start(site, at_most(6) + TIMEOUT)
+    enqueue(site, "blocks.enqueue()")
+    with site.worker():
+        [[_, pid]] = counted(site, "hung", 1)
+        enqueue(site, "quick.enqueue()")
+        counted(site, "quick", 1)
+        eventually(lambda: pid not in sessions(connection), what="the end of the session")
+
+
+@pytest.mark.scenario
+def test_an_overdue_call_keeps_its_connection(site):
+    """It has only outlasted the default timeout, so the next task waits."""
+    start(site, at_most(6), __init__=SOON_OVERDUE)
+    enqueue(site, "hangs.enqueue(1)")
+    with site.worker() as worker:
+        counted(site, "hung", 1)
+        enqueue(site, "quick.enqueue()")
+        worker.logged("inbox.connection_awaited")
+        assert not lines(site, "quick")
+        (site.folder / "go").touch()
+        assert counted(site, "late", 1) == [[1, ["kept"] * 2]]
+        counted(site, "quick", 1)
+
+
+@pytest.fixture
+def login(database):
+    """The name of a login for the worker. No connection limit applies to a superuser."""
+    admin, name = database.connect(autocommit=True), f"site_{database.name}"
+    admin.execute(f"create role {name} login password 'site' in role seapost_producer, seapost_consumer")
+    admin.execute(f"grant seapost_dispatcher, pg_read_all_data to {name}")
+    yield name
+    admin.execute(f"drop role {name}")
+
+
+@pytest.mark.scenario(cases=1)
+@pytest.mark.parametrize(
+    ("settings", "hung", "then"),
+    [
+        pytest.param("", "hangs.enqueue(1)", "quick", id="plain"),
+        pytest.param(POOL, "hangs.enqueue(1)", "quick.using(queue_name='once')", id="pool-then-atomic"),
+        pytest.param(POOL, "hangs.enqueue(1)", "quick", id="pool"),
+        pytest.param("", "hangs.enqueue(1)", "quick.using(queue_name='once')", id="then-atomic"),
+        pytest.param("", "hangs.using(queue_name='once').enqueue(1, 'other')", "quick", id="second-database"),
+        pytest.param("QUEUES += ['a', 'b', 'c']", "hangs.enqueue(1)", "quick.using(queue_name='c')", id="idle-inbox"),
+    ],
+)
+def test_a_timed_out_call_makes_room_when_the_server_refuses_a_connection(site, login, settings, hung, then):
+    """After the timeout, the login may open no further connection until that call has lost its own."""
+    settings = f"OPTIONS['TIMEOUT_SECONDS'] = 2\n{settings}\nDATABASES['other'] = dict(FIRST)"
+    connection = start(site, settings)
+    enqueue(site, hung)
+    with site.worker(WORKER="1", DJANGO_SHOP_DSN=make_conninfo(site.database.dsn, user=login, password="site")):
+        failed(connection, 1)
+        [[_, pid]] = counted(site, "hung", 1)
+        connection.execute(f"alter role {login} connection limit 0")
+        enqueue(site, f"{then}.enqueue()")
+        eventually(lambda: pid not in sessions(connection), what="the end of its session", deadline_seconds=60)
+        connection.execute(f"alter role {login} connection limit -1")
+        counted(site, "quick", 1)
+
+
+@pytest.mark.scenario
+@pytest.mark.parametrize("settings", [POOL, "FIRST['CONN_MAX_AGE'] = 600"], ids=["pool", "max-age"])
+def test_connections_max_holds_after_atomic_tasks_have_timed_out(site, settings):
+    """Their threads return late, all at once, and further tasks follow."""
+    connection = start(site, f"{at_most(8)}OPTIONS['TIMEOUT_SECONDS'] = 0.5\n{settings}")
+    once = "using(queue_name='once').enqueue()"
+    enqueue(site, f"for _ in range(8): lingers.{once}")
+    with site.worker(WORKER="1"):
+        failed(connection, 8)
+        enqueue(site, f"for _ in range(8): quick.{once}")
+        counted(site, "quick", 8)
+        (site.folder / "go").touch()
+        counted(site, "late", len(lines(site, "hung")))
+        enqueue(site, f"for _ in range(8): quick.{once}")
+        counted(site, "quick", 16)
+        eventually(lambda: len(sessions(connection)) <= 2, what="the queue's two connections", deadline_seconds=10)
+
+
+@pytest.mark.scenario
+def test_a_thread_that_a_task_starts_still_uses_the_pool(site):
+    """The pool has opened only that one connection."""
+    start(site, POOL)
+    enqueue(site, "in_a_thread.enqueue()")
+    with site.worker(WORKER="1"):
+        assert counted(site, "quick", 1) == [[1, 1]]
