@@ -240,16 +240,25 @@ def test_a_task_without_a_binding_stays_stored(site, broker):
 
 
 @pytest.mark.scenario
-def test_a_task_that_cannot_be_encoded_is_no_outage(site, rabbit):
-    """Release 0.9.0 stored such tasks. If each held its place as in an outage, the last task would never start."""
+@pytest.mark.parametrize(
+    ("options", "cause"),
+    [
+        ("headers={'user': uuid.UUID(int=2**128 - 1)}", "a header or option cannot be encoded"),
+        ("headers={'user': 'f' * 200_000}", "its headers are too large"),
+        ("kwargs={'value': 'f' * 200_000}", "PRECONDITION_FAILED - message size"),
+    ],
+    ids=["uuid", "headers", "body"],
+)
+def test_a_bad_task_is_no_outage(site, rabbit, options, cause):
+    """Release 0.9.0 stored even the first kind. If each held its place, the last task would never start."""
     url = f"amqp://ada:hunter2@127.0.0.1:{rabbit[1]}//"
     queue = write(site, "memory://")  # for which `delay` takes any header
-    calls = "import uuid\nfor _ in range(8): note.apply_async(['odd'], headers={'user': uuid.UUID(int=2**128 - 1)})\n"
+    calls = f"import uuid\nfor _ in range(8): note.apply_async(['odd'], {options})\n"
     site.manage("shell", "-c", ENQUEUE + calls + "note.apply_async(['good'], ignore_result=True)")
     write(site, url)
     (site.folder / "jobs" / "outbox.py").write_text(QUICKLY.replace("= 2", "= 600"))
     with site.worker() as worker:
-        text = status_with(site, f"for the queue {queue!r} (a header or option cannot be encoded)")
+        text = status_with(site, f"for the queue {queue!r} ({cause}")
         assert [one.payload[0] for one in eventually(lambda: drained(url, queue), deadline_seconds=60)] == [["good"]]
         assert not re.search("unreachable|ffffffff", text + "".join(worker.stderr))
 
