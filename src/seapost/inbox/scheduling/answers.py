@@ -17,6 +17,7 @@ from seapost.inbox.failures import (
     LockWaitHidden,
     StateChanged,
     TransactionLost,
+    is_serialization_failure,
     outcome_of,
     task_failure_level,
 )
@@ -107,6 +108,8 @@ class Answers:
                 level, event = logging.ERROR, LogEvent.HANDLER_FAILED if by_handler else LogEvent.TRANSACTION_FAILED
         if "task" in fields:
             level = task_failure_level(cause, is_first=not delivery.has_failed, is_last=delivery.is_last_attempt)
+        elif is_serialization_failure(error) and not (delivery.is_last_attempt or (by_handler and delivery.has_failed)):
+            level = logging.INFO  # the receipts of two workers conflict, and the server may cancel any statement for it
         _log.log(level, event, **fields)
         outcome = outcome_of(cause, reference, failure=failure)
         if isinstance(outcome, Acknowledged) or not delivery.event_type.startswith(TYPE_PREFIX):
@@ -116,7 +119,8 @@ class Answers:
     def split(self, delivery: IncomingDelivery | None, error: BaseException, events: int) -> None:
         """Log why a shared transaction was rolled back; the error may not recur when its events run again."""
         fields = {"consumer": self.inbox.name} if delivery is None else self._fields(delivery)
-        log = _log.info if isinstance(cause_of(error), Retry | LockWaitHidden | StateChanged) else _log.warning
+        is_expected = isinstance(cause_of(error), Retry | LockWaitHidden | StateChanged)
+        log = _log.info if is_expected or is_serialization_failure(error) else _log.warning
         log(LogEvent.BATCH_SPLIT, events=events, exc_info=cause_of(error), **fields)
 
     def sharing_stopped(self, item: Accepted, reason: str) -> None:
