@@ -36,7 +36,6 @@ from seapost.inbox.handler import (
 )
 from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptWriter
 from seapost.inbox.scheduling.pacing import EVENTS_MAX
-from seapost.inbox.sharing import Sharing
 from seapost.inbox.signatures import require_event_class
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import InvalidSetting
@@ -111,7 +110,6 @@ class Inbox:
         """The key under which receipts are stored: the name, unless several versions of a projection share it."""
         self.projection: ProjectionTarget | None = None
         """The one projection it applies; a delivery whose frozen member names another, or none, is not applied."""
-        self._sharing: Sharing | None = None
         self._events = EventRegistry()
         self._handlers: dict[tuple[str, str], Handler] = {}
         self._unlinked: dict[type[Event], Upcaster] = {}

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final
+from weakref import WeakKeyDictionary
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,3 +23,7 @@ class Sharing:
     is_ready: Callable[[], bool]
     size_max: int
     unrecorded_max: int
+
+
+SHARINGS: Final[WeakKeyDictionary[object, Sharing]] = WeakKeyDictionary()
+"""By inbox."""
