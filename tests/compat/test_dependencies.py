@@ -16,7 +16,10 @@ from tests.kit.tree import ROOT
 
 PRIVATE = re.compile(r"_(?!_.*__$)\w+")
 DOCUMENTED = {"_asdict", "_fields", "_make", "_replace", "_exit", "_current_frames"}  # named tuples, os and sys
-LISTED = {"_max_overflow", "_get_active_apps"}  # under "Undocumented interfaces" in ARCHITECTURE.md
+LISTED = {  # under "Undocumented interfaces" in ARCHITECTURE.md
+    *("_max_overflow", "_connection_for_bind", "_execution_options", "_event_names"),  # SQLAlchemy
+    *("_get_active_apps", "_lookup", "_on_close", "events"),  # Celery, Kombu and py-amqp
+}
 FORKS = """
 import os, seapost
 seapost.new_event_id()
@@ -75,7 +78,7 @@ def _internals(tree, defined_anywhere):
     for node in ast.walk(tree):
         match node:
             case ast.ClassDef():
-                yield from _inherited_internals(node, imported)
+                yield from set(_inherited_internals(node, imported)) - LISTED
             case ast.Attribute(owner, name) | ast.Call(
                 ast.Name("getattr" | "setattr" | "hasattr"), [owner, ast.Constant(str(name)), *_]
             ) if PRIVATE.fullmatch(name) and name not in DOCUMENTED | LISTED:
