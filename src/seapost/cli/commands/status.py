@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from typing import Annotated
@@ -16,6 +17,7 @@ from seapost.cli.tenant_limits import limit_notes
 from seapost.database.advice import as_typed
 from seapost.model.causes import cause_of
 from seapost.model.health import Diagnosis, WorkerRecord
+from seapost.model.task_names import DESTINATION_PREFIX
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption
 from seapost.runtime.cli.output import Block, Output, Table, format_value, rendered
@@ -177,7 +179,8 @@ def _diagnoses(report: Status) -> list[Block]:
 
 
 def _counts(one: DestinationRecord) -> dict[str, object]:
-    has_tenants = one.fair_lanes > 1 or one.tenant_concurrency
+    is_relay = re.fullmatch(rf"{DESTINATION_PREFIX}(.+-)?celery", one.destination)  # its lanes are Celery's queues
+    has_tenants = (one.fair_lanes > 1 and not is_relay) or one.tenant_concurrency
     return {
         "destination": one.destination,
         "pending": _count(one.pending),
