@@ -117,6 +117,11 @@ def interpreter_mismatch() -> str | None:
     )
 
 
+def rival_version(package: str) -> str:
+    """That of a package in the rivals' environment; empty if it is not installed."""
+    return _ask_rivals(f"from importlib.metadata import version; print(version({package!r}))")
+
+
 def _ask_rivals(code: str) -> str:
     command = [str(RIVAL_PYTHON), "-c", code]
     return subprocess.run(
@@ -150,6 +155,8 @@ TASKS_DB: Final = Entrant(name="django-tasks-db", kind=Kind.PYTHON, target="", p
 """Runs only a handler workload."""
 CELERY_ON_REDIS: Final = Entrant(name="Celery on Redis", kind=Kind.PYTHON, target="", package="redis", workloads=())
 """Runs only Celery's task. Its environment has `celery[redis]`."""
+CELERY_OUTBOX: Final = replace(CELERY_ON_REDIS, name="django-celery-outbox", package="django-celery-outbox")
+"""Only relays that task to Redis."""
 RIVALS: Final = (
     PGQUEUER,
     FASTSTREAM,

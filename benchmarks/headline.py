@@ -7,7 +7,8 @@ from typing import Final
 
 from benchmarks.entrants import APPEND_ONE, LATENCY, PROCRASTINATE, SEAPOST, TASKS_DB
 from benchmarks.formatting import UNCONVERGED, paired, rough, table
-from benchmarks.handlers.against_celery import CPU, DELAY, DRAIN, REDIS, RELAY
+from benchmarks.handlers.against_celery import CPU, DELAY, DRAIN, REDIS
+from benchmarks.handlers.against_outbox import BACKLOG, BACKLOG_CPU, CALLER, CALLER_IN_TRANSACTION, OUTBOX, RELAY
 from benchmarks.results import Results
 
 Row = tuple[str, str, str]
@@ -29,12 +30,19 @@ RELAY_ROWS: Final = (
     ("Rate of `delay`, with the relay", DELAY, RELAY),
     ("CPU per task of all processes, with the relay (lower is better)", CPU, RELAY),
 )
+OUTBOX_ROWS: Final = (
+    ("Time to relay a backlog (lower is better)", BACKLOG, RELAY),
+    ("CPU per message of that backlog (lower is better)", BACKLOG_CPU, RELAY),
+    ("The caller's CPU for `delay`, outside a transaction (lower is better)", CALLER, RELAY),
+    ("The same inside a transaction (lower is better)", CALLER_IN_TRANSACTION, RELAY),
+)
 
 
 def celery_rows(results: Results, note: str = "") -> list[tuple[str, ...]]:
-    """The last group of the table. It has the relay's rows if the run has any figure of the relay."""
+    """The last groups of the table. The relay and its peer have rows if the run has measured them."""
     has_relay = any(RELAY in rounds.samples for rounds in results.compared.values())
-    return _group(results, REDIS + note, CELERY_ROWS + RELAY_ROWS if has_relay else CELERY_ROWS)
+    rows = _group(results, REDIS + note, CELERY_ROWS + RELAY_ROWS if has_relay else CELERY_ROWS)
+    return rows + _group(results, OUTBOX + note, OUTBOX_ROWS if BACKLOG in results.compared else ())
 
 
 def summary(results: Results) -> str:

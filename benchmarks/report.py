@@ -11,6 +11,7 @@ from benchmarks.counters import COUNTERS
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, DRAIN_TWO, LATENCY, PGQUEUER, PROCRASTINATE, TASKS_DB
 from benchmarks.formatting import UNCONVERGED, paired, quantity, rough, table
 from benchmarks.handlers.against_celery import CPU
+from benchmarks.handlers.against_outbox import BACKLOG, BACKLOG_CPU, CALLER, CALLER_IN_TRANSACTION
 from benchmarks.handlers.measure import REUSED
 from benchmarks.handlers.workloads import COMPARED, LONE, MEMORY, PROCRASTINATE_CONCURRENCY, STORAGE, WORKLOADS
 from benchmarks.results import Results
@@ -52,8 +53,16 @@ CELERY: Final = (
     "Redis, under `seapost_worker` without a broker, and under that prefork worker behind Seapost's relay. Each runs "
     "four tasks at a time and keeps its database connections open. With Seapost, `delay` waits for a durable commit; "
     "Redis, at its defaults, answers from memory. The CPU of all processes covers the caller, the workers, Redis and "
-    "PostgreSQL."
+    "PostgreSQL. The tables with django-celery-outbox end at Redis, so Celery's worker does not run."
 )
+COSTS: Final = {
+    CPU: "CPU of all processes",
+    BACKLOG: "time per message",
+    BACKLOG_CPU: "CPU of the relay, Redis and PostgreSQL",
+    CALLER: "CPU of the caller",
+    CALLER_IN_TRANSACTION: "CPU of the caller",
+}
+"""The workloads whose figure is in microseconds, and what it measures."""
 BURST: Final = (
     "One transaction appends a burst of jobs that each take a second. Every worker runs four jobs at a time. Each time "
     "is from one run, from the commit until the queue is empty."
@@ -120,13 +129,13 @@ def celery_section(results: Results, *, is_separate: bool = False) -> str:
 
 def tables(workloads: Mapping[str, Rounds]) -> str:
     """One table for each workload, best first; a contestant without figures has its reason instead."""
-    kinds = {TITLES[LATENCY]: _latency_table, CPU: _cpu_table}
+    kinds = {TITLES[LATENCY]: _latency_table, **dict.fromkeys(COSTS, _cost_table)}
     return "\n\n".join(kinds.get(title, _rate_table)(title, rounds) for title, rounds in workloads.items())
 
 
-def _cpu_table(title: str, rounds: Rounds) -> str:
+def _cost_table(title: str, rounds: Rounds) -> str:
     rows = [(name, *_cells(rounds, name, "µs")) for name in (*_ascending(rounds), *rounds.failures)]
-    return table((title, "CPU of all processes (lower is better)", *HEADS), rows)
+    return table((title, f"{COSTS[title]} (lower is better)", *HEADS), rows)
 
 
 def _rate_table(title: str, rounds: Rounds) -> str:

@@ -16,7 +16,9 @@ from typing import Final
 import psycopg
 
 from benchmarks import machine, meters
-from benchmarks.entrants import CELERY_ON_REDIS
+from benchmarks.entrants import CELERY_ON_REDIS, CELERY_OUTBOX, rival_version
+from benchmarks.handlers import against_outbox
+from benchmarks.handlers.against_outbox import RELAY
 from benchmarks.handlers.measure import DRAIN_SECONDS_MAX, QUEUED, SEAPOST, SUCCEEDED, WARM_UP_SHARE, verify
 from benchmarks.handlers.workers import Workers
 from benchmarks.handlers.workloads import CELERY, CELERY_CONCURRENCY, DJANGO_COLUMNS, RESET, SCHEMA
@@ -26,7 +28,6 @@ from benchmarks.server import fresh_database
 from benchmarks.settings import Settings
 
 REDIS: Final = CELERY_ON_REDIS.name
-RELAY: Final = "seapost, relay to Redis"
 DRAIN: Final = "Drain of Celery's tasks"
 DELAY: Final = "`delay`, 1 per transaction"
 CPU: Final = "A task from `delay` to its row"
@@ -59,10 +60,12 @@ def compare(settings: Settings, dsn: str, say: Say) -> Comparison:
         say(name)
         turns = {system: _turns(settings, dsn, name, system) for system in (SEAPOST, RELAY, REDIS)}
         workloads[name] = alternate(Rounds(REDIS), turns, dict.fromkeys(turns, budget), say)
+    workloads |= against_outbox.compare(settings, dsn, budget, say)
     banner = subprocess.run(["redis-server", "--version"], capture_output=True, text=True, check=True).stdout
     conditions = (
         f"on {shape['cores']} cores shared by all processes, with Python {shape['python']}, PostgreSQL "
-        f"{machine.server(dsn)['postgresql']}, Django {version('django')}, Celery {version('celery')} and Redis "
+        f"{machine.server(dsn)['postgresql']}, Django {version('django')}, Celery {version('celery')}, "
+        f"{CELERY_OUTBOX.name} {rival_version(CELERY_OUTBOX.package) or '(not installed)'} and Redis "
         f"{re.findall(r'v=([0-9.]+)', banner)[0]}. The load average was {before:.1f} before and "
         f"{os.getloadavg()[0]:.1f} after."
     )

@@ -140,8 +140,7 @@ class Workers:
 
     def start_celery(self, *, is_on_redis: bool, is_on_seapost: bool, has_worker: bool) -> Callable[[str], str]:
         """Start Celery's project on a Redis of its own, on Seapost, or on both; returns how to ask its producer."""
-        self._environment = {name: one for name, one in self._environment.items() if not name.startswith("CELERY_")}
-        self._environment["BENCH_BROKER_URL"] = self._start_redis() if is_on_redis else "memory://"
+        self._use_broker(self._start_redis() if is_on_redis else "memory://")
         python = sys.executable if is_on_seapost else RIVAL_PYTHON
         if is_on_seapost and is_on_redis:
             self._environment["BENCH_RELAY"] = "seapost.django.celery:Relay"
@@ -154,6 +153,22 @@ class Workers:
             options = ("--pool=prefork", f"--concurrency={CELERY_CONCURRENCY}")
             _ = self.start(python, "-m", "celery", "--app", CELERY_APP, "worker", *options)
             _ = self._stack.callback(_stop, self._processes[-1])
+        return self._start_producer(python)
+
+    def start_celery_outbox(self) -> Callable[[str], str]:
+        """The same with django-celery-outbox, without its relay. Its metrics go to a socket that nobody reads."""
+        self._use_broker(self._start_redis())
+        statsd = self._stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+        statsd.bind(("127.0.0.1", 0))
+        self._environment["BENCH_STATSD_PORT"] = str(statsd.getsockname()[1])
+        self._migrate(RIVAL_PYTHON, "django_celery_outbox")
+        return self._start_producer(RIVAL_PYTHON)
+
+    def _use_broker(self, url: str) -> None:
+        kept = {name: one for name, one in self._environment.items() if not name.startswith(("CELERY_", "DD_"))}
+        self._environment = kept | {"BENCH_BROKER_URL": url}
+
+    def _start_producer(self, python: str | Path) -> Callable[[str], str]:
         _ = self.start(python, "-c", PRODUCE, is_piped=True)
         questions, answers = self._processes[-1].stdin, self._processes[-1].stdout
 

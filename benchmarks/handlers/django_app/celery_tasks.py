@@ -17,12 +17,18 @@ from benchmarks.handlers.workloads import HELD_QUEUE
 from benchmarks.systems.system import FILLER
 
 write: Any = app.task(store)
+_TABLES = {"seapost.django": "seapost.delivery_ready", "django_celery_outbox": "celery_outbox"}
 
 
 def produce() -> None:
-    """Answer each line of standard input, `delay COUNT`, `hold COUNT`, `queued` or `received`, with one line."""
+    """Answer each line of standard input, an action such as `queued` or `delay COUNT`, with one line."""
+    sys.stdout = sys.stderr  # django-celery-outbox logs there
     for action, *counts in map(str.split, sys.stdin):
-        print(_ACTIONS[action](*map(int, counts)), flush=True)
+        _answer(_ACTIONS[action](*map(int, counts)))
+
+
+def _answer(value: object) -> None:
+    print(value, file=sys.__stdout__, flush=True)
 
 
 @cache
@@ -32,6 +38,12 @@ def _redis() -> Any:  # noqa: ANN401 - a client of the rivals' environment
 
 def _queued() -> int:
     return _redis().llen(app.conf.task_default_queue) + _redis().hlen("unacked")
+
+
+def _purge() -> int:
+    count = _queued()
+    _redis().delete(app.conf.task_default_queue)
+    return count
 
 
 def _received() -> int:
@@ -48,17 +60,26 @@ def _delay(count: int) -> float:
 
 def _hold(count: int) -> str:
     """Send a backlog, which the worker sees all at once after the next line of input."""
-    if "seapost.django" in settings.INSTALLED_APPS:
+    if table := _TABLES.get(settings.INSTALLED_APPS[0]):
         with transaction.atomic(), connection.cursor() as cursor:  # pyright: ignore[reportGeneralTypeIssues]
             _delay(count)
-            cursor.execute("analyze seapost.delivery_ready")
-            input("held\n")
+            cursor.execute(f"analyze {table}")
+            _answer("held")
+            input()
     else:
         for number in range(count):
             write.apply_async((number, FILLER), queue=HELD_QUEUE)
-        input("held\n")
+        _answer("held")
+        input()
         _redis().rename(HELD_QUEUE, app.conf.task_default_queue)
     return "released"
 
 
-_ACTIONS: dict[str, Any] = {"delay": _delay, "hold": _hold, "queued": _queued, "received": _received}
+_ACTIONS: dict[str, Any] = {
+    "delay": _delay,
+    "atomic": transaction.atomic(_delay),
+    "hold": _hold,
+    "queued": _queued,
+    "purge": _purge,
+    "received": _received,
+}

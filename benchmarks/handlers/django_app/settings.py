@@ -23,3 +23,6 @@ if CELERY_BROKER_URL := os.environ.get("BENCH_BROKER_URL"):
     CELERY_DB_REUSE_MAX = 1_000_000  # Celery ignores CONN_MAX_AGE, and would reconnect for every task
     if _backend and "BENCH_RELAY" not in os.environ:
         CELERY_BROKER_TRANSPORT = "seapost.django.celery:Transport"
+if "django_celery_outbox" in INSTALLED_APPS:
+    CELERY_OUTBOX_APP = "benchmarks.handlers.django_app.celery_app.app"
+    MONITORING_STATSD_HOST, MONITORING_STATSD_PORT = "127.0.0.1", int(os.environ["BENCH_STATSD_PORT"])

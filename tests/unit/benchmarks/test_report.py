@@ -17,7 +17,7 @@ from benchmarks.contest import Contest
 from benchmarks.entrants import APPEND_ONE, DRAIN, LATENCY, PGQUEUER, Entrant
 from benchmarks.formatting import quantity
 from benchmarks.goals import goals_table
-from benchmarks.handlers import against_celery
+from benchmarks.handlers import against_celery, against_outbox
 from benchmarks.publish import BEGIN, END, NothingToPublish, publish, publish_celery, write
 from benchmarks.results import Results
 from benchmarks.rounds import Rounds, Sample
@@ -198,6 +198,17 @@ def test_the_relays_cost_is_published_against_celery_alone(tmp_path):
     write(results, built)
     with pytest.raises(NothingToPublish, match="failed"):
         publish_celery(built, tmp_path)
+
+
+def test_the_relays_peer_has_rows_for_wins_and_losses():
+    """Each figure is a time, so a ratio above 1 is a loss."""
+    results, peer = _with_relay(), against_outbox.OUTBOX
+    for workload, ours in (against_outbox.BACKLOG, 400), (against_outbox.CALLER_IN_TRANSACTION, 1_600):
+        samples = {against_celery.RELAY: [Sample(ours)] * 4, peer: [Sample(1_000)] * 4}
+        results.celery.workloads[workload] = Rounds(peer, samples=samples)
+    rows = [(row[0], row[2]) for row in headline.celery_rows(results)[-4:]]
+    assert rows == [(peer, "0.4 ×"), ("", "–"), ("", "–"), ("", "1.6 ×")]
+    assert "| seapost, relay to Redis | 1,600 µs | 1.6 × |" in report.celery_section(results)
 
 
 def test_celery_is_skipped_without_redis(tmp_path, monkeypatch):
