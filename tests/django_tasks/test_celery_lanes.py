@@ -35,7 +35,7 @@ AHEAD_OF_THE_LAST_THREE = """
 QUEUES = """
 from kombu import Queue
 CELERY_TASK_QUEUES = [Queue("reports"), Queue("mail")]
-CELERY_TASK_ROUTES = {"a": {"queue": "webhooks"}, "b.*": "bulk", "c": {"exchange": "feeds", "routing_key": "feed.import"}}
+CELERY_TASK_ROUTES = {"a": {"queue": "webhooks"}, "b.*": "bulk", "c": {"exchange": "feeds", "routing_key": "feed"}}
 """
 EACH_PRIORITY = """
 for name, queue in ("x", None), ("x", "reports"), ("x", "mail"), ("a", None), ("b.1", None), ("c", None):
