@@ -1,18 +1,19 @@
-"""Installs Seapost from Alembic. Importing this module makes autogenerate ignore Seapost's schema."""
+"""Installs Seapost from Alembic. Importing this module makes autogenerate ignore Seapost's and projections' tables."""
 
 from __future__ import annotations
 
 import logging
 from collections.abc import Generator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from typing import Any, Final
 
 from alembic import context as environment
 from alembic import op, util
 from alembic.autogenerate import comparators
 from alembic.autogenerate.api import AutogenContext
-from alembic.operations.ops import UpgradeOps
+from alembic.operations.ops import DropTableOp, UpgradeOps
 from sqlalchemy import Connection
+from sqlalchemy.exc import DBAPIError
 
 from seapost.database.borrowed import SEARCH_PATH, dsn_from_parameters
 from seapost.database.installer import GuardLevel, MigrationReport, RoleMode, migrate
@@ -29,6 +30,14 @@ __all__ = ["include_name", "run_migrations", "upgrade_seapost"]
 
 _GIVE_DSN: Final = "Pass that connection string as dsn=... to run_migrations() or upgrade_seapost()."
 _SET_SEARCH_PATH: Final = "Remove it for this login, for example with ALTER ROLE ... SET search_path = public."
+_REGISTERED: Final = (
+    "select schema_name, table_name from seapost.projection_tables"
+    " join seapost.projection_versions using (projection_name, projection_version) where state <> 'retired'"
+)
+_WATCHED: Final = (
+    "select n.nspname, c.relname from pg_catalog.pg_trigger as g join pg_catalog.pg_class as c on c.oid = g.tgrelid"
+    " join pg_catalog.pg_namespace as n on n.oid = c.relnamespace where g.tgname = 'seapost_watched_insert'"
+)
 
 
 def run_migrations(*applications: Application, dsn: Dsn | None = None) -> None:
@@ -152,9 +161,26 @@ _LAST: dict[str, Any] = {"priority": util.DispatchPriority.LAST} if hasattr(util
 
 @comparators.dispatch_for("schema", **_LAST)
 def _keep_schema(context: AutogenContext, operations: UpgradeOps, _schemas: object) -> Any:  # noqa: ANN401 - varies by version
-    """Keep autogenerate from dropping Seapost's tables when `include_name` is not used."""
+    """Keep autogenerate from dropping projections' tables, and Seapost's when `include_name` is not used."""
     if "seapost" in _search_path(context.connection):
         raise util.CommandError(
             f"The schema seapost is on the search_path, so autogenerate would drop its tables. {_SET_SEARCH_PATH}"
         )
     operations.ops[:] = [one for one in operations.ops if getattr(one, "schema", None) != "seapost"]
+    dropped = {_table_of(context, one) for one in operations.ops if isinstance(one, DropTableOp)}
+    if dropped and context.connection is not None and context.connection.dialect.name == "postgresql":
+        kept = dropped & _projection_tables(context.connection)
+        operations.ops[:] = [one for one in operations.ops if _table_of(context, one) not in kept]
+
+
+def _table_of(context: AutogenContext, operation: object) -> tuple[object, ...]:
+    default = getattr(context.dialect, "default_schema_name", None)
+    return getattr(operation, "schema", None) or default, getattr(operation, "table_name", None)
+
+
+def _projection_tables(bind: Connection) -> set[tuple[object, ...]]:
+    """The tables of the versions that are not retired, or of all if the login may not read Seapost's schema."""
+    is_autocommit = getattr(bind.connection.dbapi_connection, "autocommit", False)
+    with suppress(DBAPIError), nullcontext() if is_autocommit else bind.begin_nested():
+        return {tuple(row) for row in bind.exec_driver_sql(_REGISTERED)}
+    return {tuple(row) for row in bind.exec_driver_sql(_WATCHED)}

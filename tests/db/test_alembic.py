@@ -47,6 +47,24 @@ def test_a_revision_installs_and_autogenerate_sees_only_the_application(database
             assert [(kind, table.name) for kind, table in changes] == [("remove_table", "obsolete")]
 
 
+@pytest.mark.parametrize("isolation", ["READ COMMITTED", "AUTOCOMMIT"])
+def test_autogenerate_keeps_the_tables_of_versions_that_are_not_retired(database, isolation):
+    """With their indexes. A login that may not read the versions' states keeps the retired ones too."""
+    with database.connect(autocommit=True) as connection:
+        for number in "123":
+            script = f"create table sales_{number} (id int); create index on sales_{number} (id)"
+            version = seapost.Projection("sales", number, tables=(f"public.sales_{number}",), migration=script)
+            version.register(connection, actor="tester")
+        connection.execute("update seapost.projection_version set state = 'retired' where projection_version = '3'")
+        connection.execute("create table obsolete ()")
+    engine = sa.create_engine(database.url(), poolclass=sa.NullPool, isolation_level=isolation)
+    for role, dropped in (("none", ["obsolete", "sales_3", "sales_3_id_idx"]), ("seapost_producer", ["obsolete"])):
+        with engine.connect() as connection:
+            connection.exec_driver_sql(f"set role {role}")
+            changes = compare_metadata(MigrationContext.configure(connection), sa.MetaData())
+        assert sorted(one.name for _, one in changes) == dropped
+
+
 ENV = """
 from alembic import context
 from seapost.alembic import run_migrations
