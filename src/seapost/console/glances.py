@@ -1,4 +1,4 @@
-"""What only the console reads: a line of each listed payload, and which features an installation uses."""
+"""What only the console reads: a line of each listed payload, the features in use, and projections' backlogs."""
 
 from __future__ import annotations
 
@@ -10,11 +10,15 @@ from typing import Any, Final, LiteralString, cast
 from uuid import UUID
 
 from seapost.console.visit import Visit
+from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.error_text import bounded_message
+from seapost.model.inspection import ProjectionRecord
 from seapost.runtime import Operator
 from seapost.runtime.masking import shown_payload
+from seapost.runtime.operator.projection_notices import read_change
 from seapost.store.calls import call_async
-from seapost.store.inspection import ENVELOPES, UNUSED_FEATURES
+from seapost.store.inspection import ENVELOPES, PROJECTION_BACKLOG, UNUSED_FEATURES
+from seapost.store.status import COUNT_CEILING
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
@@ -32,6 +36,15 @@ async def unused_features(operator: Operator) -> set[str]:
     """The sections that have nothing to show. A consumer's own database may have projections."""
     found = {name for (name,) in await read(operator, UNUSED_FEATURES)}
     return found if operator.settings.is_one_database else found - {"projections"}
+
+
+async def backlog(operator: Operator, one: ProjectionRecord) -> dict[str, object]:
+    """A version's deliveries in this outbox and, if readers see it, its change that needs a remedy."""
+    [(waiting, failing, quarantined)] = await read(operator, PROJECTION_BACKLOG, one.name, one.version, COUNT_CEILING)
+    async with operator.readers.connection() as connection:
+        target = ProjectionTarget(one.name, one.version)
+        change = one.is_current and await read_change(connection, operator.readers, operator.settings, target)
+    return {"waiting": waiting - failing, "failing": failing + quarantined, "change": change}
 
 
 async def previews(visit: Visit, operator: Operator, event_ids: Iterable[UUID]) -> dict[UUID, str | None]:

@@ -73,6 +73,15 @@ select 'projections' where not exists (select from seapost.projection_versions)
 union all select 'archives' where not exists (select from seapost.archives)
 union all select 'retention' from seapost.retention_settings where decided_by = 'default'
     and not exists (select from seapost.retention_runs) and not exists (select from seapost.legal_holds)"""
+PROJECTION_BACKLOG: Final = """
+select count(failure_count), count(*) filter (where failure_count > 0), (
+    select count(*) from (select from seapost.outbox_quarantine where destination in (
+        select destination from seapost.delivery_set_members
+        where status = 'active' and (projection_name, projection_version) = (v.name, v.version)) limit v.ceiling) as q)
+from (values (%s::text, %s::text, %s::int)) as v (name, version, ceiling) left join lateral (
+    select failure_count from seapost.projection_backlog
+    where (projection_name, projection_version) = (v.name, v.version) limit v.ceiling) as b on true
+group by v.name, v.version, v.ceiling"""
 REQUIRES_APPROVAL: Final = "select requires_approval from seapost.redelivery_settings"
 
 

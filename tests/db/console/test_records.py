@@ -8,6 +8,7 @@ import pytest
 from seapost.console import Access, create_console
 from seapost.projections.completeness import prove
 from seapost.runtime import load_settings
+from seapost.testing import run_until_idle_async
 from tests.kit import accounts, builders, old_events
 from tests.kit.clock import Clock
 from tests.kit.html_pages import all_rows, mounted, read
@@ -38,8 +39,29 @@ async def test_a_rebuild_and_its_latest_proof(database, client):
     await asyncio.to_thread(accounts.rebuild, database, projection)
     prove(verifier, projection)
     first, second = sorted(await all_rows(client, "/projections"))
-    assert first[2:] == ["0", "0", "–", "not verified"]
-    assert re.match("3 0 Finished .* complete for supported scope checked", " ".join(second[2:]))
+    assert first[2:] == ["0", "3", "0", "0", "–", "not verified"]
+    assert re.match("3 0 0 0 Finished .* complete for supported scope checked", " ".join(second[2:]))
+
+
+async def test_an_old_proof_is_not_green_while_deliveries_fail(database, client):
+    """Waiting ones leave it as it is."""
+    accounts.prepare_database(database, "1")
+    kernel = Kernel(database.connect(autocommit=True))
+    prove(kernel.connection, accounts.accounts("1"))
+    kernel.append(*(accounts.moved(key, 1) for key in "abc"))
+    [row] = await all_rows(client, "/projections")
+    assert (row[3:5], row[-1].partition(" checked")[0]) == (["3", "0"], "complete for supported scope")
+
+    def fail():
+        raise ConnectionError
+
+    kernel.append(accounts.moved("d", 1, word="fail"))
+    failing = accounts.accounts("1", many=False, acts=accounts.Acts({"fail": fail}))
+    await run_until_idle_async(database, failing)
+    [row] = await all_rows(client, "/projections")
+    assert (row[3:5], row[-1].split()[0]) == (["0", "1"], "outdated")
+    version = {"database": "database", "name": accounts.NAME, "version": "1"}
+    assert "Completeness outdated" in await read(client, "/projections/version", **version)
 
 
 async def test_archives_purges_and_a_purged_event(database, lean_kernel, client, tmp_path):

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from starlette.responses import Response
 
+from seapost.console.glances import backlog
 from seapost.console.problems import Problem
 from seapost.console.visit import Visit
 from seapost.runtime import Operator
+from seapost.store.status import COUNT_CEILING
 
 
 async def routes(visit: Visit, operator: Operator) -> Response:
@@ -20,7 +22,9 @@ async def routes(visit: Visit, operator: Operator) -> Response:
 
 async def projections(visit: Visit, operator: Operator) -> Response:
     """Every projection version."""
-    return visit.render("outbox/projections.html", found=await operator.projections())
+    found = await operator.projections()
+    backlogs = {one: await backlog(operator, one) for one in found.items}
+    return visit.render("outbox/projections.html", found=found, backlogs=backlogs, ceiling=COUNT_CEILING)
 
 
 async def projection(visit: Visit, operator: Operator) -> Response:
@@ -32,7 +36,8 @@ async def projection(visit: Visit, operator: Operator) -> Response:
             gaps = await operator.projection_gaps(
                 one.name, one.version, database=one.database, cursor=visit.get("cursor")
             )
-            return visit.render("outbox/projection.html", one=one, gaps=gaps)
+            counts = await backlog(operator, one)
+            return visit.render("outbox/projection.html", one=one, gaps=gaps, backlog=counts, ceiling=COUNT_CEILING)
     if found.unavailable:
         raise Problem(503, "The consumer database is unavailable", found.unavailable)
     raise Problem(404, "Not found", "This projection version is not registered.")
