@@ -27,7 +27,7 @@ from seapost.django import project
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.transaction import Open
 from seapost.model.errors import InvalidSetting
-from seapost.projections.projection import ProjectionInbox
+from seapost.projections.projection import Projection, ProjectionInbox
 from seapost.runtime.settings import DJANGO_VARIABLE
 from seapost.testing.databases import is_temporary
 from seapost.testing.projections import follow, register_all
@@ -36,7 +36,7 @@ from seapost.testing.rolled_back import Lent, link_of
 
 
 def run_until_idle(
-    *consumers: Inbox | testing.FakeConsumer,
+    *consumers: Inbox | Projection | testing.FakeConsumer,
     attempts_max: int | None = None,
     advance: timedelta | Literal["tick"] | None = None,
 ) -> testing.Drained:

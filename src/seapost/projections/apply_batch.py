@@ -90,6 +90,7 @@ class Fold:
             ClaimFenced: the claim was taken over or paused; nothing was applied.
             Reject: a revision was applied from another event.
         """
+        self._projection.inbox.missing_keys.check((item.key, item.event_id) for item in items)
         keys = list(dict.fromkeys(item.key for item in items))
         with guarded_transaction(
             connection, self._projection.inbox.key, self._traits, is_shared=len(items) > 1

@@ -37,8 +37,8 @@ from seapost.projections.completeness import Coverage, Proof, prove
 from seapost.projections.feed import Feed
 from seapost.projections.problems import problems_of, producer_problems
 from seapost.projections.routing import reroute
+from seapost.store import projection_changes, projection_routes
 from seapost.store import projection_cutover as store
-from seapost.store import projection_routes
 
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager
@@ -166,6 +166,12 @@ class Cutover:
                 return
             with connection.transaction(force_rollback=True):
                 _ = self._begin(connection)
+            if grants := projection_changes.missing_grants(connection, self._projection.target):
+                raise NotReady(
+                    f"Roles that use the active version's tables could not use this version's. Run `{' '.join(grants)}`"
+                    " and then this command again. To drop a role on purpose, REVOKE its privileges on the active "
+                    "version's tables instead."
+                )
         if problems := lasting_problems(self._prove(covered)):
             raise NotReady(" ".join(["The version is not complete.", *problems]))
 

@@ -52,6 +52,7 @@ from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import ContractError, InvalidSetting, ProjectionChanged, Retry
 from seapost.projections.changes import describe
 from seapost.projections.folded import Folded
+from seapost.projections.keys import MissingKeys
 from seapost.projections.rounds import Revisions, key_of
 from seapost.store import completeness as completeness_store
 from seapost.store import projection_changes
@@ -138,7 +139,8 @@ class Projection:
             handler_timeout_seconds=handler_timeout_seconds,
         )
         inbox.owner = self
-        self.inbox: DecidingInbox = inbox
+        self.inbox: ProjectionInbox = inbox
+        inbox.missing_keys = MissingKeys(inbox)
 
     def on(
         self, event: type[EventT], *, prepare: Prepare | None = None
@@ -257,6 +259,7 @@ class ProjectionInbox(DecidingInbox):
     """Runs events in revision order, locking their aggregates first and advancing them afterwards."""
 
     owner: Projection  # pyright: ignore[reportUninitializedInstanceVariable] - set by the projection
+    missing_keys: MissingKeys  # pyright: ignore[reportUninitializedInstanceVariable] - as above
 
     @override
     def order(self, item: Arrived, /) -> tuple[object, ...]:
@@ -269,6 +272,7 @@ class ProjectionInbox(DecidingInbox):
     @override
     def begin(self, transaction: Connection[Any], items: Sequence[Arrived], /) -> Round:
         assert self.projection is not None  # noqa: S101 - a projection's inbox has one
+        self.missing_keys.check((key_of(one), one.received.event_id) for one in items)
         return Revisions(transaction, self.name, self.projection, items)
 
 

@@ -20,6 +20,7 @@ from seapost.model.causes import ROLLED_BACK, is_in_doubt
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.failure import Blame, Failure
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
+from seapost.projections.projection import Projection
 from seapost.runtime.assembly import opened_inboxes, wait_for_database, warn_of_remote_limits
 from seapost.runtime.budget import Budget
 from seapost.runtime.draining import Drain
@@ -63,7 +64,7 @@ class Consumer:
 
     def __init__(
         self,
-        *inboxes: Inbox,
+        *inboxes: Inbox | Projection,
         url: str | None = None,
         dsn: Dsn | None = None,
         settings: Settings | None = None,

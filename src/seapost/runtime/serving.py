@@ -14,6 +14,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 from seapost.database.urls import Dsn
 from seapost.inbox.inbox import Inbox
 from seapost.model.errors import InvalidSetting
+from seapost.projections.projection import Projection
 from seapost.runtime.assembly import opened_inboxes, wait_for_database, warn_of_remote_limits
 from seapost.runtime.budget import Budget
 from seapost.runtime.draining import Drain
@@ -53,7 +54,11 @@ class Receiver:
     """
 
     def __init__(
-        self, *inboxes: Inbox, dsn: Dsn | None = None, settings: Settings | None = None, wait_seconds: float = 30.0
+        self,
+        *inboxes: Inbox | Projection,
+        dsn: Dsn | None = None,
+        settings: Settings | None = None,
+        wait_seconds: float = 30.0,
     ) -> None:
         self._inboxes = classify("inboxes", inboxes).inboxes
         self._dsn, self._settings = dsn, settings

@@ -43,18 +43,18 @@ def load(name: str) -> Loaded:
 
 
 def classify(name: str, found: object) -> Loaded:
-    """Accept an application, an inbox or a list of inboxes; otherwise raise `InvalidSetting`, naming `name`."""
+    """Accept an application, an inbox, a projection or a list of those two; otherwise raise `InvalidSetting`."""
     if isinstance(found, Application):
         return Loaded(name, application=found)
-    if isinstance(found, Inbox):
-        return Loaded(name, inboxes=(found,))
+    if isinstance(found, Inbox | Projection):
+        return Loaded(name, inboxes=_inboxes(name, [found]))
     if isinstance(found, list | tuple):
         return Loaded(name, inboxes=_inboxes(name, cast("list[object]", found)))
     raise InvalidSetting(f"{name} must be an Application, an Inbox or a list of inboxes, not {_kind(found)}.")
 
 
 def discover(target: str) -> list[Loaded]:
-    """The applications and inboxes among the globals of `file.py` or `module`, or at `module:attribute`.
+    """The applications, inboxes and projections among the globals of `file.py` or `module`, or at `module:attribute`.
 
     Raises:
         InvalidSetting: the target cannot be imported.
@@ -65,7 +65,8 @@ def discover(target: str) -> list[Loaded]:
     if colon:
         return [load(f"{name}:{attribute}")]
     members = vars(_import(name)).items()
-    return [classify(f"{name}:{key}", one) for key, one in members if issubclass(type(one), Application | Inbox)]
+    kinds = Application | Inbox | Projection
+    return [classify(f"{name}:{key}", one) for key, one in members if issubclass(type(one), kinds)]
 
 
 def _module_name(file: Path) -> str:
@@ -126,9 +127,9 @@ def load_legacy_outbox(name: str) -> LegacyOutbox:
 def _inboxes(name: str, items: Iterable[object]) -> tuple[Inbox, ...]:
     inboxes: list[Inbox] = []
     for position, item in enumerate(items):
-        if not isinstance(item, Inbox):
+        if not isinstance(item, Inbox | Projection):
             raise InvalidSetting(f"{name}[{position}] must be an Inbox, not {_kind(item)}.")
-        inboxes.append(item)
+        inboxes.append(item.inbox if isinstance(item, Projection) else item)
     if not inboxes:
         raise InvalidSetting(f"{name} is an empty list; it must contain at least one Inbox.")
     return tuple(inboxes)

@@ -14,6 +14,7 @@ from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.inbox.inbox import Inbox
 from seapost.model.errors import InvalidSetting
 from seapost.outbox.application import Application
+from seapost.projections.projection import Projection
 from seapost.runtime import dispatching
 from seapost.runtime.event_loop import Loop, run_worker
 from seapost.runtime.logs import follow_log_output
@@ -34,8 +35,8 @@ class Worker:
     the `[subscriptions]` settings into the outbox.
 
     Args:
-        apps: inboxes to run in this process, and the `Application`. Without it, the worker knows no schedules, receipt
-            types or endpoint lookups, and does not compare its routes with the stored ones.
+        apps: inboxes and projections to run in this process, and the `Application`. Without it, the worker knows no
+            schedules, receipt types or endpoint lookups, and does not compare its routes with the stored ones.
         dsn: the outbox database. Inboxes use it too, unless the settings name a `consumer` database.
         settings: instead of `dsn`. With neither, settings come from the environment and `seapost.toml` at startup.
         destinations: deliver only to these.
@@ -49,7 +50,7 @@ class Worker:
 
     def __init__(
         self,
-        *apps: Inbox | Sequence[Inbox] | Application,
+        *apps: Inbox | Projection | Sequence[Inbox | Projection] | Application,
         dsn: Dsn | None = None,
         settings: Settings | None = None,
         destinations: Sequence[str] = (),

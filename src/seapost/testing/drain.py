@@ -41,6 +41,7 @@ from seapost.model.delivery import Claim
 from seapost.model.errors import InvalidSetting
 from seapost.model.outcome import Outcome, Retryable
 from seapost.outbox.application import Application
+from seapost.projections.projection import Projection, ProjectionInbox
 from seapost.runtime.retries import with_retries
 from seapost.runtime.settings import AddressSettings, DestinationEntry, load_settings
 from seapost.store import schedules
@@ -81,7 +82,7 @@ class Drained:
 
 def run_until_idle(
     database: object,
-    *consumers: Inbox | FakeConsumer | Application,
+    *consumers: Inbox | Projection | FakeConsumer | Application,
     consumer_database: TestDatabase | None = None,
     attempts_max: int | None = None,
     receipts: ReceiptRegistry = DEFAULT_RECEIPTS,
@@ -96,8 +97,8 @@ def run_until_idle(
     Args:
         database: the producer's `TestDatabase`, to deliver what is committed. In a test that is rolled back, its
             SQLAlchemy session or connection, or its psycopg connection: handlers then run in that transaction.
-        consumers: inboxes, whose handlers run in their own transactions, or fakes. Other destinations are skipped.
-            An application gives `advance` its periodic events.
+        consumers: inboxes and projections, whose handlers run in their own transactions, or fakes. Other destinations
+            are skipped. An application gives `advance` its periodic events.
         consumer_database: the database for receipts and handlers. Defaults to `database`.
         attempts_max: maximum attempts per delivery in this call. By default 3, or as many as it takes to reach the
             limit of an `Inbox` that has `max_attempts`.
@@ -131,7 +132,7 @@ def run_until_idle(
 
 async def run_until_idle_async(
     database: object,
-    *consumers: Inbox | FakeConsumer | Application,
+    *consumers: Inbox | Projection | FakeConsumer | Application,
     consumer_database: TestDatabase | None = None,
     attempts_max: int | None = None,
     receipts: ReceiptRegistry = DEFAULT_RECEIPTS,
@@ -140,7 +141,12 @@ async def run_until_idle_async(
     config: Path | None = None,
 ) -> Drained:
     """The same as `run_until_idle`, inside an event loop."""
-    served = [one for one in consumers if not isinstance(one, Application)]
+    served = [
+        one.inbox if isinstance(one, Projection) else one for one in consumers if not isinstance(one, Application)
+    ]
+    for one in served:
+        if isinstance(one, ProjectionInbox):
+            one.missing_keys.is_tested = True
     applications = [one for one in consumers if isinstance(one, Application)]
     destinations = [one.destination for one in served]
     async with AsyncExitStack() as stack:

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 REBUILDS_MAX: Final = 3
 FOLLOWER_SECONDS_MAX: Final = 5.0
 PAUSE_SECONDS: Final = 0.2
-_SERVE_BOTH: Final = "Pass the inboxes of both versions to `seapost serve` or `seapost dispatch --app`"
+_SERVE_BOTH: Final = "Pass both versions to `seapost serve` or `seapost dispatch --app`"
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,7 +17,7 @@ from seapost.runtime.user_code import load_inboxes
 
 def consume(
     application: Annotated[
-        list[str], typer.Argument(metavar="APP...", help="module:attribute of an Inbox, or of a list of inboxes.")
+        list[str], typer.Argument(metavar="APP...", help="module:attribute of an Inbox, a Projection or a list.")
     ],
     url: Annotated[
         str | None, typer.Option("--url", metavar="URL", help="Broker; overrides destinations.NAME.url.")

@@ -26,7 +26,7 @@ def dispatch(
         typer.Option(
             "--app",
             metavar="APP",
-            help="module:attribute of an Inbox or a list of inboxes to run in this process on the \\[consumer] "
+            help="module:attribute of an Inbox, a Projection or a list, to run in this process on the \\[consumer] "
             "database, or of an Application to load receipt types from. May be repeated.",
         ),
     ] = None,

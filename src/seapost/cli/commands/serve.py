@@ -18,7 +18,7 @@ from seapost.runtime.user_code import load_inboxes
 
 def serve(
     application: Annotated[
-        list[str], typer.Argument(metavar="APP...", help="module:attribute of an Inbox, or of a list of inboxes.")
+        list[str], typer.Argument(metavar="APP...", help="module:attribute of an Inbox, a Projection or a list.")
     ],
     host: Annotated[str | None, typer.Option("--host", help="Address to listen on.")] = None,
     port: Annotated[int | None, typer.Option("--port", min=0, max=65_535, help="Port; 0 picks a free port.")] = None,

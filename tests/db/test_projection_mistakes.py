@@ -1,0 +1,130 @@
+"""A projection's user learns of missing keys and missing grants before the read model is wrong or unreadable."""
+
+from __future__ import annotations
+
+import re
+import warnings
+
+import psycopg
+import pytest
+
+import seapost
+from seapost.model.errors import NotReady
+from seapost.projections.cutover import Cutover
+from seapost.projections.rebuild import Rebuild
+from seapost.runtime import Worker
+from seapost.testing import run_until_idle, run_until_idle_async
+from tests.kit.eventually import eventually_async
+
+READER = "seapost_auditor"
+WRITER = "seapost_consumer"
+
+
+class Packed(seapost.Event, type="crate.packed@1", producer="depot"):
+    """The first event of a crate."""
+
+
+class PackedAgain(seapost.Event, type="crate.packed@2", producer="depot"):
+    """Another version of it."""
+
+
+class Sent(seapost.Event, type="crate.sent@1", producer="depot"):
+    """The second event of a crate."""
+
+
+class Hired(seapost.Event, type="driver.hired@1", producer="depot"):
+    """An event of another kind."""
+
+
+def deployed(database, *events, number="1", table="public.crates_1", script=""):
+    """A registered version that stores a row for each event. The first one gets the routes."""
+    migration = f"create schema if not exists next; create table {table} (id serial); {script}"
+    crates, application = (
+        seapost.Projection("crates", number, tables=(table,), migration=migration),
+        seapost.Application("depot"),
+    )
+
+    def store(transaction, _event, _context):
+        transaction.execute(f"insert into {table} default values")
+
+    for event in events:
+        crates.on(event)(store)
+        application.route(event, crates)
+    if number == "1":
+        database.route(application)
+    with database.connect(autocommit=True) as connection:
+        crates.register(connection, actor="tester")
+    return crates
+
+
+def append(database, *events, **options):
+    """Commit each event twice."""
+    with database.connect() as connection:
+        for event in events * 2:
+            seapost.append(connection, event(), **options)
+
+
+@pytest.mark.req("ORD-02")
+@pytest.mark.parametrize(
+    ("events", "options", "count"),
+    [
+        ((Packed, Sent), {}, 1),
+        ((Packed, Sent), {"key": "a", "revision": "next"}, 0),
+        ((Packed, Hired), {}, 0),
+        ((Packed, PackedAgain), {}, 0),
+    ],
+)
+def test_a_test_warns_once_of_several_types_without_keys(database, events, options, count):
+    """Types of different kinds, and versions of one type, need no key."""
+    crates = deployed(database, *events)
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        for _ in range(2):
+            append(database, *events, **options)
+            assert run_until_idle(database, crates).acknowledged == 4
+    assert sum("key=" in str(one.message) for one in caught) == count
+
+
+@pytest.mark.req("ORD-02")
+@pytest.mark.filterwarnings("error:Seapost")
+@pytest.mark.parametrize("runner", ["worker", "rebuild", "strict test"])
+async def test_missing_keys_are_logged_once_and_raise_nothing(database, capfd, runner):
+    """A cutover applies stored events through a rebuild."""
+    crates = deployed(database, Packed, Sent)
+    append(database, Packed, Sent)
+    if runner == "rebuild":
+        second = deployed(database, Packed, Sent, number="2", table="public.crates_2")
+        assert Rebuild(second, database.dsn, actor="tester").run().applied == 4
+    elif runner == "worker":
+        with database.connect(autocommit=True) as connection:
+            async with Worker(crates, dsn=database.dsn):
+                await eventually_async(lambda: len(connection.execute("table crates_1").fetchall()) == 4)
+    else:
+        assert (await run_until_idle_async(database, crates)).acknowledged == 4
+    assert capfd.readouterr().err.count("inbox.projection_unordered") == 1
+
+
+@pytest.mark.req("SET-30")
+@pytest.mark.parametrize("remedy", ["grant", "revoke"])
+def test_a_cutover_names_the_grants_that_its_readers_and_writers_lack(database, remedy):
+    """PostgreSQL itself then lets them use the table, its schema and its sequence."""
+    grants = f"grant select on crates_1 to {READER}; grant insert on crates_1 to {WRITER}"
+    deployed(database, Packed, script=grants)
+    append(database, Packed)
+    second = deployed(database, Packed, number="2", table="next.crates")
+    Rebuild(second, database.dsn, actor="tester").run()
+    cutover = Cutover(second, database.dsn, actor="tester")
+    with pytest.raises(NotReady, match="REVOKE") as refusal:
+        cutover.run()
+    with database.connect(autocommit=True) as connection:
+        assert connection.execute("select seapost.projection_current('crates')").fetchone() == ("1",)
+        [advised] = re.findall("`(.+)`", str(refusal.value))
+        connection.execute(advised if remedy == "grant" else f"revoke all on crates_1 from {READER}, {WRITER}")
+        cutover.run()
+        assert connection.execute("select seapost.projection_current('crates')").fetchone() == ("2",)
+    if remedy == "grant":
+        with database.connect(READER) as reader, database.connect(WRITER) as writer:
+            assert len(reader.execute("table next.crates").fetchall()) == 2
+            writer.execute("insert into next.crates default values")
+            with pytest.raises(psycopg.errors.InsufficientPrivilege):
+                reader.execute("insert into next.crates default values")
