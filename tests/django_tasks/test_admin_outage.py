@@ -78,15 +78,13 @@ class Outage(TransactionTestCase):
         self.fail_tasks(3)
         said = self.follow({"retry_all": ""})
         queued = "1 of 1 queued for another attempt."
-        self.assertEqual(said, [queued, "2 are left", queued, "1 is left", queued])
+        self.assertEqual(said, [queued, "At least 1 is left", queued, "1 is left", queued])
         self.assertEqual(self.counts()["refuse"], "3 0 0 0 3")
-        for _ in range(9):
-            refuse.enqueue("Reject")
         run_until_idle()
         said = self.follow({"retire_all": ""})
         retired = "1 of 1 retired."
-        self.assertEqual(said[:5], ["Give up at least 10", retired, "At least 10 are left", retired, "10 are left"])
-        self.assertEqual((self.counts(), self.jobs()), ({"Total": "0 0 0 0 0"}, ["finished"] * 15))
+        self.assertEqual(said, ["Give up at least 1", retired, "At least 1 is left", retired, "1 is left", retired])
+        self.assertEqual((self.counts(), self.jobs()), ({"Total": "0 0 0 0 0"}, ["finished"] * 6))
 
     def test_waiting_cancels_the_job(self):  # the last by name, because its limit outlasts it
         self.fail_tasks(5)

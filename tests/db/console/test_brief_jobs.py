@@ -24,7 +24,7 @@ async def test_the_console_stops_in_time_and_says_how_many_are_left(database, le
     for key in ("admin-died", "by-hand"):
         await jobs.run(waits, key=key, case="C-0", options=RedeliveryOptions(wait_seconds=0))
     clock.advance(11 * 60)
-    monkeypatch.setattr(brief_jobs, "WORK_SECONDS", 0)
+    monkeypatch.setattr("seapost.console.pages.deliveries.WORK_SECONDS", 0)
     monkeypatch.setattr(brief_jobs, "_OPTIONS", RedeliveryOptions(batch_size=2))
     browser = client(create_console(database.dsn, access=Access(token=TOKEN, actor="ada", actions=True)))
 

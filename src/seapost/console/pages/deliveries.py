@@ -24,6 +24,7 @@ from seapost.store.inspection import REQUIRES_APPROVAL
 
 PAGE_SECONDS: Final = 0.08  # leaves time for the groups
 SELECT_SECONDS: Final = 10.0
+WORK_SECONDS: Final = 8.0
 GROUPS_MAX: Final = 30
 NO_CASE: Final = "console retry"
 _ACTIONS: Final = {"retry": ("retrying", "quarantined"), "redeliver": ("quarantined",), "retire": STATES}
@@ -115,6 +116,7 @@ async def _run_job(visit: Visit, operator: Operator, kind: JobKind, event_ids: l
         key=visit.text("key"),
         case=NO_CASE if is_retry and not visit.get("case") else visit.text("case"),
         authorization=_authorization(visit),
+        seconds=WORK_SECONDS,
     )
     notice = _notice(job, f" of {len(event_ids):,}")
     if job.state == "cancelled":

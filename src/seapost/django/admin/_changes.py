@@ -22,8 +22,8 @@ from seapost.model.redelivery import Selection
 
 FAILED: Final = frozenset({"quarantined", "retrying"})
 PAGE_SIZE: Final = 1_000
-SECONDS: Final = 4.0
-"""A request starts pages for this long, and then counts the rest for as long."""
+SECONDS: Final = 8.0
+"""A request works for about this long, and then counts the rest for half as long."""
 
 
 class Failed:
@@ -40,21 +40,21 @@ class Failed:
         self._operator, self._newest = operator, newest
         self._where = replace(where, states=FAILED & {*where.states})
 
-    def pages(self, scale: int = 1) -> Iterator[list[DeliverySummary]]:
-        """At least one."""
-        deadline = monotonic() + SECONDS
+    def pages(self, share: float = 1.0) -> Iterator[list[DeliverySummary]]:
+        """At least one. Each further page is as large as the caller, at its last pace, can finish in time."""
+        deadline, size = monotonic() + SECONDS * share, PAGE_SIZE
         while True:
-            page = async_to_sync(self._operator.deliveries)(
-                self._where, limit=PAGE_SIZE * scale, cursor=self.cursor, search_seconds=1
-            )
+            started, search = monotonic(), async_to_sync(self._operator.deliveries)
+            page = search(self._where, limit=size, cursor=self.cursor, search_seconds=1)
             self.cursor = page.next
             yield [one for one in page.items if self._newest is None or str(one.event_id) <= self._newest]
-            if self.cursor is None or monotonic() >= deadline:
+            if self.cursor is None or (now := monotonic()) >= deadline:
                 return
+            size = min(max(int(len(page.items) * (deadline - now) / (now - started)), PAGE_SIZE), 10 * PAGE_SIZE)
 
     def read(self) -> list[DeliverySummary]:
-        """For counting, in larger pages."""
-        return [one for page in self.pages(scale=10) for one in page]
+        """For counting."""
+        return [one for page in self.pages(share=0.5) for one in page]
 
 
 class Changes:
@@ -74,7 +74,7 @@ class Changes:
         jobs, done, counts = self._operator.redelivery, 0, Counter(selected=len(ids))
         selection = Selection(destination=destination, event_ids=ids)
         if (preview := await jobs.preview("redeliver" if self._is_retry else "retire", selection)).total:
-            job = await run_briefly(jobs, preview, key=f"admin-{uuid4()}", case=self._case)
+            job = await run_briefly(jobs, preview, key=f"admin-{uuid4()}", case=self._case, seconds=SECONDS + 5)
             done, doubtful = job.processed, await jobs.unanswered(job)
             counts.update(
                 held=(preview.total - done) * (job.state != "finished"), doubtful=doubtful.count if doubtful else 0

@@ -11,7 +11,6 @@ from uuid import UUID
 from seapost.model.redelivery import RedeliveryJob, RedeliveryOptions, RedeliveryPreview
 from seapost.runtime.operator.redelivery import Redelivery
 
-WORK_SECONDS: Final = 5.0
 ABANDONED_AFTER: Final = timedelta(minutes=10)
 _OPTIONS: Final = RedeliveryOptions(wait_seconds=2)
 
@@ -21,10 +20,16 @@ class _OutOfTime(Exception):
 
 
 async def run_briefly(
-    jobs: Redelivery, preview: RedeliveryPreview, *, key: str, case: str, authorization: UUID | None = None
+    jobs: Redelivery,
+    preview: RedeliveryPreview,
+    *,
+    key: str,
+    case: str,
+    seconds: float,
+    authorization: UUID | None = None,
 ) -> RedeliveryJob:
     """Cancel the job if it waits or takes too long. Afterwards cancel those whose requests died long ago."""
-    deadline, left = monotonic() + WORK_SECONDS, preview.total
+    deadline, left = monotonic() + seconds, preview.total
 
     def progress(count: int) -> None:
         nonlocal left

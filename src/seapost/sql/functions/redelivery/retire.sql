@@ -21,7 +21,9 @@ begin
         select r.event_id from seapost.delivery_ready as r
         where r.destination = v_destination and r.event_id = any (array(
             select c.event_id
-            from seapost.redelivery_candidates_v1(p_job.kind, p_job.selection, p_job.as_of, p_event_ids) as c))
+            from seapost.redelivery_candidates_v1(p_job.kind, p_job.selection, p_job.as_of, array(
+                select w.event_id from seapost.delivery_ready as w
+                where w.destination = v_destination and w.event_id = any (p_event_ids))) as c))
         for update skip locked)));  -- waiting could deadlock with a dispatcher
     v_removed := seapost.redelivery_end(v_destination, v_removed, array(
         select c.event_id

@@ -44,7 +44,7 @@ begin
     if p_last is not null then
         v_count := case v_job.kind when 'retire' then seapost.redelivery_retire(v_job, p_event_ids)
             else seapost.redelivery_open(v_job, p_event_ids, p_envelopes) end;
-        if v_job.kind = 'retire' and not v_is_whole
+        if v_job.kind = 'retire' and not v_is_whole and v_count < cardinality(p_event_ids)
            and exists (
                select from seapost.redelivery_candidates_v1(v_job.kind, v_job.selection, v_job.as_of, p_event_ids)) then
             perform seapost.delivery_recover_v1(10000);
