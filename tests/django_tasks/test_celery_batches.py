@@ -29,15 +29,14 @@ with transaction.atomic():
         note.apply_async([one], ignore_result=True)
 """
 MIXED = """
-import fractions, itertools, uuid
-kombu.utils.json.register_type(fractions.Fraction, "unknown to the worker", str, fractions.Fraction)
+import itertools
 full = kombu.Queue(NAME + "full", queue_arguments={"x-max-length": 0, "x-overflow": "reject-publish"})
 bad = itertools.cycle([
     dict(exchange=NAME + "unbound", routing_key="a"),
     dict(exchange=NAME + "missing", routing_key="a"),
     dict(queue=full),
     dict(queue=full, declare=[]),
-    dict(headers={"share": fractions.Fraction(1, 3)}),
+    dict(headers={"share": {"__type__": "unknown to the worker", "__value__": 1}}),
 ])
 with transaction.atomic():
     for one in range(200):
