@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import re
 import warnings
 
@@ -15,6 +16,7 @@ from seapost.projections.rebuild import Rebuild
 from seapost.runtime import Worker
 from seapost.testing import run_until_idle, run_until_idle_async
 from tests.kit.eventually import eventually_async
+from tests.kit.server_defaults import set_defaults
 
 READER = "seapost_auditor"
 WRITER = "seapost_consumer"
@@ -128,3 +130,31 @@ def test_a_cutover_names_the_grants_that_its_readers_and_writers_lack(database, 
             writer.execute("insert into next.crates default values")
             with pytest.raises(psycopg.errors.InsufficientPrivilege):
                 reader.execute("insert into next.crates default values")
+
+
+def test_a_conflict_at_the_commit_is_no_error(database, caplog, capfd):
+    """Under a serializable default, the server cancels one of two transactions that write receipts."""
+    inbox, application = seapost.Inbox("depot"), seapost.Application("depot")
+    application.route(Packed, inbox)
+    database.route(application)
+    with database.connect(autocommit=True) as connection:
+        set_defaults(connection, default_transaction_isolation="serializable")
+        connection.execute("""
+            create table seen (); create sequence commits;
+            create function conflict() returns trigger language plpgsql as $$ begin
+                if nextval('public.commits') <= 2 then raise serialization_failure; end if;
+                return null;
+            end $$;
+            create constraint trigger conflict after insert on seen initially deferred
+                for each row execute function conflict()""")
+
+    @inbox.consumer(Packed)
+    def see(transaction, _event):
+        transaction.execute("insert into seen default values")
+
+    append(database, Packed)
+    caplog.set_level(logging.INFO, "seapost.inbox")
+    drained = run_until_idle(database, inbox)
+    assert (drained.acknowledged, drained.retried > 0) == (2, True)
+    assert {one.levelname for one in caplog.records if one.name == "seapost.inbox"} == {"INFO"}
+    assert '"level": "warning"' not in capfd.readouterr().err
