@@ -149,7 +149,7 @@ test-newest: $(NEWEST)/.$(notdir $(NEWEST_LOCK)) ##verify Run a selection on Pyt
 		$(PYTEST_ARGS) $(NEWEST_TESTS)
 
 test-oldest-celery: venv $(OLDEST_CELERY)/.installed ##verify Run Celery's tasks on the oldest Celery, with Django 5.2 if .venv has Python 3.11
-	@$(call with_oldest_celery,$(BIN)/python,brokers.py)
+	@$(call with_oldest_celery,$(BIN)/python,brokers.py batches.py callers.py)
 
 test-oldest-celery-on-newest: $(NEWEST)/.$(notdir $(NEWEST_LOCK)) $(OLDEST_CELERY)/.installed ##verify The same on Python 3.14 with the newest Django (NEWEST_PYTHON=...)
 	@$(call with_oldest_celery,$(NEWEST)/bin/python)

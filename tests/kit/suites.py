@@ -4,7 +4,7 @@ Every test case is in exactly one suite:
 
 - `lint` has the tests that `suites.toml` lists for it.
 - `alone` has the tests with that mark.
-- `scenarios` has the tests marked `scenario`, and the stored data of all releases between a test's oldest and newest.
+- `scenarios` has the cases marked `scenario`, and the stored data of the releases between a test's oldest and newest.
   With `scenario(cases=N)`, N cases of the test stay in the suites below.
 - `fast` has the tests of the `unit` directories, and one case of each main path that `suites.toml` lists.
 - `broad` has one case of the first test of each file, unless that is in `fast`.
@@ -103,20 +103,22 @@ def _beyond(suites, kept):
         yield from [*(case for case in own if case not in slow), *slow][kept[name] :]
 
 
-def divide(cases, slow=(), alone=(), kept=()):
+def divide(cases, slow=(), alone=(), scenarios=(), kept=()):
     """Map each test ID, in the order of definition, to its suite.
 
-    `slow` and `alone` have IDs. `kept` maps each test that is marked `scenario` to the cases that stay in the gate.
+    `slow`, `alone` and `scenarios` have IDs. `kept` maps a test to the number of its cases that stay in the gate.
     """
     kept = dict(kept)
-    representatives = sample({case: function_of(case) for case in cases if case not in alone})
+    representatives = sample({case: function_of(case) for case in cases if not (case in alone or case in scenarios)})
     suites, first_of_file = {}, {}
     for case in cases:
         name = name_of(case)
         suite = listed_suite(name) or "fast"
         if suite == "fast" and case in alone:
             suite = "alone"
-        elif suite == "fast" and (case in slow or kept.get(name) == 0):
+        elif suite == "fast" and case in scenarios:
+            suite = "scenarios"
+        elif suite == "fast" and case in slow:
             suite = "slow"
         elif suite == "fast" and not _is_unit(name):
             is_first = first_of_file.setdefault(name.partition("::")[0], name) == name
@@ -188,8 +190,10 @@ def _keep_suite(config, items, suite, notes):
     """Deselect the other suites, note what is left out, and return the cases of `fast` and of `broad`."""
     slow = {item.nodeid for item in items if hasattr(item.obj, "hypothesis") or item.get_closest_marker("slow")}
     alone, between = {item.nodeid for item in items if item.get_closest_marker("alone")}, _between_releases(items)
-    kept = {name_of(item.nodeid): one.kwargs.get("cases", 0) for item in items for one in item.iter_markers("scenario")}
-    suites = divide([item.nodeid for item in items if item.nodeid not in between], slow, alone, kept)
+    marks = {item.nodeid: one.kwargs.get("cases") for item in items for one in item.iter_markers("scenario")}
+    scenarios = {case for case, number in marks.items() if not number}
+    kept = {name_of(case): number for case, number in marks.items() if number}
+    suites = divide([item.nodeid for item in items if item.nodeid not in between], slow, alone, scenarios, kept)
     cases = defaultdict(set, scenarios=set(between))
     for case, found in suites.items():
         cases[found].add(case)

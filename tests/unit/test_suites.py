@@ -116,6 +116,14 @@ def test_a_mark_decides_the_suite(tmp_path):
     assert passed("scenarios") == {"unit-a", "db-a"}
 
 
+def test_a_mark_on_one_case_leaves_the_others_in_the_gate(tmp_path):
+    """The case that represents the file is one of those."""
+    marked = MATRIX.replace('"cut", "full"', '*(pytest.param(one, marks=pytest.mark.scenario) for one in "ab")')
+    run = project(tmp_path, {"db/test_new.py": marked})
+    assert re.search(r"kill\S* PASSED", run("--suite=broad"))
+    assert " 6 passed" in run("--suite=slow")
+
+
 def test_a_matrix_keeps_one_case_and_the_others_are_slow():
     """Unit tests keep all their cases."""
 
