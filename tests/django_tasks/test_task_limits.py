@@ -161,6 +161,8 @@ class Admin(TransactionTestCase):
         run_until_idle()
         for name in (mail.name, orders.name):
             self.assertContains(self.client.get(LIST), name)
+        asked = self.client.post(f"{LIST}?task={mail.name}", {"retire_all": ""})
+        self.assertEqual(asked.context["names"], [(mail.name, 2)])
 """
 
 
