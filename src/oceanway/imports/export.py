@@ -237,6 +237,7 @@ class Export:
             return plain[0], Content(plain[1], plain[1], plain[0])
         others = {name.removeprefix(UNBILLED): cells.pop(name) for name in list(cells) if name.startswith(UNBILLED)}
         reported = self._usage(cells)
+        usage.require_additional_cache(reported)  # the server would call a row that it has overbilled a duplicate
         whole = responses.of_line(reported, rest) if is_nested else responses.of_columns(reported, rest)
         quantities, top_level = _read(whole, units, id_units := self._id_units.get(book, units))
         if is_export:

@@ -95,7 +95,10 @@ def as_sum(
     """The usage of several requests, in the context-length tier of their window or average prompt, if that matters."""
     long = {name: one.above for name, one in tiers.tiered_units(units).items() if one.above}
     if long and (match := _WINDOW.search(str(window))):
-        length = Decimal(int(match["thousands"]) * 1000 + bool(match["above"] or match["range"]))
+        is_start = bool(match["above"] or match["range"])
+        length = Decimal(int(match["thousands"]) * 1000 + is_start)
+        if not is_start and length > min(long.values()):
+            raise InvalidValue("context_window", f"does not show which requests exceed {min(long.values()):,} tokens")
     elif long and requests and requests > 1:
         length = money.parse_quantity(reported.get(INPUT, 0)) / requests
     else:

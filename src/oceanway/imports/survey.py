@@ -12,7 +12,7 @@ from typing import Any, Final
 from oceanway.imports import values
 from oceanway.imports.columns import REST, is_quantity
 from oceanway.imports.files import BadRow, Cells
-from oceanway.imports.options import DateOrder, Options, UnreadableFile
+from oceanway.imports.options import DateOrder, DecimalMark, Options, UnreadableFile
 
 _TOTALS: Final = re.compile(r"((grand |sub-?)?totals?|sum):?", re.IGNORECASE)
 _SUBTOTALS: Final = re.compile(rf"(.{{1,200}} )?{_TOTALS.pattern}", re.IGNORECASE)
@@ -38,23 +38,25 @@ def skipped_as(cells: Mapping[str, Any], zone: tzinfo) -> str | None:
 
 def settle(rows: Iterable[Cells | BadRow], options: Options) -> Options:
     """The options, with the date order and the decimal mark that the rows prove. Raises with all that is left open."""
-    orders, marks, doubts, problems = {options.date_order}, {options.decimal}, dict[str, tuple[int, str]](), list[str]()
+    orders, marks, problems = {options.date_order}, {options.decimal}, list[str]()
+    doubts: dict[tuple[str, bool], tuple[int, object]] = {}
     try:
         for line, cells in (row for row in rows if not isinstance(row, BadRow)):
             orders.add(options.date_order or values.date_order(str(cells.get("time")).strip()))
             for name, value in cells.items():
                 if is_quantity(name) and isinstance(value, str):
                     marks.add(options.decimal or values.decimal_mark(value))
-                if name not in doubts and _doubt(name, value, options):
-                    doubts[name] = line, value
+                if _doubt(name, value, options):
+                    doubts.setdefault((name, "," in str(value)), (line, value))
     except UnreadableFile as error:
         problems.append(str(error))
     orders, marks = orders - {None}, marks - {None}
     proven = replace(
         options, date_order=orders.pop() if len(orders) == 1 else None, decimal=marks.pop() if len(marks) == 1 else None
     )
-    for name, (line, value) in doubts.items():
-        if doubt := _doubt(name, value, proven):
+    for (name, has_comma), (line, value) in doubts.items():
+        is_fraction = "tokens" in name and has_comma == (proven.decimal is DecimalMark.COMMA)  # tokens are whole
+        if doubt := _doubt(name, value, options if is_fraction else proven):
             problems.append(f"Line {line}, {name}: {value!r} {doubt}.")
     if problems:
         raise UnreadableFile("\n".join(problems))

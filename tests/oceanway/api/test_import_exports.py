@@ -118,6 +118,12 @@ def test_a_batch_row_never_gets_the_standard_price(client, load):
     assert client.account("acme").charged == 0
 
 
+def test_a_window_across_the_books_threshold_is_rejected(load):
+    """Its requests can have either price."""
+    _, result = load("anthropic.csv", [ANTHROPIC, "2026-01-05,long,k,w,standard,≤ 500k,900000,0,0,0,1,0,global,"])
+    assert "which requests exceed 200,000" in result["rejected"][0]["reason"]
+
+
 def test_one_refusal_lists_all_that_an_export_needs(load):
     """And no advice names the unit that is billed in addition to the input."""
     _, message = load("unmapped", EXPORTS["anthropic.csv"])

@@ -77,6 +77,7 @@ def test_a_saved_file_has_the_rows_and_ids_of_the_clean_one(read, form):
 REFUSED = {
     "Line 2, input_tokens: '4,100'.*--decimal": lambda: CLEAN.replace("4100", '"4,100"').replace(",\n", ",0.5\n"),
     "'4,100' has either": lambda: CLEAN.replace("4100,100", '"4,100","1,5"').replace(",7,", ",0.5,"),
+    "input_tokens: '4,100' has": lambda: CLEAN.replace("4100,100", '"4,100","1,5"'),
     "Line 2, account.*--encoding": lambda: CLEAN.replace("acme", "café").encode("cp1252"),
     "Line 2 is not utf-8": lambda: b"\xef\xbb\xbf" + CLEAN.replace(",\n", ",é\n").encode("cp1252"),
     "continue after element 2": lambda: json.dumps(OBJECTS)[:-1],
@@ -89,7 +90,7 @@ REFUSED = {
 
 @pytest.mark.parametrize("cause", REFUSED)
 def test_what_is_ambiguous_or_damaged_is_refused(read, cause):
-    """A number in a column that is not billed proves nothing, and neither do two that disagree."""
+    """A number in a column that is not billed proves nothing, nor do two that disagree. Tokens are whole."""
     with pytest.raises(UnreadableFile, match=cause):
         read(REFUSED[cause]())
 
