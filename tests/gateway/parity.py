@@ -146,6 +146,7 @@ async def _start(check):
 def script_for(random, option):
     """Every answer reads and writes the cache, and reasons."""
     counts = {name: random.randint(20, 900) for name in ("fresh", "cached", "output", "written", "kept", "reasoning")}
+    counts["output"] *= option != "estimated"  # the estimate exceeds the output count if all of that is reasoning
     counts["searches"] = random.randint(2, 4) * (option in {"tools", "late", "bare"})
     counts["retrieved"] = random.randint(20, 9000) * bool(counts["searches"])
     counts["fetched"] = random.randint(20, 9000) * (option == "url")
