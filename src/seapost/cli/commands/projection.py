@@ -6,9 +6,10 @@ Every command is safe to run again: a rebuild or cutover resumes where it stoppe
 from __future__ import annotations
 
 from dataclasses import asdict, replace
-from typing import Annotated, Final
+from typing import Annotated, Any, Final
 
 import typer
+from psycopg import Connection
 
 from seapost.cli.projection_cutovers import ProgressDisplay, RateOption, WorkersOption, abandon, cutover, emit, rollback
 from seapost.cli.projection_producers import (
@@ -28,6 +29,7 @@ from seapost.projections.changes import describe
 from seapost.projections.cutover import finish_if_followed
 from seapost.projections.feed import Feed
 from seapost.projections.problems import producer_problems
+from seapost.projections.projection import Projection
 from seapost.projections.rebuild import Rebuild, RebuildSettings
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, ConsumerOption, DsnOption, JsonOption, actor_name
@@ -131,14 +133,10 @@ def rebuild(
     database = database_of(consumer, dsn, config)
     archives = [Archive(place) for url in places or () for place in places_at(open_place(url))]
     with connected(database) as connection:
-        if projection_changes.changes(connection, found.target, found.pairs).keys() - {"unbuilt"}:
-            _ = found.register(connection, actor=actor_name(actor))  # only this needs the operator's role
-        shrunk = describe(found.target, projection_changes.changes(connection, found.target, (), reads_rows=True))
+        shrunk = _register_changes(connection, found, actor_name(actor))
         covered = producers_of(consumer=consumer, dsn=dsn, config=config, local=local).gather(connection, found)
-        if registered:
-            archives += registered_archives(connection)
-        elif not places:
-            archives += needed_archives(connection, found.target)
+        if registered or not places:
+            archives += registered_archives(connection) if registered else needed_archives(connection, found.target)
     sources = [ArchiveSource(archives)] if archives else []
     settings = RebuildSettings(
         workers=workers,
@@ -175,6 +173,13 @@ def rebuild(
     if interrupted:
         return ExitCode.INTERRUPTED
     return ExitCode.DONE if report.is_complete else ExitCode.PARTIAL
+
+
+def _register_changes(connection: Connection[Any], found: Projection, actor: str) -> str:
+    """Register the types that the version has gained. Returns what to do if its tables have lost rows, or nothing."""
+    if projection_changes.changes(connection, found.target, found.pairs).keys() - {"unbuilt"}:
+        _ = found.register(connection, actor=actor)  # only this needs the operator's role
+    return describe(found.target, projection_changes.changes(connection, found.target, (), reads_rows=True))
 
 
 @app.command()
