@@ -7,10 +7,12 @@ from collections.abc import Awaitable, Callable, Iterable
 from contextvars import copy_context
 from copy import deepcopy
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final, Protocol, cast
 
-from seapost.contracts.envelope import open_envelope
+from seapost.contracts.envelope import Tenant, open_envelope
 from seapost.contracts.events import Event
+from seapost.contracts.handling import HANDLED_TENANT
 from seapost.database.forks import IN_JOB
 from seapost.inbox.metadata import Received
 from seapost.inbox.signatures import check_event_position, signature_of
@@ -139,6 +141,7 @@ class Handler:
 
     def _call(self, transaction: object, event: Event | list[Event], item: Applied) -> object:
         _ = IN_JOB.set(True)
+        _ = HANDLED_TENANT.set(partial(_tenant_of, item))
         if self.effect is not None:
             return self.function(event, item.received) if self.wants_received else self.function(event)
         if self.prepare is not None:
@@ -147,6 +150,10 @@ class Handler:
         if self.wants_received:
             return self.function(transaction, event, item.received)
         return self.function(transaction, event)
+
+
+def _tenant_of(item: Applied) -> Tenant:
+    return (received[0] if isinstance(received := item.received, list) else received).tenant
 
 
 def _copied(prepared: object) -> object:

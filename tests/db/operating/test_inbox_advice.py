@@ -3,16 +3,20 @@
 import asyncio
 import io
 import json
+from uuid import uuid4
 
 import pytest
 
-from seapost import Inbox
-from seapost.inbox.scheduling import idleness
+from seapost import ContractError, Inbox, prepare
+from seapost.inbox.scheduling import idleness, scheduler
+from seapost.outbox import tenant_check
 from seapost.telemetry import logging
 from tests.conformance.inbox_rig import rig_of
 from tests.kit.consumer import NAME, Ordered, claim, consumer, request_of
 from tests.kit.eventually import eventually_async
 from tests.kit.parcels import codes
+
+PLACES = 2
 
 
 @pytest.fixture
@@ -78,3 +82,56 @@ async def test_idle_handlers_that_exhaust_the_pool_are_reported(
         assert set(codes(await call)) == {"applied", "deferred"}
         assert (await diagnosis()).code == "delivering"
     assert ["prepare=" in one["reason"] for one in logged("inbox.handlers_idle")] == [True] * is_idle
+
+
+@pytest.mark.req("MET-01")
+async def test_hung_handlers_on_every_connection_are_reported_although_no_event_has_arrived(
+    database, logged, monkeypatch
+):
+    """A dispatcher claims no further event for such an inbox."""
+    monkeypatch.setattr(idleness, "SAMPLES", 5)
+    monkeypatch.setattr(scheduler, "HUNG_SECONDS", 0.1)
+    monkeypatch.setattr(scheduler.Scheduler, "_places", PLACES)
+    inbox, released = Inbox(NAME), asyncio.Event()
+
+    @inbox.consumer(Ordered)
+    async def bill(_transaction, _event):
+        await released.wait()
+
+    async with consumer(database, inbox=inbox) as running:
+        claims = [claim() for _ in range(PLACES)]
+        call = asyncio.create_task(running.receiving.receive(request_of(claims)))
+        await eventually_async(lambda: logged("inbox.handlers_idle"))
+        released.set()
+        assert codes(await call) == ["applied"] * PLACES
+
+
+@pytest.mark.req("DLV-25")
+@pytest.mark.parametrize(
+    ("handled", "given", "warnings"),
+    [("acme", {}, 1), ("acme", {"tenant": "acme"}, 0), ("acme", {"tenant": "default"}, 0), ("default", {}, 0)],
+)
+async def test_a_handler_that_appends_without_its_tenant_is_warned_once(database, logged, handled, given, warnings):
+    """The new event keeps the tenant that the append chose."""
+    tenant_check._warn_once.cache_clear()
+    inbox, stored = Inbox(NAME), []
+
+    @inbox.consumer(Ordered)
+    async def bill(_transaction, event):
+        stored.append(json.loads(prepare(event, producer="shop", **given).envelope)["tenant"]["tenantId"])
+
+    async with consumer(database, inbox=inbox) as running:
+        claims = [
+            claim(tenant={"tenantKind": "organization", "tenantId": handled, "workspaceId": "default"})
+            for _ in range(2)
+        ]
+        assert codes(await running.receiving.receive(request_of(claims))) == ["applied"] * 2
+    assert stored == [given.get("tenant", "default")] * 2
+    assert len(logged("outbox.tenant_omitted")) == warnings
+
+
+@pytest.mark.parametrize("tenant", [7, uuid4()], ids=["int", "UUID"])
+def test_a_tenant_of_another_type_is_told_to_be_a_string(tenant):
+    """Primary keys are the usual IDs of tenants."""
+    with pytest.raises(ContractError, match=r"pass str\(tenant\)"):
+        prepare(Ordered(do="nothing"), tenant=tenant)

@@ -29,7 +29,7 @@ from seapost.inbox.inbox import Inbox
 from seapost.inbox.scheduling.answers import Answers, startable
 from seapost.inbox.scheduling.backlog import Backlog, Call, Pending, State
 from seapost.inbox.scheduling.connections import connections_of
-from seapost.inbox.scheduling.idleness import Idleness
+from seapost.inbox.scheduling.idleness import HUNG_SECONDS, Idleness
 from seapost.inbox.scheduling.pacing import (
     DECIDING_TRANSACTION_SECONDS,
     EVENTS_MAX,
@@ -337,7 +337,8 @@ class Scheduler:
             if running.must_roll_back(now, timeout_seconds=self._inbox.handler_timeout_seconds):
                 self._abort(running)
         connected = [running for running in watched if not running.transaction.is_waiting]
-        is_starved = len(connected) < len(watched) or (bool(self._backlog) and len(connected) >= self._places)
+        is_wanted = bool(self._backlog) or all(running.step_seconds(now) > HUNG_SECONDS for running in connected)
+        is_starved = len(connected) < len(watched) or (is_wanted and len(connected) >= self._places)
         self._idleness.observe(connected, is_starved=is_starved)
         self._pump()
 
