@@ -240,6 +240,20 @@ def test_a_task_without_a_binding_stays_stored(site, broker):
 
 
 @pytest.mark.scenario
+def test_a_topic_route_reaches_the_queue_that_its_wildcard_binds(site, broker):
+    """Only the settings say that the exchange is a topic exchange, as no task has declared it."""
+    url, name = broker[1].format(broker[0]), uuid4().hex
+    queue = f"kombu.Queue({name!r}, kombu.Exchange({name!r}, 'topic'), 'mail.#')"
+    write(site, url, f"import kombu\nCELERY_TASK_QUEUES = [{queue}]\n{IMPATIENT}")
+    site.manage("shell", "-c", f"{ENQUEUE}note.apply_async(['sent'], exchange={name!r}, routing_key='mail.reset')")
+    with kombu.Connection(url) as connection:
+        kombu.Queue(name, kombu.Exchange(name, "topic"), "mail.#")(connection.default_channel).declare()
+    with site.worker():
+        settle(site)
+    assert [one.payload[0] for one in drained(url, name)] == [["sent"]]
+
+
+@pytest.mark.scenario
 @pytest.mark.parametrize(
     ("options", "cause"),
     [

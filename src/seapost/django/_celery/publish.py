@@ -75,6 +75,12 @@ class Link:
         for fields in message["relay"]["queues"]:
             with suppress(PreconditionFailed):
                 Producer(self.broker, auto_declare=False).maybe_declare(_entity(Queue, fields))
+        name, channel = _address(message)["exchange"], self.producer.channel
+        if name and isinstance(channel, virtual.Channel) and name not in channel.state.exchanges:
+            # Redis stores no exchange's type, so Kombu would take a topic exchange for a direct one.
+            exchanges = (one.exchange for queue in self.app.amqp.queues.values() for one in (queue, *queue.bindings))
+            if exchange := next((one for one in exchanges if one and one.name == name), None):
+                exchange.declare(channel=channel)
 
     def announce(self, message: Message) -> None:
         """Send the event `task-sent`, if the app wants it. Its failure must not repeat the task."""

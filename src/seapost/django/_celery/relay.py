@@ -84,7 +84,8 @@ class Relay(AMQP):
             raise ImproperlyConfigured("CELERY_TASK_PROTOCOL: must be 2 for Seapost's relay.")
         if self._is_direct(message.headers):
             return publish(producer, name, message, **options)
-        if not self._broker & (wanted := _addresses(producer.connection)):
+        connection: Any = producer.connection
+        if not self._broker & (wanted := _addresses(connection)):
             raise ImproperlyConfigured(
                 f"The task {name} is for the broker {min(wanted)}, but Seapost relays only to {min(self._broker)}. "
                 "Leave out connection= and producer=, or send it with a second Celery app that has no amqp= argument."
@@ -93,7 +94,7 @@ class Relay(AMQP):
         storing = _Storing(
             [self.app.backend.binding] if has_reply else [],
             lane_of(self.app, options),
-            is_amqp=producer.connection.transport.driver_type == "amqp",
+            is_amqp=connection.transport.driver_type == "amqp",
             app=self.app.main,
             sent_event=message.sent_event,
             is_broadcast=isinstance(options.get("queue"), Broadcast),
