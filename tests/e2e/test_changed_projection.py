@@ -222,27 +222,43 @@ def gained_handler(shop: Shop) -> None:
 
 
 def gained_handler_that_was_passed_over(shop: Shop) -> None:
-    """No message advises a cutover of this version. Once it was routed refunds, it would wait for each of them."""
+    """The version does not get the route, so it goes on under either release and as the target of a rollback."""
     begin(shop, "'1', Paid")
     shop.append(a=Paid(cents=5))
     shop.work()
-    notice = shop.told(shop.deploy("'1', Paid, Refunded"))
-    assert NEW_VERSION in notice
-    assert "`" not in notice
-    shop.is_never_called_complete(notice)
+    refusal = "has passed over events of order.refunded@1, and cannot apply them after later revisions. " + NEW_VERSION
+    assert refusal in shop.deploy("'1', Paid, Refunded")
+    assert refusal in shop.run(f"routes apply release{shop.releases}:application", 1, 2)
+    shop.is_never_called_complete(refusal)
+    shop.goes_on_right(PAYMENTS)
+    shop.deploy("'1', Paid")
+    shop.goes_on_right(PAYMENTS)
+
     shop.deploy("'1', Paid", "'2', Paid, Refunded")
     shop.projection("cutover")
     shop.goes_on_right(WITH_REFUNDS)
-
     shop.deploy("'2', Paid, Refunded", "'1', Paid")
-    if shop.views is shop.outbox:
-        assert "new version" in shop.projection("rollback", 1)
-        assert shop.is_right(WITH_REFUNDS)
-    else:  # only the producer knows that refunds were once routed to it
-        shop.projection("rollback")
-        assert shop.is_right(PAYMENTS)
-        assert NEW_VERSION in shop.notices()[0]
-    shop.deploy("'2', Paid, Refunded", "'3', Paid")
+    shop.projection("rollback")
+    shop.goes_on_right(PAYMENTS)
+
+
+def gained_handler_that_is_passed_over_after_its_route(shop: Shop) -> None:
+    """`migrate` cannot know it yet. Only a new version helps, also after a rollback, and the notice says so."""
+    begin(shop, "'1', Paid")
+    shop.append(a=Paid(cents=5))
+    shop.work()
+    with shop.views.connect() as connection:  # hide it from `migrate`
+        connection.execute("set session_replication_role = replica")
+        connection.execute("create table passed as table seapost.projection_aggregate")
+        connection.execute("update seapost.projection_aggregate set passed_count = 0")
+    shop.deploy("'1', Paid, Refunded")
+    shop.sql(
+        "set session_replication_role = replica; update seapost.projection_aggregate as a"
+        " set passed_count = p.passed_count from passed as p where p.aggregate_id = a.aggregate_id"
+    )
+    notice = shop.told(shop.deploy("'1', Paid"))
+    assert (NEW_VERSION in notice, "revision_gap" in notice, "`" in notice) == (True, True, False)
+    shop.deploy("'1', Paid", "'2', Paid")
     shop.projection("cutover")
     shop.goes_on_right(PAYMENTS)
 
@@ -327,6 +343,7 @@ def table_dropped_and_created_again(shop: Shop) -> None:
         gained_handler,
         gained_handler_that_was_passed_over,
         gained_upcaster,
+        gained_handler_that_is_passed_over_after_its_route,
         removed_handler,
         new_version,
         table_dropped_and_created_again,

@@ -1,18 +1,20 @@
 """Keeps routes from moving to a version of a projection that its readers do not see; only a cutover does that.
 
 The release that brings a new version usually also names it in its routes, and is deployed before the cutover. So a
-deployment step keeps the routes that are active, and only an explicit `routes apply` is refused.
+deployment step keeps the routes that are active, and only an explicit `routes apply` is refused. The same holds for a
+route whose events the active version has passed over: once it had that route, it would wait for each such event.
 """
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 from seapost.contracts.delivery_set import DeliverySetMember, projection_versions
+from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import ContractError
-from seapost.store import projection_routes
+from seapost.store import projection_changes, projection_routes
 
 if TYPE_CHECKING:
     from seapost.store.delivery_set import Connection
@@ -21,6 +23,11 @@ Readers = Callable[[Collection[str]], Awaitable[Mapping[str, str]]]
 """The version that readers see of these projections, for those that another database is known to hold."""
 
 _CUTOVER = "`seapost projection cutover APP`"
+
+
+@runtime_checkable
+class _KnowsPassed(Protocol):
+    async def passed(self, target: ProjectionTarget, pairs: projection_changes.Pairs) -> set[str]: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,10 +66,20 @@ async def judge(
     """
     wanted, before = projection_versions(declared), projection_versions(active)
     moved = sorted(name for name, versions in wanted.items() if versions != before.get(name))
-    if not moved:
-        return Verdict(declared)
-    current = {**await projection_routes.current(connection, moved), **(await readers(moved) if readers else {})}
     members, notes = list(declared), list[str]()
+    for target in (ProjectionTarget(name, one) for name in sorted(wanted.keys() - moved) for one in wanted[name]):
+        if passed := await _passed(connection, readers, target, set(declared) - set(active)):
+            types = ", ".join(sorted({one.event_type for one in passed}))
+            notes.append(
+                f"Version {target.version} of {target.name} has passed over events of {types}, and cannot apply them "
+                "after later revisions. Define a new version with its own tables. This version does not get that route."
+            )
+            if not keep:
+                return Verdict(declared, notes, notes[-1])
+            members = [one for one in members if one not in passed]
+    if not moved:
+        return Verdict(members, notes)
+    current = {**await projection_routes.current(connection, moved), **(await readers(moved) if readers else {})}
     for name in moved:
         named = f"The routes name version {_listed(wanted[name])} of the projection {name}"
         if name not in current:
@@ -78,6 +95,19 @@ async def judge(
             members += [one for one in active if name in projection_versions([one]) and one.key()[:3] not in taken]
             notes.append(f"{differs}. They stay with version {_listed(before[name])}; {_CUTOVER} moves them.")
     return Verdict(members, notes)
+
+
+async def _passed(
+    connection: Connection, readers: Readers | None, target: ProjectionTarget, added: Collection[DeliverySetMember]
+) -> list[DeliverySetMember]:
+    """The added routes to this version whose events it has passed over."""
+    own = [one for one in added if target.version in projection_versions([one]).get(target.name, ())]
+    if not (pairs := {one.event_key() for one in own}):
+        return []
+    types = await projection_changes.passed(connection, target, pairs)
+    if isinstance(readers, _KnowsPassed):
+        types |= await readers.passed(target, pairs)
+    return [one for one in own if one.event_type in types]
 
 
 def _listed(versions: Collection[str]) -> str:

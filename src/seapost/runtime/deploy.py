@@ -4,30 +4,33 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Collection, Container, Mapping
+from collections.abc import Awaitable, Callable, Collection, Container, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import TypeVar
 
 import psycopg
 
 from seapost.database.urls import Dsn
+from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import SeapostError
 from seapost.outbox import routes
 from seapost.outbox.application import Application
 from seapost.outbox.route_check import log_difference
 from seapost.outbox.routes import RoutePlan
 from seapost.outbox.unseen import Readers
-from seapost.runtime.databases import acting, looking
+from seapost.runtime.databases import Session, acting, looking
 from seapost.runtime.identity import actor_name
 from seapost.runtime.settings import Settings, load_settings, resolve_settings
-from seapost.store import projection_routes
+from seapost.store import projection_changes, projection_routes
 from seapost.store.route_differences import missed
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.telemetry.metrics import release
 
 _log = get_logger(__name__)
+_ResultT = TypeVar("_ResultT")
 
 
 def migrator_settings(dsn: str, lock_timeout_seconds: float) -> Settings:
@@ -38,18 +41,28 @@ def migrator_settings(dsn: str, lock_timeout_seconds: float) -> Settings:
 
 def readers_of(settings: Settings | None) -> Readers:
     """Looks up what readers see in the `consumer` database. Without settings, they are loaded if they are needed."""
+    return _Consumer(settings)
 
-    async def current(names: Collection[str]) -> Mapping[str, str]:
+
+@dataclass(frozen=True, slots=True)
+class _Consumer:
+    settings: Settings | None
+
+    async def __call__(self, names: Collection[str]) -> Mapping[str, str]:
+        return await self._read(lambda connection: projection_routes.current(connection, names)) or {}
+
+    async def passed(self, target: ProjectionTarget, pairs: projection_changes.Pairs) -> set[str]:
+        return await self._read(lambda connection: projection_changes.passed(connection, target, pairs)) or set()
+
+    async def _read(self, query: Callable[[Session], Awaitable[_ResultT]]) -> _ResultT | None:
         try:
-            found = load_settings() if settings is None else settings
+            found = load_settings() if self.settings is None else self.settings
             if found.is_one_database:
-                return {}
+                return None
             async with looking(found.consumer, "consumer") as connection:
-                return await projection_routes.current(connection, names)
+                return await query(connection)
         except (psycopg.Error, SeapostError):
-            return {}  # the plan's warnings say that it was not read
-
-    return current
+            return None  # the plan's warnings say if it lacks the readers' version
 
 
 async def apply_routes_async(

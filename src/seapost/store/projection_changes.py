@@ -73,6 +73,11 @@ async def changes_async(connection: psycopg.AsyncConnection[Any], target: Projec
     return dict(await call_async(connection, _CHANGES, (*_arguments(target, pairs), False)))
 
 
+async def passed(connection: psycopg.AsyncConnection[Any], target: ProjectionTarget, pairs: Pairs) -> set[str]:
+    """Those of these event types that the version cannot gain."""
+    return set((await changes_async(connection, target, pairs)).get("passed", "").split(", ")) - {""}
+
+
 def extend(connection: psycopg.Connection[Any], target: ProjectionTarget, pairs: Pairs, *, actor: str) -> bool:
     """Add the event types that the version lacks. False if it has passed over one of their events."""
     return call(connection, _EXTEND, (*_arguments(target, pairs), actor))[0][0]

@@ -17,6 +17,10 @@ from seapost.store import projection_routes as store
 from seapost.store.status import COUNT_CEILING
 
 _SAME_STEP: Final = timedelta(seconds=1)
+_WAITS: Final = (
+    " Since that type was routed to it, later revisions wait (revision_gap), even after a rollback of the code. Only a"
+    " cutover to the new version ends that."
+)
 
 
 async def read_notices(
@@ -90,7 +94,7 @@ async def read_change(
     _ = found.pop("lost", None)  # another producer may route those types
     if lost := sorted(event_type for (event_type, _), is_routed in routes.items() if not is_routed):
         found["lost"] = ", ".join(lost)
-    return describe(target, found, app)
+    return describe(target, found, app) + (_WAITS if "passed" in found else "")
 
 
 async def _unfinished(connection: Session, name: str, version: str, *, is_known: bool) -> list[str]:
