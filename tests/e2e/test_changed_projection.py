@@ -310,6 +310,13 @@ def new_version(shop: Shop) -> None:
     shop.deploy(second, first)
     shop.projection("rollback")
     shop.goes_on_right(PAYMENTS)
+    with shop.outbox.connect() as connection:  # as a process of the release that was rolled back reports
+        report = "select seapost.delivery_set_report_v1(%s, %s, %s, %s)"
+        [(destination,)] = connection.execute("select distinct destination from seapost.delivery_set_members")
+        connection.execute(report, (["unapplied"], [destination], ["order.refunded@1"], ["1"]))
+    said = shop.run("status", *range(10))
+    assert "roll back the code too" in said
+    assert not any(words in said for words in ("replay", "misse", "latest code")), said
 
 
 def table_dropped_and_created_again(shop: Shop) -> None:

@@ -10,6 +10,7 @@ from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMem
 from seapost.model.route_difference import TYPE_ITSELF, RouteDifference
 from seapost.outbox import declarations
 from seapost.outbox.declarations import Declaration, DeclaredEvent, Pair, type_name
+from seapost.outbox.unseen import without_replays
 from seapost.store import delivery_set, route_differences, streams
 
 Route = tuple[str, str, str]
@@ -106,7 +107,7 @@ async def differences(connection: delivery_set.Connection) -> list[RouteDifferen
     old = await stored_routes(connection)
     return [
         one
-        for one in await route_differences.differences(connection)
+        for one in await without_replays(connection, await route_differences.differences(connection))
         if one.kind not in {"unhandled", "undeclared"}
         or (one.event_type, one.schema_version, one.destination) not in old
     ]

@@ -8,7 +8,7 @@ route whose events the active version has passed over: once it had that route, i
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 from seapost.contracts.delivery_set import DeliverySetMember, projection_versions
@@ -17,6 +17,7 @@ from seapost.model.errors import ContractError
 from seapost.store import projection_changes, projection_routes
 
 if TYPE_CHECKING:
+    from seapost.model.route_difference import RouteDifference
     from seapost.store.delivery_set import Connection
 
 Readers = Callable[[Collection[str]], Awaitable[Mapping[str, str]]]
@@ -95,6 +96,24 @@ async def judge(
             members += [one for one in active if name in projection_versions([one]) and one.key()[:3] not in taken]
             notes.append(f"{differs}. They stay with version {_listed(before[name])}; {_CUTOVER} moves them.")
     return Verdict(members, notes)
+
+
+async def without_replays(connection: Connection, found: list[RouteDifference]) -> list[RouteDifference]:
+    """Advise no replay of a type that the routed version of a projection never got: it would go to another version."""
+    if not any(one.needs_replay for one in found):
+        return found
+    had: dict[str, set[tuple[str, str]]] = {}
+    for name, version, destination in await projection_routes.routed(connection):
+        had.setdefault(destination, set()).update(
+            await projection_changes.routes(connection, ProjectionTarget(name, version))
+        )
+    kept: list[RouteDifference] = []
+    for one in found:
+        if one.destination not in had or (one.event_type, one.schema_version) in had[one.destination]:
+            kept.append(one)
+        elif one.kind != "removed":
+            kept.append(replace(one.bare, since=one.since))
+    return kept
 
 
 async def _passed(
