@@ -279,6 +279,21 @@ def gained_upcaster(shop: Shop) -> None:
     shop.goes_on_right(PAYMENTS)
 
 
+def new_version_without_the_upcaster(shop: Shop) -> None:
+    """The refusal names the upcaster, and so does the proof."""
+    begin(shop, "'1', Paid, PaidEuros")
+    shop.append(b=PaidEuros(euros=2))
+    shop.append(b=Paid(cents=3))
+    shop.work()
+    shop.deploy("'1', Paid", "'2', Paid")
+    assert "upcaster for it, which its stored events need" in shop.projection("cutover", 1)
+    shop.projection("rebuild", *range(10))
+    assert "handler or upcaster" in shop.projection("prove", 7)
+    shop.deploy("'1', Paid, PaidEuros", "'2', Paid, PaidEuros")
+    shop.projection("cutover")
+    shop.goes_on_right(PAYMENTS)
+
+
 def removed_handler(shop: Shop) -> None:
     """Either remedy works: a rollback, with the refunds in between, or a new version."""
     begin(shop, "'1', Paid, Refunded")
@@ -351,6 +366,7 @@ def table_dropped_and_created_again(shop: Shop) -> None:
         gained_handler_that_was_passed_over,
         gained_upcaster,
         gained_handler_that_is_passed_over_after_its_route,
+        new_version_without_the_upcaster,
         removed_handler,
         new_version,
         table_dropped_and_created_again,

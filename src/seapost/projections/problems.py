@@ -10,7 +10,8 @@ _WAIVE_EVENT: Final = f"if an event is unusable, {_WAIVE} --event ID`"
 _NEW_VERSION: Final = "build a new version"
 _COUNTS: Final = {
     "unfinishedMandatoryDeliveries": "Unfinished deliveries: {}. Let a dispatcher finish them.",
-    "unsupportedSchema": f"Routed events without a handler: {{}}. Handle them in a new version; {_WAIVE_EVENT}.",
+    "unsupportedSchema": "Routed events without a handler: {}. Add their handler or upcaster and run "
+    f"`seapost projection cutover APP`; {_WAIVE_EVENT}.",
     "observationReceiptAntiJoin": "Observations without a receipt: {}. Call `apply_observations`.",
     "overdueInStreams": "Events or manifests that a stream has lost, holds back or refused: {}. See `seapost status`, "
     "then `seapost stream republish` at the producer, or `seapost stream dismiss`.",
@@ -78,7 +79,8 @@ def _missing(manifest: Mapping[str, Any]) -> Iterator[str]:
         yield (
             f"Events that are not applied: {manifest['eventReceiptAntiJoin']}, such as "
             f"{', '.join(manifest.get('unappliedEvents', ()))}. Run `seapost projection rebuild`, or redeliver those "
-            f"that are routed to this version; {_WAIVE_EVENT}."
+            "that are routed to this version. If they follow an unhandled version of a handled event type, add its "
+            f"handler or upcaster first; {_WAIVE_EVENT}."
         )
     if manifest["openGaps"]:
         yield (

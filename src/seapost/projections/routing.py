@@ -69,7 +69,9 @@ def reroute(connection: Connection[Any], projection: Projection, *, actor: str, 
     if outdated := {pair for pair in routed - handled if pair[0].partition("@")[0] in kinds}:
         raise NotReady(
             f"{_names(outdated)} is routed to {name}, but version {projection.target.version} handles only other "
-            "versions of that event. Add a handler or an upcaster, or remove the route first."
+            "versions of that event. Add a handler or an upcaster for it, which its stored events need. Only if none "
+            "is stored, you can instead remove that route: run `seapost routes apply APP` with routes that lack it and "
+            "still name the active version."
         )
     optional = routed - {one.event_key() for one in old if one.mandatory}
     new = [_member(projection, pair, mandatory=pair not in optional) for pair in sorted(handled)]
