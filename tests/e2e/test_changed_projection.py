@@ -275,7 +275,7 @@ def gained_upcaster(shop: Shop) -> None:
     shop.work()
     shop.goes_on_right(PAYMENTS)
 
-    shop.deploy("'1', Paid")
+    assert "cannot lose the event type order.paid@2" in shop.deploy("'1', Paid")
     shop.goes_on_right(PAYMENTS)
 
 

@@ -82,7 +82,12 @@ async def read_notices(
 
 
 async def read_change(
-    connection: Session, readers: Readers, settings: Settings, target: ProjectionTarget, app: str = "APP"
+    connection: Session,
+    readers: Readers,
+    settings: Settings,
+    target: ProjectionTarget,
+    app: str = "APP",
+    declared: projection_changes.Pairs = (),
 ) -> str:
     """How the outbox's routes or the version's tables differ from its registration, with the remedy; or nothing."""
     routes = await projection_changes.routes(connection, target)
@@ -92,6 +97,8 @@ async def read_change(
             async with readers.connection("consumer") as consumer:
                 found, app = await projection_changes.changes_async(consumer, target, routes), f"{app} --consumer"
     _ = found.pop("lost", None)  # another producer may route those types
+    kinds = {event_type.partition("@")[0] for event_type, _ in declared}  # `migrate` keeps an old type's route
+    routes |= {pair: False for pair in routes if pair not in declared and pair[0].partition("@")[0] in kinds}
     if lost := sorted(event_type for (event_type, _), is_routed in routes.items() if not is_routed):
         found["lost"] = ", ".join(lost)
     return describe(target, found, app) + (_WAITS if "passed" in found else "")
