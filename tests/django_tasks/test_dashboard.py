@@ -205,7 +205,8 @@ def test_an_incomplete_version_is_not_reported_as_done(shop):
     """`register`, `status` and `cutover` say so until a rebuild has applied the history."""
     _release(shop, FIRST.replace(WRITE, f"    return seapost.Retry('later')\n{WRITE}"))
     assert "Stored events still need a rebuild" in _run(shop, "register")
-    assert "Events that are not applied: 2" in _run(shop, "cutover", 1)
+    said = " ".join(_run(shop, "cutover", 1).split())
+    assert said.index("retry-now") < said.index("Events that are not applied: 2")
     assert "lacks stored events" in shop.manage("seapost", "status")
     shop.write(inbox=FIRST)
     _run(shop, "rebuild")

@@ -33,6 +33,10 @@ REBUILDS_MAX: Final = 3
 FOLLOWER_SECONDS_MAX: Final = 5.0
 PAUSE_SECONDS: Final = 0.2
 _SERVE_BOTH: Final = "Pass both versions to `seapost serve` or `seapost dispatch --app`"
+_UNDER_WAY: Final = (
+    "Deliveries may still bring what it lacks: before any remedy below, run `seapost destination retry-now {}`, let a "
+    "worker finish them, and run this again."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,7 +187,8 @@ class NewVersion:
                 problems = [] if self.stop.is_set() else lasting_problems(prove(connection, self.projection))
                 break
         else:
-            problems = prove(connection, self.projection).problems
+            if problems := prove(connection, self.projection).problems:
+                problems.insert(0, _UNDER_WAY.format(self.projection.inbox.destination))
         if problems:
             raise NotReady(" ".join(["The version is not complete.", *problems]))
 
