@@ -48,6 +48,9 @@ NEWEST_TESTS := tests/newest tests/django_tasks tests/e2e/test_django_test_case.
 	tests/db/test_quick_replies.py tests/db/test_spans.py tests/orbit/e2e/test_conformance.py \
 	$(addprefix tests/unit/,inbox test_spellings.py)
 
+# `make test-slow` runs those cases of these files that are no scenarios.
+NEWEST_IF_FULL := celery_batches.py task_connections.py
+
 .PHONY: build/unlocked.txt
 build/unlocked.txt: $(UV)
 	@$(NEWEST_COMPILE) --upgrade -o $@
@@ -145,12 +148,12 @@ test-lowest: $(LOWEST)/.installed ##verify Run a selection of the tests with the
 	@$(TEST_ENV) $(LOWEST)/bin/python -m pytest -n $(WORKERS) -m 'not alone' $(PYTEST_ARGS) $(LOWEST_TESTS)
 
 # Loading ddtrace's pytest plugin would start its telemetry, also in the runs of pytest that tests start.
-test-newest: $(NEWEST)/.$(notdir $(NEWEST_LOCK)) ##verify Run a selection on Python 3.14 with the newest libraries and two tracers (NEWEST_PYTHON=..., UNLOCKED=1)
+test-newest: $(NEWEST)/.$(notdir $(NEWEST_LOCK)) ##verify Run a selection on Python 3.14 with the newest libraries and two tracers (NEWEST_PYTHON=..., UNLOCKED=1, FULL=1)
 	@PYTEST_ADDOPTS=-pno:ddtrace $(TEST_ENV) $(NEWEST)/bin/python -m pytest -n $(WORKERS) -m 'not alone' --sample=behaviours \
-		$(PYTEST_ARGS) $(NEWEST_TESTS)
+		$(PYTEST_ARGS) $(NEWEST_TESTS) $(if $(FULL),,$(addprefix --ignore=tests/django_tasks/test_,$(NEWEST_IF_FULL)))
 
-test-oldest-celery: venv $(OLDEST_CELERY)/.installed ##verify Run Celery's tasks on the oldest Celery, with Django 5.2 if .venv has Python 3.11
-	@$(call with_oldest_celery,$(BIN)/python,brokers.py batches.py callers.py)
+test-oldest-celery: venv $(OLDEST_CELERY)/.installed ##verify Run Celery's tasks on the oldest Celery, with Django 5.2 if .venv has Python 3.11 (FULL=1 adds the scenarios)
+	@$(call with_oldest_celery,$(BIN)/python,brokers.py batches.py callers.py) $(if $(FULL),,-m 'not scenario')
 
 test-oldest-celery-on-newest: $(NEWEST)/.$(notdir $(NEWEST_LOCK)) $(OLDEST_CELERY)/.installed ##verify The same on Python 3.14 with the newest Django (NEWEST_PYTHON=...)
 	@$(call with_oldest_celery,$(NEWEST)/bin/python)
