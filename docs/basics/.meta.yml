@@ -1,0 +1,3 @@
+# Search results from this directory rank before those from the guides.
+search:
+  boost: 2
