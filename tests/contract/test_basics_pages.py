@@ -55,4 +55,4 @@ def test_the_navigation_has_the_basics_in_order():
     """They follow the home page, and the folder has no other page."""
     listed = re.findall(r"[\w/-]+\.md", (ROOT / "mkdocs.yml").read_text(encoding="utf-8").partition("\nnav:")[2])
     assert [ROOT / "docs" / name for name in listed[1:7]] == list(BASICS)
-    assert set((ROOT / "docs/basics").iterdir()) == set(BASICS)
+    assert set((ROOT / "docs/basics").glob("*.md")) == set(BASICS)
