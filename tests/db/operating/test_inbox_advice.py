@@ -10,6 +10,7 @@ import pytest
 from seapost import ContractError, Inbox, prepare
 from seapost.inbox.scheduling import idleness, scheduler
 from seapost.outbox import tenant_check
+from seapost.runtime.operator import overview
 from seapost.telemetry import logging
 from tests.conformance.inbox_rig import rig_of
 from tests.kit.consumer import NAME, Ordered, claim, consumer, request_of
@@ -104,6 +105,46 @@ async def test_hung_handlers_on_every_connection_are_reported_although_no_event_
         await eventually_async(lambda: logged("inbox.handlers_idle"))
         released.set()
         assert codes(await call) == ["applied"] * PLACES
+
+
+@pytest.mark.req("MET-01")
+@pytest.mark.parametrize("case", ["hung", "nothing waits", "others are acknowledged", "slow statement", "effect"])
+async def test_status_reports_hung_handlers_that_keep_deliveries_waiting(
+    lean_kernel, database, operator_with, monkeypatch, case
+):
+    """No transaction starts any more, so none is marked."""
+    monkeypatch.setattr(overview, "HUNG_SECONDS", 0.0)
+    monkeypatch.setattr(scheduler.Scheduler, "_places", 1)
+    inbox, entered, released = Inbox(NAME), asyncio.Event(), asyncio.Event()
+
+    async def wait(_event):
+        entered.set()
+        await released.wait()
+
+    async def bill(transaction, event):
+        await (transaction.execute("select pg_advisory_xact_lock(7)") if case == "slow statement" else wait(event))
+
+    inbox.effect(Ordered)(wait) if case == "effect" else inbox.consumer(Ordered)(bill)
+    operator = operator_with(database={"dsn": database.dsn})  # the operator role alone cannot see a session's state
+    [event_id] = lean_kernel.append_new()
+    lean_kernel.claim()
+    if case != "nothing waits":
+        lean_kernel.append_new()
+    report = "select seapost.dispatcher_report_v1(%s, 'one', 'host', 1, 1, 'running', %s, 0, '{}', null)"
+    blocked = "select from pg_locks where locktype = 'advisory' and objid = 7 and not granted"
+    async with consumer(database, inbox=inbox) as running:
+        with database.connect() as blocker:
+            blocker.execute("select pg_advisory_xact_lock(7)")
+            call = asyncio.create_task(running.receiving.receive(request_of([claim(eventId=str(event_id))])))
+            await eventually_async(lambda: entered.is_set() or blocker.execute(blocked).rowcount)
+            lean_kernel.run(report, NAME, int(case == "others are acknowledged"))
+            found = (await operator.status(NAME)).diagnoses[NAME]
+        released.set()
+        assert codes(await call) == ["applied"]
+        assert (found.code, found.severity) == (
+            ("handlers_idle", "warning") if case == "hung" else ("delivering", "ok")
+        )
+        assert (await operator.status(NAME)).diagnoses[NAME].code == "delivering"
 
 
 @pytest.mark.req("DLV-25")

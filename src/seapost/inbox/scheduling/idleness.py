@@ -16,8 +16,6 @@ from seapost.telemetry.logging import get_logger
 SAMPLES: Final = 40
 """How far observations of idle handlers, 50 ms apart, must outnumber the others."""
 HOLD_SECONDS: Final = 5.0
-HUNG_SECONDS: Final = 30.0
-"""After this, events are assumed to wait. A dispatcher leaves them unclaimed while every connection is taken."""
 CALL_SECONDS_MIN: Final = 0.01
 """Quicker handlers are limited by the processor, not by the pool."""
 
