@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Protocol, runtime_checkable
 from seapost.contracts.delivery_set import DeliverySetMember, projection_versions
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import ContractError
+from seapost.projections.changes import describe
 from seapost.store import projection_changes, projection_routes
 
 if TYPE_CHECKING:
@@ -71,10 +72,7 @@ async def judge(
     for target in (ProjectionTarget(name, one) for name in sorted(wanted.keys() - moved) for one in wanted[name]):
         if passed := await _passed(connection, readers, target, set(declared) - set(active)):
             types = ", ".join(sorted({one.event_type for one in passed}))
-            notes.append(
-                f"Version {target.version} of {target.name} has passed over events of {types}, and cannot apply them "
-                "after later revisions. Define a new version with its own tables. This version does not get that route."
-            )
+            notes.append(f"{describe(target, {'passed': types})} This version does not get that route.")
             if not keep:
                 return Verdict(declared, notes, notes[-1])
             members = [one for one in members if one not in passed]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import warnings
 from collections.abc import Iterable
 from contextlib import suppress
+from functools import cached_property
 from threading import Lock
 from typing import TYPE_CHECKING, Final
 
@@ -32,13 +33,19 @@ class MissingKeys:
         self._inbox = inbox
         self._once = Lock()
 
+    @cached_property
+    def _mixed_kinds(self) -> set[str]:
+        """The kinds with several handled event types. The handlers are fixed before the first batch."""
+        handled = (one.event for one in self._inbox.handlers.values())
+        kinds = [kind for kind, _ in {(one.aggregate_kind, one.event_type.partition("@")[0]) for one in handled}]
+        return {kind for kind in kinds if kinds.count(kind) > 1}
+
     def check(self, events: Iterable[tuple[AggregateKey, UUID]]) -> None:
         """An event that was appended without a key has its own ID as one."""
         if self._once.locked():
             return
-        handled = (one.event for one in self._inbox.handlers.values())
-        kinds = [kind for kind, _ in {(one.aggregate_kind, one.event_type.partition("@")[0]) for one in handled}]
-        kind = next((key.kind for key, event_id in events if kinds.count(key.kind) > 1 and key.id == str(event_id)), "")
+        mixed = self._mixed_kinds
+        kind = next((key.kind for key, event_id in events if key.kind in mixed and key.id == str(event_id)), "")
         if not (kind and self._once.acquire(blocking=False)):
             return
         if self.is_tested:
