@@ -17,48 +17,13 @@ import pytest
 
 import seapost
 from seapost.database.installer import GuardLevel
+from tests.e2e.shop_release import RELEASE
 from tests.kit import commands
 from tests.kit.database import DatabaseServer, TestDatabase
 from tests.kit.eventually import eventually
 
 pytestmark = pytest.mark.req("REF-05", "AMB-39")
 
-RELEASE = """
-import seapost
-
-class Paid(seapost.Event, type="order.paid@1", producer="shop", aggregate="order"):
-    cents: int
-
-class Refunded(seapost.Event, type="order.refunded@1", producer="shop", aggregate="order"):
-    cents: int
-
-class PaidEuros(seapost.Event, type="order.paid@2", producer="shop", aggregate="order"):
-    euros: int
-
-def version(number, *events):
-    table = f"public.sales_{{number}}"
-    sales = seapost.Projection(
-        "sales", number, tables=(table,), migration=f"create table {{table}} (id text, cents int)"
-    )
-    def add(transaction, event, context):
-        cents = event.cents if isinstance(event, Paid) else -event.cents
-        transaction.execute(f"insert into {{table}} values (%s, %s)", (context.received.aggregate.id, cents))
-    for event in events:
-        if event is PaidEuros:
-            sales.inbox.upcaster(PaidEuros, Paid)(lambda other: Paid(cents=other.euros * 100))
-        else:
-            sales.on(event)(add)
-    return sales, events
-
-versions = [{versions}]
-sales, events = versions[-1]
-served = [one.inbox for one, _ in versions]
-application = seapost.Application("shop")
-for event in (Paid, Refunded, {declared}):
-    application.event(event)
-for event in events:
-    application.route(event, sales)
-"""
 NEW_VERSION = "Define a new version"
 WITH_REFUNDS = {"order.paid@1": lambda one: one["cents"], "order.refunded@1": lambda one: -one["cents"]}
 PAYMENTS = {"order.paid@1": lambda one: one["cents"], "order.paid@2": lambda one: one["euros"] * 100}
@@ -114,9 +79,9 @@ class Shop:
         (self.folder / f"release{self.releases}.py").write_text(text)
         return self.run(f"migrate --app release{self.releases}")
 
-    def notices(self) -> list[str]:
+    def notices(self, *options: str) -> list[str]:
         """What `status` says about projections."""
-        done = commands.seapost("status", "--json", folder=self.folder, env=self.env)
+        done = commands.seapost("status", "--json", *options, folder=self.folder, env=self.env)
         return json.loads(done.stdout)["projectionNotices"]
 
     def told(self, migrated: str) -> str:
@@ -136,15 +101,15 @@ class Shop:
             for key, event in events.items():
                 seapost.append(connection, event, key=key, revision="next")
 
-    def work(self) -> None:
-        """Run the release's worker until nothing is owed."""
+    def work(self, until: Callable[[], bool] | None = None) -> None:
+        """Run the release's worker, by default until nothing is owed."""
         owed = "select from seapost.outbox_deliveries where status <> 'acknowledged'"
         app = f"release{self.releases}:served"
         with (
             commands.Running("dispatch", "--app", app, folder=self.folder, env=self.env) as worker,
             self.outbox.connect(autocommit=True) as connection,
         ):
-            eventually(lambda: not connection.execute(owed).fetchall())
+            eventually(until or (lambda: not connection.execute(owed).fetchall()))
             worker.signal(signal.SIGTERM)
             worker.finish()
 
@@ -275,7 +240,10 @@ def gained_upcaster(shop: Shop) -> None:
     shop.work()
     shop.goes_on_right(PAYMENTS)
 
-    assert "cannot lose the event type order.paid@2" in shop.deploy("'1', Paid")
+    assert shop.notices("--app", f"release{shop.releases}") == []
+    migrated = shop.deploy("'1', Paid")
+    [notice] = shop.notices("--app", f"release{shop.releases}")
+    assert ("cannot lose the event type order.paid@2" in notice, notice in migrated) == (True, True)
     shop.goes_on_right(PAYMENTS)
 
 
@@ -300,15 +268,50 @@ def removed_handler(shop: Shop) -> None:
     notice = shop.told(shop.deploy("'1', Paid"))
     assert "cannot lose the event type order.refunded@1" in notice
     shop.is_never_called_complete(notice)
-    shop.append(b=Refunded(cents=9))
-    shop.deploy("'1', Paid, Refunded")
+    shop.append(b=Refunded(cents=9), d=Refunded(cents=4))
+    shop.append(b=Paid(cents=6))
+    assert "has missed 2" in shop.deploy("'1', Paid, Refunded")
     shop.follow(notice)
+    assert "missed" not in shop.run("status")
     shop.goes_on_right(WITH_REFUNDS)
 
     assert NEW_VERSION in shop.told(shop.deploy("'1', Paid"))
     shop.deploy("'1', Paid", "'2', Paid")
     shop.projection("cutover")
     shop.goes_on_right(PAYMENTS)
+
+
+def removed_handler_with_a_waiting_delivery(shop: Shop) -> None:
+    """A payment waits for an unrouted refund. In two databases only its delivery applies it, as the refusal says."""
+    begin(shop, "'1', Paid, Refunded")
+    shop.deploy("'1', Paid")
+    shop.append(b=Refunded(cents=9))
+    shop.append(b=Paid(cents=6))
+    with shop.views.connect(autocommit=True) as connection:
+        shop.work(until=lambda: bool(connection.execute("select from seapost.projection_gaps").fetchall()))
+    shop.deploy("'1', Paid, Refunded")
+    if shop.views is not shop.outbox:
+        refusal = shop.projection("cutover", 1)
+        remedy = re.search(r"before any remedy below, (run `.+?`), let a worker finish them, and run this", refusal)
+        assert remedy is not None, refusal
+        shop.follow(remedy[1])
+        shop.work()
+    shop.projection("cutover")
+    assert "missed" not in shop.run("status")
+    shop.goes_on_right(WITH_REFUNDS)
+
+
+def gained_handler_that_is_rolled_back_before_its_cutover(shop: Shop) -> None:
+    """The version has applied a delivered refund, which the former release cannot account for."""
+    begin(shop, "'1', Paid")
+    shop.deploy("'1', Paid, Refunded")
+    shop.append(b=Refunded(cents=50))
+    shop.work()
+    shop.deploy("'1', Paid")
+    assert "restore that handler and its route" in shop.projection("cutover", 1)
+    shop.deploy("'1', Paid, Refunded")
+    shop.projection("cutover")
+    shop.goes_on_right(WITH_REFUNDS)
 
 
 def new_version(shop: Shop) -> None:
@@ -368,6 +371,8 @@ def table_dropped_and_created_again(shop: Shop) -> None:
         gained_handler_that_is_passed_over_after_its_route,
         new_version_without_the_upcaster,
         removed_handler,
+        removed_handler_with_a_waiting_delivery,
+        gained_handler_that_is_rolled_back_before_its_cutover,
         new_version,
         table_dropped_and_created_again,
     ],

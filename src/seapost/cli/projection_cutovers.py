@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Annotated, Final
 from uuid import uuid4
@@ -23,6 +23,7 @@ from seapost.cli.projection_producers import (
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import NotReady, SeapostError, UnknownDeliverySet
 from seapost.model.redelivery import Selection
+from seapost.model.route_difference import SKIP_CASE
 from seapost.projections.batch_reader import refusing_poison
 from seapost.projections.cutover import Cutover, CutoverSettings
 from seapost.projections.projection import Projection
@@ -32,10 +33,10 @@ from seapost.runtime.cli.options import ActorOption, ConfigOption, ConsumerOptio
 from seapost.runtime.cli.output import Bar, Fields, Output
 from seapost.runtime.databases import dsn_of
 from seapost.runtime.operator.client import Operator
-from seapost.runtime.settings import DatabaseSettings, load_settings
+from seapost.runtime.settings import DatabaseSettings, Settings, load_settings
 from seapost.runtime.signals import stopping
 from seapost.runtime.user_code import load_projection
-from seapost.store import projection_cutover, projection_routes
+from seapost.store import projection_cutover, projection_routes, route_differences
 from seapost.upkeep.new_version import NewVersion
 from seapost.upkeep.producers import Producers
 
@@ -129,6 +130,8 @@ def cutover(
         if not is_active:
             emit(output, found, state="interrupted")
             return ExitCode.INTERRUPTED
+        if consumer and not local:
+            _settle_missed(found, load_settings(file=config, flags={("consumer", "dsn"): dsn}), actor, output)
     emit(output, found, state="active")
     if delivery_set is not None and others.databases:
         output.note(_NOT_MOVED.format(", ".join(others.databases)))
@@ -147,6 +150,28 @@ def _check_first(projection: Projection, database: DatabaseSettings, others: Pro
             "pass --consumer. Otherwise run `seapost projection register` first."
         )
     refuse_deleting(others, projection)
+
+
+def _settle_missed(projection: Projection, settings: Settings, actor: str | None, output: Output) -> None:
+    """End the outbox's notices of missed events that the version has fetched: it cannot see the consumer's receipts."""
+    if settings.is_one_database or not (settings.database.dsn or settings.database.embedded):
+        return
+    operator, destination = Operator(settings=settings, actor=actor), projection.inbox.destination
+
+    async def settle() -> None:
+        async with operator.readers.connection() as reading:
+            missed = [one for one in await route_differences.missed(reading) if one.destination == destination]
+        if types := {one.event_type for one in missed if (one.event_type, one.schema_version) in projection.pairs}:
+            nothing = Selection(destination=destination, event_types=list(types), since=datetime.now(UTC), missed=True)
+            preview = await operator.redelivery.preview("replay", nothing)
+            _ = await operator.redelivery.run(preview, key=str(uuid4()), case=SKIP_CASE)
+
+    try:
+        asyncio.run(settle())
+    except psycopg.errors.InvalidSchemaName:
+        return  # the application's database has no outbox
+    except (psycopg.Error, SeapostError) as error:  # the cutover is done, so this cannot fail it
+        output.note(f"`seapost status` may still print a replay ({type(error).__name__}). It is safe to run.")
 
 
 def _warn_of_untraced(

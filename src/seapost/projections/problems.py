@@ -122,4 +122,8 @@ def _altered(manifest: Mapping[str, Any]) -> Iterator[str]:
     if is_altered or manifest["rehashed"] not in {0, "not_asked"}:
         yield f"Seapost's records of this version were altered. Restore the database, or {_NEW_VERSION}."
     elif manifest["receipts"]["count"] > manifest["sources"][0]["count"]:
-        yield f"The version has applied events that this database does not hold; {_NEW_VERSION}."
+        yield (
+            "The version has applied events of a type that this code does not handle, as after a rollback, or events "
+            "that this database does not hold. After a rollback, restore that handler and its route and run "
+            f"`seapost projection cutover APP`. In either case, you can {_NEW_VERSION}."
+        )
