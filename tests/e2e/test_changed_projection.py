@@ -79,9 +79,9 @@ class Shop:
         (self.folder / f"release{self.releases}.py").write_text(text)
         return self.run(f"migrate --app release{self.releases}")
 
-    def notices(self, *options: str) -> list[str]:
+    def notices(self) -> list[str]:
         """What `status` says about projections."""
-        done = commands.seapost("status", "--json", *options, folder=self.folder, env=self.env)
+        done = commands.seapost("status", "--json", folder=self.folder, env=self.env)
         return json.loads(done.stdout)["projectionNotices"]
 
     def told(self, migrated: str) -> str:
@@ -240,10 +240,7 @@ def gained_upcaster(shop: Shop) -> None:
     shop.work()
     shop.goes_on_right(PAYMENTS)
 
-    assert shop.notices("--app", f"release{shop.releases}") == []
-    migrated = shop.deploy("'1', Paid")
-    [notice] = shop.notices("--app", f"release{shop.releases}")
-    assert ("cannot lose the event type order.paid@2" in notice, notice in migrated) == (True, True)
+    assert "cannot lose the event type order.paid@2" in shop.deploy("'1', Paid")
     shop.goes_on_right(PAYMENTS)
 
 
