@@ -1,4 +1,4 @@
-"""What the database itself refuses, whoever writes: facts, journal, snapshots, subscriptions, deliveries."""
+"""What the database itself refuses from any role: facts, journal, snapshots, subscriptions, deliveries."""
 
 from __future__ import annotations
 
