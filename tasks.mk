@@ -149,8 +149,8 @@ test-lowest: $(LOWEST)/.installed ##verify Run a selection of the tests with the
 
 # Loading ddtrace's pytest plugin would start its telemetry, also in the runs of pytest that tests start.
 test-newest: $(NEWEST)/.$(notdir $(NEWEST_LOCK)) ##verify Run a selection on Python 3.14 with the newest libraries and two tracers (NEWEST_PYTHON=..., UNLOCKED=1, FULL=1)
-	@PYTEST_ADDOPTS=-pno:ddtrace $(TEST_ENV) $(NEWEST)/bin/python -m pytest -n $(WORKERS) -m 'not alone' --sample=behaviours \
-		$(PYTEST_ARGS) $(NEWEST_TESTS) $(if $(FULL),,$(addprefix --ignore=tests/django_tasks/test_,$(NEWEST_IF_FULL)))
+	@PYTEST_ADDOPTS=-pno:ddtrace $(TEST_ENV) $(NEWEST)/bin/python -m pytest -n $(WORKERS) -m 'not alone' \
+		--sample=$(if $(FULL),behaviours,tests) $(PYTEST_ARGS) $(NEWEST_TESTS) $(if $(FULL),,$(addprefix --ignore=tests/django_tasks/test_,$(NEWEST_IF_FULL)))
 
 test-oldest-celery: venv $(OLDEST_CELERY)/.installed ##verify Run Celery's tasks on the oldest Celery, with Django 5.2 if .venv has Python 3.11 (FULL=1 adds the scenarios)
 	@$(call with_oldest_celery,$(BIN)/python,brokers.py batches.py callers.py) $(if $(FULL),,-m 'not scenario')

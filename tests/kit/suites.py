@@ -70,6 +70,11 @@ def name_of(case):
     return function_of(case).removeprefix("tests/")
 
 
+def _test_of(case):
+    """The group for `--sample=tests`. The cases in `tests/newest` run in no other environment, so each counts."""
+    return case if case.startswith("tests/newest/") else function_of(case)
+
+
 def behaviours(items):
     """Map each test ID to the first one that differs from it only on interchangeable axes."""
     first, found = {}, {}
@@ -173,7 +178,7 @@ def pytest_ignore_collect(collection_path, config):
 def pytest_collection_modifyitems(config, items):
     """Choose the suite before `-k` selects, and the sample afterwards. Every worker makes the same choice."""
     choice, notes, covered, broad = config.getoption("--sample"), [], set(), set()
-    groups = behaviours(items) if choice == "behaviours" else {item.nodeid: function_of(item.nodeid) for item in items}
+    groups = behaviours(items) if choice == "behaviours" else {item.nodeid: _test_of(item.nodeid) for item in items}
     if suite := _wanted_suite(config):
         fast, broad = _keep_suite(config, items, suite, notes)
         if suite not in {"fast", "broad"} and choice == "behaviours":
