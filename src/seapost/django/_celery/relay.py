@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from functools import cached_property, partial
+from functools import cached_property, lru_cache, partial
 from threading import Event
 from typing import Any, Final
 
@@ -121,6 +121,7 @@ def _encode_for_amqp(message: dict[str, Any], queues: list[dict[str, Any]]) -> N
     serialization.dumps("".join(kind for kind, _ in fields), [value for _, value in fields])
 
 
+@lru_cache(maxsize=10)  # as many as Celery's pool has
 def _addresses(broker: Any) -> set[str]:  # noqa: ANN401 - Kombu's
     """Without passwords. Kombu renames localhost when it connects, and switches between alternatives."""
     return {one.as_uri().replace("localhost", "127.0.0.1") for one in [broker, *map(Connection, broker.alt)]}

@@ -70,6 +70,5 @@ def in_use() -> list[Package]:
 
 def package_of(task: Task) -> Package:
     """The package that has declared the task."""
-    if isinstance(task, DEFAULT.base.Task):
-        return DEFAULT
-    return next((one for one in in_use() if isinstance(task, one.base.Task)), DEFAULT)
+    other = in_use()[-1]
+    return other if isinstance(task, other.base.Task) else DEFAULT
