@@ -124,6 +124,7 @@ nav:
       - Python API: reference/python.md
       - reference/events.md
       - Django: reference/django.md
+      - Celery: reference/celery.md
       - reference/runtime.md
       - CLI: reference/cli.md
       - Settings: reference/settings.md

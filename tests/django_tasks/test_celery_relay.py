@@ -4,16 +4,12 @@ import re
 
 import pytest
 
-from tests.django_tasks.test_celery_workers import WITH_ADMIN
+from tests.django_tasks.test_celery_workers import PAGE, WITH_ADMIN
 from tests.kit.serving import free_port
-from tests.kit.tree import ROOT
 
 pytest.importorskip("celery")
 pytestmark = pytest.mark.req("DJG-05")
 
-PAGE = dict(
-    re.findall(r"(?s)<!-- file: (\w+).py -->\n```python\n(.*?)```", (ROOT / "docs/guides/celery.md").read_text())
-)
 SETTINGS = WITH_ADMIN + PAGE["seapost_settings"] + PAGE["relay_settings"]
 APP = PAGE["relay_app"]
 TASKS = """

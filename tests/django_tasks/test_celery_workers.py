@@ -70,7 +70,9 @@ main()
 """
 WITH_ADMIN = test_admin_pages.SETTINGS + "INSTALLED_APPS = INSTALLED_APPS[1:-1]\ndel ROOT_URLCONF\n"
 """A project before it follows the page."""
-PAGE = (ROOT / "docs/guides/celery.md").read_text()
+PAGES = "".join((ROOT / "docs" / part / "celery.md").read_text() for part in ("guides", "reference"))
+PAGE = dict(re.findall(r"(?s)<!-- file: (\w+).py -->\n```python\n(.*?)```", PAGES))
+"""The files that the guide and the reference show, by name."""
 
 
 @pytest.mark.scenario
@@ -175,11 +177,10 @@ def test_celerys_worker_names_the_command_to_use(site):
 @pytest.mark.scenario
 def test_the_page_moves_a_project_and_goes_back(site):
     """Its settings and its atomic task. Without the transport, a worker still finishes what is stored."""
-    files = dict(re.findall(r"(?s)<!-- file: (\w+).py -->\n```python\n(.*?)```", PAGE))
-    settings = WITH_ADMIN + files["seapost_settings"]
-    settings += files["transport_settings"] + files["atomic_settings"]
+    settings = WITH_ADMIN + PAGE["seapost_settings"]
+    settings += PAGE["transport_settings"] + PAGE["atomic_settings"]
     model = "from examples.django_shop.models import Invoice as Account"
-    tasks = files["tasks"].replace("from accounts.models import Account", model).replace("user_id=", "pk=")
+    tasks = PAGE["tasks"].replace("from accounts.models import Account", model).replace("user_id=", "pk=")
     site.write(settings, __init__=APP, tasks=tasks)
     site.manage("shell", "-c", ENQUEUE + "Account.objects.create(pk='ada', cents=0)\nadd_credit.delay('ada', 500)")
     assert "jobs.tasks.add_credit" in site.manage("seapost", "status")
