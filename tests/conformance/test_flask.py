@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import contextmanager
+
 import pytest
 from flask import Flask, g
 from flask_sqlalchemy import SQLAlchemy
@@ -96,6 +98,52 @@ def test_an_effect_commits_for_itself(database, inbox, caplog, is_async, commits
     inbox.effect(Paid)(write_async if is_async else write)
     assert run_until_idle(database, inbox) == Drained(acknowledged=1)
     assert (_credits(), len(_warnings(caplog))) == (([0, 1], 0) if commits else ([0], 1))
+
+
+@pytest.mark.parametrize(
+    ("case", "calls", "stored"),
+    [
+        ("reads", 1, [0]),
+        ("reads_in_a_coroutine", 1, [0]),
+        ("teardown_commits", 2, [0, 1]),
+        ("teardown_writes", 2, [0, 1]),
+        ("teardown_raises", 2, [0]),
+        ("outer_context_commits", 2, [0, 1]),
+    ],
+)
+def test_an_effect_returns_after_losing_its_connection(database, inbox, case, calls, stored):
+    """It has succeeded, unless a write may be missing. The failed rollback of `db.session` hides no other failure."""
+    app_context, engine, made = inbox.transactions.context, db.engine, []
+
+    @contextmanager
+    def context():
+        with Session(engine) as outer, outer.begin(), app_context():
+            g.outer = outer
+            yield
+            if case == "teardown_writes" and "has_run" in g:
+                db.session.execute(text("insert into credit (n) values (1)"))
+            if case in {"teardown_commits", "teardown_writes"}:
+                db.session.commit()
+            if case == "teardown_raises" and "has_run" in g and len(made) == 1:
+                raise ConnectionError
+
+    def work(event):
+        g.has_run, pid = True, db.session.scalar(text("select pg_backend_pid()"))
+        if case.endswith("commits"):
+            session = db.session if case == "teardown_commits" else g.outer
+            session.add(Credit(n=event.n))
+            session.flush()
+        made.append(event.n)
+        if len(made) == 1:
+            admin.execute("select pg_terminate_backend(%s, 30000)", [pid])
+
+    async def work_async(event):
+        work(event)
+
+    admin, inbox.transactions.context = database.connect(autocommit=True), context
+    inbox.effect(Paid)(work_async if "coroutine" in case else work)
+    assert run_until_idle(database, inbox) == Drained(acknowledged=1, retried=calls - 1)
+    assert (len(made), _credits()) == (calls, stored)
 
 
 @pytest.mark.parametrize("end", ["flush", "commit"])

@@ -32,14 +32,22 @@ _written: Final[WeakSet[Session]] = WeakSet()
 @contextmanager
 def reporting_lost_writes() -> Generator[None]:
     """Observe the sessions that begin a transaction in the block. A block that raises is retried, and loses nothing."""
-    token = _used.set(used := {})
+    token = _used.set({})
     try:
         yield
+        for place in uncommitted_places():
+            get_logger("seapost.inbox").warning(LogEvent.WRITES_NOT_COMMITTED, session_used_at=place, advice=ADVICE)
     finally:
         _used.reset(token)
-    for session, place in used.items():
-        if session in _written or session.new or session.deleted or any(map(session.is_modified, session.dirty)):
-            get_logger("seapost.inbox").warning(LogEvent.WRITES_NOT_COMMITTED, session_used_at=place, advice=ADVICE)
+
+
+def uncommitted_places() -> list[str]:
+    """Within `reporting_lost_writes`: the line that first used each session that has uncommitted writes."""
+    return [
+        place
+        for session, place in list((_used.get() or {}).items())
+        if session in _written or session.new or session.deleted or any(map(session.is_modified, session.dirty))
+    ]
 
 
 def _note(session: Session, *, is_write: bool) -> None:

@@ -32,9 +32,9 @@ from typing_extensions import override
 
 from seapost.adapters import sqlalchemy_calls as calls
 from seapost.adapters._asyncio import AsyncConnection, AsyncEngine, AsyncSession, async_scoped_session
+from seapost.adapters._effect_context import around_effect
 from seapost.adapters._engines import databases_of, pool_of
 from seapost.adapters._first_use import begin
-from seapost.adapters._other_sessions import reporting_lost_writes
 from seapost.adapters.session_watch import SessionWatch, watched
 from seapost.contracts.envelope import PreparedEvent
 from seapost.contracts.events import Event
@@ -315,11 +315,11 @@ class SessionTransactions(Transactions):
         """Run the function in `context`, and warn of writes that it does not commit."""
 
         def call(*arguments: object) -> object:
-            with reporting_lost_writes(), self.context():
+            with around_effect(self.context):
                 return function(*arguments)
 
         async def call_async(*arguments: object) -> object:
-            with reporting_lost_writes(), self.context():
+            with around_effect(self.context):
                 return await function(*arguments)
 
         return wraps(function)(call_async if is_async(function) else call)
