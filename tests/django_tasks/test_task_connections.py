@@ -139,7 +139,7 @@ def test_under_connections_max_fewer_tasks_run_and_the_worker_says_so(site):
 @pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("settings", ["", POOL], ids=["plain", "pool"])
 def test_the_call_that_timed_out_first_loses_its_connection(site, settings):
-    """It gets no other, even after `close`. The second keeps its own, and both can still store their values."""
+    """It gets no other, even after `close`. Its value does not count. The second keeps its own, and stores one."""
     connection = start(site, at_most(8) + TIMEOUT + settings)
     with site.worker(WORKER="1"):
         for number in (1, 2):
@@ -152,7 +152,8 @@ def test_the_call_that_timed_out_first_loses_its_connection(site, settings):
         eventually(lambda: pids[1] not in sessions(connection), what="the end of the first session")
         (site.folder / "go").touch()
         assert dict(counted(site, "late", 2)) == {1: ["raised"] * 2, 2: ["kept"] * 2}
-        eventually_row(connection, "select true from seapost.task_result having count(*) = 2", deadline_seconds=60)
+        eventually_row(connection, "select true from seapost.task_result where value = '2'", deadline_seconds=60)
+    assert connection.execute("select value from seapost.task_result").fetchall() == [("2",)]
 
 
 @pytest.mark.scenario
