@@ -238,7 +238,7 @@ def lender(database, monkeypatch):
         return answers[0]
 
     yield SimpleNamespace(alias=alias, lending=lambda: made.lending([connections[alias]]), elsewhere=elsewhere)
-    made.close_free()
+    made.pause()
 
 
 def test_an_effect_keeps_its_connection_while_it_has_state_on_it(lender):

@@ -15,6 +15,7 @@ from seapost.database import parameters
 from seapost.database.cancellation import abort_on_cancel
 from seapost.database.durability import AsyncDurableConnection, DurableConnection
 from seapost.database.exchange import Exchange
+from seapost.database.logins import current_login, current_login_async
 from seapost.database.parameters import NO_TIMEOUTS, RoleTimeouts
 from seapost.database.pooled import AsyncPooledCursor, PooledCursor, TransactionSetup
 from seapost.database.quick_replies import QuickReplies
@@ -144,6 +145,7 @@ def with_parameters(connection: AsyncConnection[Any]) -> AbstractAsyncContextMan
 
 def connect(dsn: str, options: SessionOptions = _DEFAULT, *, autocommit: bool = False) -> Session:
     """Open a configured connection. It is read-only only if no host of `dsn` accepts writes, or `dsn` asks for that."""
+    dsn = current_login(dsn)
     first = _open(dsn, options, autocommit=autocommit)
     for other in _other_hosts(first, dsn):
         with suppress(psycopg.OperationalError):
@@ -155,6 +157,7 @@ def connect(dsn: str, options: SessionOptions = _DEFAULT, *, autocommit: bool = 
 
 async def connect_async(dsn: str, options: SessionOptions = _DEFAULT, *, autocommit: bool = False) -> AsyncSession:
     """The asynchronous form of `connect`."""
+    dsn = await current_login_async(dsn)
     chosen, first = None, await _open_async(dsn, options, autocommit=autocommit)
     try:
         for other in _other_hosts(first, dsn):

@@ -25,6 +25,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from seapost.adapters._django.routing import project_alias
 from seapost.database.borrowed import dsn_from_parameters
+from seapost.database.logins import follow_login
 from seapost.django._queues.entries import is_testing, task_entries
 from seapost.inbox.inbox import Inbox
 from seapost.outbox.application import Application
@@ -146,7 +147,9 @@ def dsn() -> str:
             f"Seapost needs PostgreSQL; the database {connection.alias!r} is {connection.vendor}."
         )
     role = connection.settings_dict["OPTIONS"].get("assume_role")
-    return dsn_from_parameters(connection.get_connection_params(), role=role)
+    found = dsn_from_parameters(connection.get_connection_params(), role=role)
+    follow_login(found, connection.get_connection_params)  # a password may be a short-lived token
+    return found
 
 
 def is_unused() -> bool:

@@ -9,28 +9,48 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext, suppress
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext
 from datetime import datetime
+from enum import Enum, auto
 from typing import Any, Final, Protocol
 from uuid import UUID
 
 from seapost.store.inbox import KnownReceipt, NewReceipt
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
 
 CONCURRENCY: Final = 16
 """Handler transactions that an inbox runs at a time by default."""
+IDLE_SECONDS: Final = 0.25
+"""A thread that has had no call for so long has paused."""
 
 Known = tuple[Mapping[UUID, KnownReceipt], datetime]
 """The receipts that were there before, by event, and the `committed_at` of the new ones."""
 
-CLEAN_UPS: Final[set[Callable[[bool, bool], None]]] = set()
-"""What the frameworks of this process do between requests. They take the arguments of `clean_up`."""
+
+class Occasion(Enum):
+    """When `clean_up` runs."""
+
+    BEFORE_CALL = auto()
+    AFTER_SUCCESS = auto()
+    AFTER_FAILURE = auto()
+    THREAD_END = auto()
 
 
-def clean_up(*, has_failed: bool = False, is_thread_ending: bool = False) -> None:
-    """Call in the thread or task that has just run application code of any kind, with or without an adapter."""
+CLEAN_UPS: Final[set[Callable[[Occasion], None]]] = set()
+"""What the frameworks of this process do between requests."""
+_logged: Final[set[type[Exception]]] = set()
+
+
+def clean_up(occasion: Occasion) -> None:
+    """Call in the thread or task that runs application code of any kind, with or without an adapter."""
     for one in CLEAN_UPS:
-        with suppress(Exception):  # a connection that cannot be closed fails its next use, which is logged
-            one(has_failed, is_thread_ending)
+        try:
+            one(occasion)
+        except Exception as error:  # noqa: BLE001 - the call's outcome does not depend on it
+            if type(error) not in _logged:
+                _logged.add(type(error))
+                get_logger("seapost.inbox").warning(LogEvent.CLEAN_UP_FAILED, exc_info=error)
 
 
 class Opened(Protocol):

@@ -11,7 +11,6 @@ from time import monotonic
 from typing import Final
 from weakref import WeakKeyDictionary, WeakSet
 
-from seapost.database.slots import WHEN_SHUT_OUT
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
@@ -125,7 +124,6 @@ def cut_off_oldest(among: Permits | None = None) -> bool:
     return bool(found)
 
 
-WHEN_SHUT_OUT.append(cut_off_oldest)
 _ALL: Final = WeakSet[Permits]()
 PERMITS: Final[WeakKeyDictionary[object, Permits]] = WeakKeyDictionary()
 """By adapter, for those that lend connections to effects."""

@@ -16,7 +16,7 @@ from zoneinfo import ZoneInfo
 from seapost.contracts.envelope import Correlation, new_event_id
 from seapost.contracts.events import Event
 from seapost.contracts.identifiers import check_name
-from seapost.inbox.drivers import clean_up
+from seapost.inbox.drivers import Occasion, clean_up
 from seapost.model.errors import ContractError, EventConflict
 from seapost.model.task_names import TYPE_PREFIX
 from seapost.outbox.append import EventOptions, batch_of, prepare
@@ -145,10 +145,11 @@ class Schedule:
 
 
 def _call(function: Callable[[datetime], Event], tick: datetime) -> Event:
+    clean_up(Occasion.BEFORE_CALL)
     try:
         return function(tick)
     finally:
-        clean_up(has_failed=sys.exception() is not None)
+        clean_up(Occasion.AFTER_FAILURE if sys.exception() else Occasion.AFTER_SUCCESS)
 
 
 def _event_id(seed: UUID, tick: datetime) -> UUID:

@@ -1,10 +1,9 @@
-"""Does after each handler, effect, lookup and tick what Django does between requests."""
+"""Does around each handler, effect, lookup and tick what Django does between requests."""
 # pyright: basic
 # Django has no types of its own.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Generator
 from contextlib import contextmanager
 from threading import local
@@ -13,10 +12,11 @@ from typing import Any, Final
 
 from asgiref.sync import SyncToAsync
 from django.conf import settings
-from django.db import connections
-from psycopg_pool import ConnectionPool
+from django.db import connections, reset_queries
 
+from seapost.adapters._django import lifetime
 from seapost.database.forks import IN_CHILD
+from seapost.inbox.drivers import Occasion
 from seapost.inbox.link import Link
 from seapost.inbox.permits import Caller
 
@@ -25,33 +25,19 @@ SHARED_SECONDS: Final = 1.0
 _thread: Final = local()
 
 
-def keep_connections() -> None:
-    """Let this thread keep its working connections between calls, whatever `CONN_MAX_AGE` is."""
-    _thread.is_keeping = True
-
-
-def between_calls(has_failed: bool, is_thread_ending: bool) -> None:  # noqa: FBT001 - a callback
-    """Forget the tenant and query log, and close the connections that are broken, too old or lose their thread."""
-    if is_thread_ending:
+def between_calls(occasion: Occasion) -> None:
+    """Forget the last call's tenant and query log, and let `lifetime` check the connections."""
+    if occasion is Occasion.BEFORE_CALL:
+        lifetime.before_call()
+        return
+    if occasion is Occasion.THREAD_END:
         connections.close_all()
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        _clean(is_keeping=getattr(_thread, "is_keeping", False))
+    _forget_call()
+    lifetime.after_call()
     # Even a plain function reaches this thread, through `asyncio.run`, and it may have caught the error.
-    if has_failed or settings.DEBUG or monotonic() >= getattr(_thread, "shared_due_at", 0):
+    if occasion is Occasion.AFTER_FAILURE or settings.DEBUG or monotonic() >= getattr(_thread, "shared_due_at", 0):
         _thread.shared_due_at = monotonic() + SHARED_SECONDS
-        SyncToAsync.single_thread_executor.submit(_clean_shared)
-
-
-def _clean_shared() -> None:
-    """The async ORM queries in one thread, where another job may have a cursor open on a working connection."""
-    for connection in connections.all(initialized_only=True):
-        connection.queries_log.clear()
-        if connection.connection is not None and connection.errors_occurred and not connection.in_atomic_block:
-            connection.errors_occurred = False
-            if not connection.is_usable():
-                connection.close()
+        SyncToAsync.single_thread_executor.submit(lambda: (reset_queries(), lifetime.check_shared()))
 
 
 def has_tenant(connection: object) -> bool:
@@ -59,17 +45,14 @@ def has_tenant(connection: object) -> bool:
     return hasattr(connection, "set_schema_to_public")
 
 
-def _clean(*, is_keeping: bool) -> None:
-    for connection in connections.all(initialized_only=True):
-        if connection.in_atomic_block:  # the thread of a rolled-back test
-            continue
-        connection.queries_log.clear()
-        if has_tenant(connection):
-            connection.set_schema_to_public()
-        if is_keeping:
-            close_if_broken(connection)
-        else:
-            connection.close_if_unusable_or_obsolete()
+def _forget_call() -> None:
+    """A connection in an `atomic` block belongs to a rolled-back test, which may count its queries."""
+    wrappers = lifetime.own_wrappers()
+    for wrapper in wrappers:
+        if has_tenant(wrapper) and not wrapper.in_atomic_block:
+            wrapper.set_schema_to_public()
+    if wrappers and not any(one.in_atomic_block for one in wrappers):
+        reset_queries()
 
 
 def _after_fork() -> None:
@@ -98,14 +81,3 @@ def timing_out(connection: Any, link: Link, others: Caller) -> Generator[None]: 
     finally:
         if link.is_interrupted:
             connection.close()  # or `atomic` would open another, which no limit counts
-
-
-def close_if_broken(connection: Any) -> None:  # noqa: ANN401 - Django's connection wrapper
-    """Also returns one that is from Django's own pool, which may be smaller than the number of threads."""
-    if connection.connection is None:
-        return
-    is_pooled = isinstance(getattr(connection.connection, "_pool", None), ConnectionPool)
-    if is_pooled or getattr(connection.connection, "closed", False):
-        connection.close()
-    elif connection.errors_occurred or not connection.get_autocommit():
-        connection.close_if_unusable_or_obsolete()

@@ -9,7 +9,6 @@ refusals, and replaces each closed connection whether or not the worker may have
 from __future__ import annotations
 
 import operator
-import time
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from functools import partial
@@ -17,10 +16,7 @@ from threading import local
 from types import SimpleNamespace
 from typing import Any, Final
 
-from django.db import OperationalError, connections
-
-from seapost.database.slots import is_limit_reached
-from seapost.inbox.permits import LOOK_SECONDS, cut_off_oldest
+from django.db import connections
 
 _NO_POOL: Final = SimpleNamespace(putconn=operator.methodcaller("close"))
 _thread: Final = local()
@@ -29,7 +25,7 @@ _thread: Final = local()
 def empty_pools() -> None:
     """Let Django's pools open connections only on demand. In a worker they serve only threads that a task starts."""
     for wrapper in connections.all():
-        if pool := _pool_of(wrapper):
+        if pool := pool_of(wrapper):
             wrapper.close()
             wrapper.close_pool()
             options = wrapper.settings_dict["OPTIONS"]
@@ -37,25 +33,10 @@ def empty_pools() -> None:
             options["pool"] = given | {"min_size": 0, "max_size": pool.max_size}
 
 
-def connect_for_handlers(wrapper: Any) -> None:  # noqa: ANN401 - Django's
-    """Give the thread its own connection, if need be in place of that of a call that has timed out."""
-    while wrapper.connection is None:
-        try:
-            with providing(wrapper, operator.call):
-                wrapper.ensure_connection()
-        except OperationalError as error:
-            if not (is_limit_reached(error) and cut_off_oldest()):
-                raise
-            time.sleep(LOOK_SECONDS)
-        else:
-            if pool := _pool_of(wrapper):  # with a pool, `CONN_MAX_AGE` must be 0
-                wrapper.close_at = time.monotonic() + pool.max_idle
-
-
 @contextmanager
 def providing(wrapper: Any, provide: Callable[..., Any]) -> Generator[None]:  # noqa: ANN401 - Django's
     """In the block, the backend's driver connection is `provide(connect, *arguments)`, where `connect` opens one."""
-    if pool := _pool_of(wrapper):
+    if pool := pool_of(wrapper):
         if not isinstance(pool.getconn, partial):
             pool.getconn = partial(_getconn, pool, pool.getconn)
         _thread.pool, _thread.provide = pool, provide
@@ -67,7 +48,8 @@ def providing(wrapper: Any, provide: Callable[..., Any]) -> Generator[None]:  # 
         wrapper.Database, _thread.pool = module, None
 
 
-def _pool_of(wrapper: Any) -> Any:  # noqa: ANN401 - psycopg's
+def pool_of(wrapper: Any) -> Any:  # noqa: ANN401 - psycopg's
+    """Django's pool for this database, if it has one."""
     return wrapper.vendor == "postgresql" and getattr(wrapper, "pool", None)
 
 

@@ -16,13 +16,12 @@ from time import monotonic
 from typing import Any, Final
 from uuid import UUID
 
-from seapost.inbox.drivers import Transactions, clean_up
+from seapost.inbox.drivers import IDLE_SECONDS, Occasion, Transactions, clean_up
 from seapost.inbox.failures import NotOpened
 from seapost.inbox.guard import run_blocking
 from seapost.inbox.inbox import Inbox
 from seapost.model.errors import SeapostError
 
-IDLE_SECONDS: Final = 0.25
 RETIRE_SECONDS: Final = 60.0
 """A thread ends after so long without work, unless it is the one that the next call would get."""
 CLOSE_SECONDS: Final = 1.0
@@ -116,7 +115,7 @@ class Workers:
         if self._adapter is not None:
             with suppress(Exception):
                 self._adapter.retire()
-        clean_up(is_thread_ending=True)
+        clean_up(Occasion.THREAD_END)
 
     def _next(self, queue: _Queue, loop: asyncio.AbstractEventLoop) -> tuple[Work, Ended] | None:
         if self._adapter is not None:
@@ -151,12 +150,13 @@ def error_of(ended: Ended) -> BaseException | None:
 
 
 async def _caught(work: Work) -> BaseException | None:
+    clean_up(Occasion.BEFORE_CALL)
     try:
         await work()
     except BaseException as error:  # noqa: BLE001 - application code may raise anything
-        clean_up(has_failed=True)
+        clean_up(Occasion.AFTER_FAILURE)
         return error
-    clean_up(has_failed=False)
+    clean_up(Occasion.AFTER_SUCCESS)
     return None
 
 
