@@ -126,6 +126,7 @@ nav:
       - Django: reference/django.md
       - Celery: reference/celery.md
       - reference/runtime.md
+      - Projections: reference/projections.md
       - CLI: reference/cli.md
       - Settings: reference/settings.md
       - SQL: reference/sql-functions.md
