@@ -31,6 +31,10 @@ def _rounds(ours: list[float], theirs: float) -> Rounds:
     return Rounds("pgqueuer", samples=samples, failures={"oban": "not run: needs Python ≥ 3.12"})
 
 
+def _of(contestant: str, ours: list[float], theirs: float) -> Rounds:
+    return Rounds("peer", samples={contestant: [Sample(value) for value in ours], "peer": [Sample(theirs)] * 4})
+
+
 def _results(name: str = "full") -> Results:
     """A run in which Seapost appends slower than PgQueuer and drains erratically, and one rival is not there."""
     workloads = {
@@ -84,8 +88,8 @@ def test_the_lone_event_is_a_time_and_django_names_its_own_rival() -> None:
 
 def test_the_readme_keeps_a_loss_that_did_not_converge() -> None:
     """Its medians stay, and an explained mark replaces the ratio."""
-    summary = headline.summary(replace(_results(), systems=Contest({APPEND_ONE: _rounds([600, 600, 200, 200], 700)})))
-    assert "| Append rate, 1 per transaction | † |" in summary
+    summary = headline.summary(replace(_results(), handlers={"effect-200ms": _of("wait-200ms", [60, 60, 20, 20], 700)}))
+    assert "| Drain rate, handler waits 200 ms in its transaction | † |" in summary
     assert "† replaces" in summary
 
 
@@ -120,8 +124,7 @@ def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
     assert "**missed**" in (built / "goals.md").read_text(encoding="utf-8")
     assert not any("missed" in text for text in files.values())
     assert files["bench.svg"].startswith("<svg")
-    assert "| Append rate, 1 per transaction | 0.86 × |" in files["README.md"]
-    assert "on four workers; one run | 0.75 × |" in files["README.md"]
+    assert headline.summary(_results()) in files["README.md"]
     assert "| seapost | 60.0 s | 20.0 s | 3.00 × | 80, 60, 60, 40 |" in files["results.md"]
     assert re.findall("above|stale|below", files["README.md"]) == ["above", "below"]
 
@@ -134,8 +137,8 @@ def test_celerys_figures_are_published_alone(tmp_path):
     readme.write_text(f"{BEGIN}\n\nPython 3.1\n\n| old | 1 |\n\n{END}")
 
     def run(rates, name="full"):
-        workloads = {against_celery.DRAIN: _rounds(rates, 100), against_celery.DELAY: _rounds([25] * 4, 100)}
-        workloads = {workload: replace(one, failures={}) for workload, one in workloads.items()}
+        relay = against_celery.RELAY
+        workloads = {against_celery.DRAIN: _of(relay, rates, 100), against_celery.DELAY: _of(relay, [25] * 4, 100)}
         write(replace(_results(name), celery=against_celery.Comparison("with Python 3.2.", workloads)), built)
         publish_celery(built, tmp_path)
 
@@ -165,16 +168,16 @@ def _with_relay() -> Results:
     return replace(_results(), celery=against_celery.Comparison("here.", workloads))
 
 
-def test_the_readme_groups_its_rows_by_peer():
-    """Each peer is named once, and the relay has rows only if it has figures."""
-    rows = [line.split("|") for line in headline.summary(_with_relay()).splitlines()[4:]]
+def test_the_readme_groups_its_five_rows_by_peer():
+    """Each peer is named once, and the worst loss is among the rows."""
+    handlers = {"insert": _of("insert", [160] * 4, 100), "effect-200ms": _of("wait-200ms", [2] * 4, 100)}
+    summary = headline.summary(replace(_with_relay(), handlers=handlers))
+    rows = [line.split("|") for line in summary.splitlines()[4:]]
     assert [(row[1].strip(), row[3].strip(" ×")) for row in rows] == [
-        *(("PgQueuer", "–"), ("", "–"), ("", "0.86"), ("", "1.5")),
+        *(("PgQueuer", "1.6"), ("", "0.02")),
         ("django-tasks-db", "–"),
-        ("Procrastinate", "0.75"),
-        *(("Celery on Redis", "0.6"), ("", "0.3"), ("", "0.5"), ("", "0.25"), ("", "2.2")),
+        *(("Celery on Redis", "0.5"), ("", "0.25")),
     ]
-    assert "relay" not in headline.summary(_results())
 
 
 def test_the_relays_cost_is_published_against_celery_alone(tmp_path):
@@ -193,7 +196,7 @@ def test_the_relays_cost_is_published_against_celery_alone(tmp_path):
         ("seapost", "6,000", "1.5"),
         ("seapost, relay to Redis", "8,800", "2.2"),
     ]
-    assert re.findall(r"(\S+) ×", summary) == ["0.86", "1.5", "0.75", "0.6", "0.3", "0.5", "0.25", "2.2"]
+    assert re.findall(r"(\S+) ×", summary) == ["0.5", "0.25"]
     results.rounds(against_celery.CPU).failures[against_celery.RELAY] = "failed: exited with 1"
     write(results, built)
     with pytest.raises(NothingToPublish, match="failed"):
@@ -206,8 +209,7 @@ def test_the_relays_peer_has_rows_for_wins_and_losses():
     for workload, ours in (against_outbox.BACKLOG, 400), (against_outbox.CALLER_IN_TRANSACTION, 1_600):
         samples = {against_celery.RELAY: [Sample(ours)] * 4, peer: [Sample(1_000)] * 4}
         results.celery.workloads[workload] = Rounds(peer, samples=samples)
-    rows = [(row[0], row[2]) for row in headline.celery_rows(results)[-4:]]
-    assert rows == [(peer, "0.4 ×"), ("", "–"), ("", "–"), ("", "1.6 ×")]
+    assert "| seapost, relay to Redis | 400 µs | 0.4 × |" in report.celery_section(results)
     assert "| seapost, relay to Redis | 1,600 µs | 1.6 × |" in report.celery_section(results)
 
 
