@@ -22,7 +22,7 @@ from oceanway.api.prices import PriceBooks
 from oceanway.api.problems import REJECTIONS
 from oceanway.api.store import Row, Session
 from oceanway.client.models import PriceBook, RecordResult, UsageBatch, UsageRecord
-from oceanway.client.models.records import EarlierRecord, SimilarRecords
+from oceanway.client.models.records import EarlierRecord, PeriodRow, PeriodUsage, SimilarRecords
 from oceanway.contracts import money, usage
 from oceanway.contracts.errors import InvalidValue, NotCovered, OwnerConflict
 
@@ -92,6 +92,17 @@ def similar(session: Session, records: Sequence[UsageRecord]) -> list[SimilarRec
             name = session.shown(row, "earlier")["earlier"]
             earlier.append(EarlierRecord(**row | {"id": name}))
     return [SimilarRecords(id=name, earlier=found[name]) for name in given if name in found]
+
+
+def in_periods(session: Session, rows: Sequence[PeriodRow]) -> list[PeriodUsage]:
+    """The billed usage in the rows' periods."""
+    given = [
+        one.model_dump(mode="json")
+        | {"id": one.id and session.stored(one.id), "account": session.stored(one.account)}
+        | {"price_book": session.stored(one.price_book)}
+        for one in rows
+    ]
+    return [PeriodUsage(**row) for row in session.call("record_periods_v1", session.tenant, Json(given))]
 
 
 def taken(session: Session, ids: Sequence[str]) -> list[str]:

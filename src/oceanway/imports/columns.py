@@ -34,6 +34,7 @@ REST: Final = "rest "
 """Among the fields of a row, its values that are neither a field nor a unit, nor left out with --ignore."""
 EXPORTED: Final = "exported "
 """Among the fields of a row, whether it is from a provider's export."""
+TITLE_LINES_MAX: Final = 50
 SAMPLES_MAX: Final = 20
 PROBLEMS_MAX: Final = 100
 _NO_COUNT: Final = re.compile("^totaltoken|^max|details$|firsttoken")
@@ -50,6 +51,8 @@ def _key(heading: str) -> str:
 _EXPORTS: Final = {
     _key(sign): {_key(heading): name for heading, name in export.items()} for sign, export in providers.EXPORTS.items()
 }
+_REPLACEABLE: Final = frozenset(map(_key, HEADINGS["account"] + HEADINGS["price_book"]))
+"""The columns that a user must ignore in order to pass --account or --price-book."""
 
 
 def is_quantity(name: str) -> bool:
@@ -85,6 +88,8 @@ class Columns:
 
     Attributes:
         ignored: the headings seen so far that have no meaning.
+        labels: by key, those in which a row can call itself a total.
+        has_sums: whether the rows are a provider's sums over periods.
         required: the fields with a default that only some JSON lines have. The other lines must not get the default.
         problems: what the user must decide about the headings seen so far.
     """
@@ -116,12 +121,14 @@ class Columns:
         self._skips_tokens = any("token" in key for key in self._ignore)
         self._samples: dict[str, list[object]] = {}
         self.ignored: set[str] = set()
+        self.labels: dict[str, str] = {}
+        self.has_sums = False
         self.required: set[str] = set()
         self.problems: dict[str, str] = {}
 
-    def count_known(self, headings: Sequence[str]) -> int:
-        """How many of the headings have a meaning."""
-        return sum(key in self._meanings or key in _EXPORTS for key in map(_key, headings))
+    def known(self, headings: Sequence[str]) -> list[str]:
+        """The meanings of those headings that have one."""
+        return [self._meanings.get(key, key) for key in map(_key, headings) if key in self._meanings or key in _EXPORTS]
 
     def match(self, headings: Sequence[str]) -> Layout:
         """The meaning of each position."""
@@ -132,6 +139,9 @@ class Columns:
         self._refuse_spend_log(headings)
         export = self._export(keys)
         meanings = export or {}
+        self.has_sums |= any(sign.issubset(keys) for sign in providers.SUMMED)
+        unread = ((key, one) for key, one in zip(keys, headings, strict=True) if key not in self._meanings)
+        self.labels |= {key: heading for key, heading in unread if key not in self._ignore or key in _REPLACEABLE}
         for position, (heading, key) in enumerate(zip(headings, keys, strict=True)):
             tags = [name for name, wanted in self._tags.items() if wanted == key]
             found |= dict.fromkeys(tags, position)

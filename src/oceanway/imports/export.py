@@ -6,10 +6,10 @@ import json
 import re
 import unicodedata
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from hashlib import sha256
 from pathlib import Path
@@ -38,10 +38,12 @@ from oceanway.imports.columns import (
 from oceanway.imports.files import BadRow
 from oceanway.imports.options import Options, UnreadableFile
 from oceanway.imports.values import CELL_LENGTH_MAX
+from oceanway.imports.workbooks import NO_RESULT
 
 USAGE_LENGTH_MAX: Final = 50_000
 ROWS_KEPT_MAX: Final = 200_000
 """A longer file is parsed again instead of being kept in memory."""
+_PERIOD_MAX: Final = timedelta(days=32)
 _TIME_LENGTHS: Final = range(6, 50)
 _COUNT: Final = re.compile(r"[0-9]{1,18}")
 _SURROGATE: Final = re.compile(r"[\ud800-\udfff]")
@@ -76,6 +78,7 @@ class Row:
         content: None if the file has IDs.
         checksum: of the row as the file has it; None if the file has IDs.
         texts: its cells that may hold a time; none if the file has IDs.
+        end: of a sum's period, if the file states it.
     """
 
     line: int
@@ -89,6 +92,7 @@ class Row:
     content: Content | None = None
     checksum: str | None = None
     texts: tuple[str, ...] = ()
+    end: datetime | None = None
 
 
 class Export:
@@ -101,6 +105,7 @@ class Export:
     Attributes:
         digest: identifies the file together with the options that it is read with.
         ids: the first line and a hash of the content of each ID.
+        sheet: None unless the file is a workbook.
         skipped: by line, why a row is no usage.
     """
 
@@ -112,7 +117,7 @@ class Export:
         id_units: Mapping[str, Collection[str]] | None = None,
     ) -> None:
         try:
-            self._zone = UTC if options.timezone == "UTC" else ZoneInfo(options.timezone)
+            self.zone = UTC if options.timezone == "UTC" else ZoneInfo(options.timezone)
         except (KeyError, ValueError, OSError):
             raise UnreadableFile("--timezone: must be an IANA name, such as Europe/Berlin.") from None
         self._options = options
@@ -122,22 +127,34 @@ class Export:
             cast("Collection[str]", units)
         )
         self.columns = Columns(options, self._units, {unit for book in self._id_units.values() for unit in book})
-        self._text, self._is_guessed = files.read_text(path, options.encoding)
-        self.digest = sha256(ascii(options).encode() + self._text.encode(errors="replace")).hexdigest()
+        self._text = files.read_text(path, options.encoding, self.columns)
+        self.sheet = self._text.sheet
+        self.digest = sha256(ascii(options).encode() + self._text.content.encode(errors="replace")).hexdigest()
         self.skipped: dict[int, str] = {}
         self.ids: dict[str, tuple[int, int]] = {}
         self._replaced: dict[int, Row | BadRow] = {}
         try:
             self.row_count, self._kept = self._scan()
         except UnreadableFile:
-            self._options = survey.settle(files.split(self._text, self.columns), options)
-            self.row_count, self._kept = self._scan()
+            with self.naming_sheet():
+                self._options = survey.settle(files.split(self._text, self.columns), options)
+                self.row_count, self._kept = self._scan()
         if self.columns.required:
             self.row_count, self._kept = self._scan()
 
     def __iter__(self) -> Iterator[Row | BadRow]:
         rows = iter(self._kept) if len(self._kept) == self.row_count else self._parse()
         return (self._replaced.get(row.line, row) for row in rows) if self._replaced else rows
+
+    @contextmanager
+    def naming_sheet(self) -> Generator[None]:
+        """Add to a refusal which sheet it is about."""
+        try:
+            yield
+        except UnreadableFile as error:
+            if self.sheet is None:
+                raise
+            raise UnreadableFile(f"{error}\nThe first visible sheet was read: {self.sheet.title!r}.") from None
 
     def substitute(self, rows: Collection[Row | BadRow]) -> None:
         """Send or reject these rows in place of those with the same lines."""
@@ -181,10 +198,10 @@ class Export:
             line, cells = row
             if self.columns.problems:
                 self.columns.require_settled()
-            if kind := survey.skipped_as(cells, self._zone):
+            if kind := survey.skipped_as(cells, self.zone):
                 self.skipped[line] = kind
                 continue
-            if self._is_guessed:
+            if self._text.is_guessed:
                 _require_ascii(line, cells)
             try:
                 yield self._row(line, cells, occurrences)
@@ -195,6 +212,10 @@ class Export:
 
     def _row(self, line: int, cells: dict[str, Any], occurrences: Counter[str]) -> Row:
         source = cells.pop(SOURCE)
+        if self.sheet:
+            _require_results(cells)
+        if cells.get("time") == "" and not any(map(cells.get, HEADINGS)):
+            raise InvalidValue("time", "is missing; if the row has totals, remove it or label it Total")
         account = self._options.account or _cell(cells, "account", str)
         book = self._options.price_book or _cell(cells, "price_book", str)
         version = _cell(cells, "price_book_version", str) if "price_book_version" in cells else None
@@ -204,6 +225,9 @@ class Export:
             time = _cell(cells, "time", self._instant)
         quantities, content = self._content(cells, book)
         row = Row(line, "", account, book, time, quantities, version, tags)
+        if self.columns.has_sums and time:
+            source = list(source)
+            row.end = self._end(dict(source), time)
         if "id" in cells:
             row.id = _cell(cells, "id", _given_id)
         else:
@@ -211,6 +235,7 @@ class Export:
             occurrences[stem] += 1
             row.id, row.content = f"{stem}-{occurrences[stem]}", content
             source = list(source)
+            survey.require_no_total(source, self.columns.labels, account)  # after its number, which other IDs count on
             row.checksum = checksums.of_row(source, self._options.decimal)
             row.texts = tuple(text for _, one in source if len(text := str(one)) in _TIME_LENGTHS)
         # Batches overlap, so the server cannot tell which of two rows with one ID came first.
@@ -220,6 +245,14 @@ class Export:
         if first_hash != content_hash:
             raise InvalidValue("id", f"already used with different content in line {first_line}")
         return row
+
+    def _end(self, source: Mapping[str, object], start: datetime) -> datetime | None:
+        """A spreadsheet that groups rows may have added up their Unix times."""
+        for key in filter(source.get, providers.ENDS):
+            with suppress(ValueError, values.Ambiguous):
+                if timedelta() < (end := self._instant(str(source[key]).strip())) - start < _PERIOD_MAX:
+                    return end
+        return None
 
     def _content(self, cells: dict[str, Any], book: str) -> tuple[dict[str, Any], Content]:
         """What to send for a row's usage, and what identifies it."""
@@ -261,7 +294,7 @@ class Export:
         return found
 
     def _instant(self, text: str) -> datetime:
-        return values.instant(text, self._options.date_order, self._zone)
+        return values.instant(text, self._options.date_order, self.zone)
 
     def _usage(self, cells: dict[str, Any]) -> dict[str, Any]:
         usage.require_input(cells)
@@ -323,6 +356,12 @@ def _require_ascii(line: int, cells: Mapping[str, Any]) -> None:
     for name, value in cells.items():
         if isinstance(value, str) and not value.replace("\xa0", " " if is_quantity(name) else "\xa0").isascii():
             raise UnreadableFile(f"Line {line}, {name}: the text is not UTF-8; pass --encoding, such as cp1252.")
+
+
+def _require_results(cells: Mapping[str, Any]) -> None:
+    for name, value in cells.items():
+        if value == NO_RESULT and not name.startswith(UNBILLED):
+            raise InvalidValue(name, "is a formula without a stored result; open the file in Excel and save it")
 
 
 def _tag(value: object, name: str) -> str:

@@ -6,7 +6,7 @@ import codecs
 import io
 import json
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from decimal import Decimal
@@ -16,15 +16,18 @@ from itertools import count, islice
 from pathlib import Path
 from typing import Any, Final, NamedTuple, cast
 
-from oceanway.imports import workbooks
-from oceanway.imports.columns import Columns
+from oceanway.imports import values, workbooks
+from oceanway.imports.columns import TITLE_LINES_MAX, UNBILLED, Columns, is_quantity
 from oceanway.imports.options import UnreadableFile
 
 FILE_BYTES_MAX: Final = 64 * 2**20
-TITLE_LINES_MAX: Final = 50
 HEADER_LENGTH_MAX: Final = 65_536
 DEFAULTED: Final = frozenset({"time", "price_book_version"})
 _MARKS: Final = {codecs.BOM_UTF8: "utf-8", codecs.BOM_UTF16_LE: "utf-16", codecs.BOM_UTF16_BE: "utf-16"}
+_ONE_OBJECT: Final = (
+    "The file is one JSON object, such as a page of an API's response. Rows must be an array of flat objects, an "
+    "object on each line, or CSV; download the export as CSV, or save only its list of rows."
+)
 _ARRAY_GAP: Final = re.compile(r"\s*(?:,\s*|(?P<end>\]\s*\Z))")
 
 
@@ -57,9 +60,10 @@ class Text(NamedTuple):
 
     content: str
     is_guessed: bool = False
+    sheet: workbooks.Sheet | None = None
 
 
-def read_text(path: Path, encoding: str | None) -> Text:
+def read_text(path: Path, encoding: str | None, columns: Columns) -> Text:
     """The file's text, with every kind of line ending as a newline."""
     try:
         with path.open("rb") as file:
@@ -69,7 +73,8 @@ def read_text(path: Path, encoding: str | None) -> Text:
     if len(content) > FILE_BYTES_MAX:
         raise UnreadableFile(f"The file must be at most {FILE_BYTES_MAX // 2**20} MiB; split it.")
     if content.startswith(b"PK\x03\x04"):
-        return Text(workbooks.as_csv(content, FILE_BYTES_MAX))
+        text, sheet = workbooks.as_csv(content, FILE_BYTES_MAX, columns)
+        return Text(text, sheet=sheet)
     if content.startswith((b"\xd0\xcf\x11\xe0", b"\x1f\x8b")):
         raise UnreadableFile("The file is an archive, or an old or encrypted workbook; extract or save it as CSV.")
     encoding = encoding or next((name for mark, name in _MARKS.items() if content.startswith(mark)), None)
@@ -96,13 +101,16 @@ def _decoded(content: bytes, encoding: str) -> str:
     return text.replace("\ufeff", "").replace("\r\n", "\n").replace("\r", "\n").rstrip("\x1a")
 
 
-def split(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
+def split(file: Text, columns: Columns) -> Iterator[Cells | BadRow]:
     """The rows, in order. The content decides the format."""
+    text = file.content
     start = "".join(text[:HEADER_LENGTH_MAX].split())
     if start.startswith("[{"):
         return _objects(_array(text), columns)
+    if re.match(r'\s*\{ *\n\s*"', text):
+        raise UnreadableFile(_ONE_OBJECT)
     is_json = re.search(r'^ *\{ *"[^"]', text[:HEADER_LENGTH_MAX], re.MULTILINE)  # CSV would double the quote
-    return _objects(_lines(text), columns) if is_json else _csv(text, columns)
+    return _objects(_lines(text), columns) if is_json else _csv(text, columns, file.sheet.merged if file.sheet else {})
 
 
 def _array(text: str) -> Iterator[tuple[int, object]]:
@@ -145,6 +153,8 @@ def _objects(documents: Iterable[tuple[int, object]], columns: Columns) -> Itera
         rest.update(layout.rest)
         omitted.update(DEFAULTED.difference(layout.positions))
         yield line, dict.fromkeys(columns.required) | layout.cells(list(row.values()))
+    if not any(map(is_quantity, found)) and not rest.isdisjoint({"data", "results", "rows"}):
+        raise UnreadableFile(_ONE_OBJECT)
     columns.required = found & omitted
     columns.check(found, rest)
     columns.require_settled()
@@ -160,7 +170,7 @@ def _without_repeats(pairs: list[tuple[str, object]]) -> dict[str, object]:
 _JSON: Final = json.JSONDecoder(parse_float=Decimal, object_pairs_hook=_without_repeats)
 
 
-def _csv(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
+def _csv(text: str, columns: Columns, merged: Mapping[int, Mapping[int, str]]) -> Iterator[Cells | BadRow]:
     skipped, delimiter = _find_header(text, columns)
     rows = _csv_rows(text, skipped, delimiter)
     _, header = next(rows)
@@ -170,17 +180,29 @@ def _csv(text: str, columns: Columns) -> Iterator[Cells | BadRow]:
     for line, cells in rows:
         if not any(cells) or cells == header:
             continue
+        if line in merged:
+            _fill(cells, merged[line], layout.positions)
         if len(cells) < width or any(cells[width:]):
-            yield BadRow(line, f"has {len(cells)} cells, but the header has {width}")
+            advice = "; if it has a note beside the table, give that column a heading" if len(cells) > width else ""
+            yield BadRow(line, f"has {len(cells)} cells, but the header has {width}{advice}")
         else:
             yield line, layout.cells(cells)
     columns.require_settled()
 
 
+def _fill(cells: list[str], merged: Mapping[int, str], positions: Mapping[str, int]) -> None:
+    """A merged quantity is billed once, and a row of totals gets no time, which would make it usage."""
+    kept = {place for name, place in positions.items() if is_quantity(name.removeprefix(UNBILLED))}
+    if any(values.SUBTOTALS.fullmatch(one) for place, one in enumerate(cells) if place != positions.get("account")):
+        kept |= {positions[name] for name in positions.keys() & {"id", "time"}}
+    for position in merged.keys() - kept:
+        cells[position] = merged[position]
+
+
 def _find_header(text: str, columns: Columns) -> tuple[int, str]:
     """The number of title lines and the delimiter, from the first line with the most known headings."""
     scores = {
-        (skipped, delimiter): columns.count_known(next(_CSV.reader([line], delimiter=delimiter), ()))
+        (skipped, delimiter): len(columns.known(next(_CSV.reader([line], delimiter=delimiter), ())))
         for skipped, line in enumerate(text[:HEADER_LENGTH_MAX].split("\n")[:TITLE_LINES_MAX])
         for delimiter in ",;\t|"
     }

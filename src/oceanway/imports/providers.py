@@ -53,6 +53,14 @@ EXPORTS: Final = {
     "usage_input_tokens_no_cache": _ANTHROPIC,
 }
 """By the heading that shows it, the meaning of each export's headings. An empty one adds nothing to the bill."""
+SUMMED: Final = (
+    {"nummodelrequests"},
+    {"starttime", "inputcachedtokens"},
+    {"usageinputtokensnocache"},
+    {"date", "spend", "requests"},
+)
+"""The headings, without punctuation, that show sums over periods: two of OpenAI, then Anthropic's and LiteLLM's."""
+ENDS: Final = ("endtime", "endtimeiso")
 
 _SUMS: Final = {f"cached_tokens_details.{one}": f"input_tokens_details.{one}" for one in _MEDIA} | {
     name: CACHE_WRITE for name in _ANTHROPIC.values() if name.startswith("cache_creation.")

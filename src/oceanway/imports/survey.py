@@ -9,23 +9,23 @@ from dataclasses import replace
 from datetime import UTC, time, tzinfo
 from typing import Any, Final
 
+from oceanway.contracts.errors import InvalidValue
 from oceanway.imports import values
 from oceanway.imports.columns import REST, is_quantity
 from oceanway.imports.files import BadRow, Cells
 from oceanway.imports.options import DateOrder, DecimalMark, Options, UnreadableFile
 
-_TOTALS: Final = re.compile(r"((grand |sub-?)?totals?|sum):?", re.IGNORECASE)
-_SUBTOTALS: Final = re.compile(rf"(.{{1,200}} )?{_TOTALS.pattern}", re.IGNORECASE)
+_DATED_TOTALS: Final = re.compile(r"(grand |daily |day |sub-?)?totals?:?", re.IGNORECASE)
 
 
 def skipped_as(cells: Mapping[str, Any], zone: tzinfo) -> str | None:
     """`totals` or `idle` for a row that is no usage. An ID, or a model and a time of day, show a call."""
     name, when = (str(cells.get(field) or "").strip() for field in ("id", "time"))
-    if _TOTALS.fullmatch(name) or _SUBTOTALS.fullmatch(when):
+    if values.TOTALS.fullmatch(name) or values.SUBTOTALS.fullmatch(when):
         return "totals"
     if not name and not when:
         labels = (cells.get("account"), cells.get("price_book"), *cells[REST].values())
-        return "totals" if any(_SUBTOTALS.fullmatch(str(one)) for one in labels) else None
+        return "totals" if any(values.SUBTOTALS.fullmatch(str(one)) for one in labels) else None
     if name or any(one not in (None, "") for field, one in cells.items() if is_quantity(field)):
         return None
     if not cells.get("price_book", True):
@@ -34,6 +34,15 @@ def skipped_as(cells: Mapping[str, Any], zone: tzinfo) -> str | None:
         start = values.instant(when, values.date_order(when) or DateOrder.DMY, zone)
         return "idle" if time() in {start.time(), start.astimezone(zone).time()} else None
     return None
+
+
+def require_no_total(source: Iterable[tuple[str, object]], labels: Mapping[str, str], account: str) -> None:
+    """For a row with a time and no ID. It is rejected instead of skipped, because a user can be called `Total`."""
+    for key, value in source:
+        is_label = key in labels and isinstance(value, str) and _DATED_TOTALS.fullmatch(value)
+        if is_label and str(value).casefold() != account.casefold():
+            rule = f"{value!r} marks a row of totals, which is not billed; remove the row, or if it is usage, the label"
+            raise InvalidValue(labels[key] or "a column without a heading", rule)
 
 
 def settle(rows: Iterable[Cells | BadRow], options: Options) -> Options:

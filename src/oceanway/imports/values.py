@@ -11,6 +11,8 @@ from typing import Final
 from oceanway.imports.options import DateOrder, DecimalMark
 
 CELL_LENGTH_MAX: Final = 200
+TOTALS: Final = re.compile(r"((grand |sub-?)?totals?|sum):?", re.IGNORECASE)
+SUBTOTALS: Final = re.compile(rf"(.{{1,200}} )?{TOTALS.pattern}|totals?:? .{{1,200}}", re.IGNORECASE)
 _NUMBERS: Final = {
     DecimalMark.POINT: re.compile(r"(?P<whole>[+-]?(\d*|[1-9]\d{0,2}(,\d\d)*([, '’]\d{3})+))(\.(?P<part>\d*))?"),
     DecimalMark.COMMA: re.compile(r"(?P<whole>[+-]?(\d*|[1-9]\d{0,2}([. '’]\d{3})+))(,(?P<part>\d*))?"),

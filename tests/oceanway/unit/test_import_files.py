@@ -23,6 +23,7 @@ ROWS = [
 ]
 OBJECTS = [dict(zip(HEADER, row, strict=True)) for row in ROWS]
 CLEAN = "".join(",".join(map(str, row)) + "\n" for row in (HEADER, *ROWS))
+NO_RESULT = "is a formula without a stored result; open the file in Excel and save it"
 
 pytestmark = pytest.mark.req("REF-63")
 
@@ -126,7 +127,7 @@ def test_a_workbooks_cells_keep_their_meaning(read):
     """A fraction is no group of thousands, and a formula without a result is not 0."""
     rows = ["id", "seconds", "input_tokens", "note"], ["a", 1.234, 1, "two\nlines"], ["b", "=1+1", 1]
     first, second = read(workbook(*rows), account="acme", price_book="large")
-    assert (first.quantities["seconds"], second) == (Decimal("1.234"), BadRow(3, "seconds: '=?' must be a number"))
+    assert (first.quantities["seconds"], second) == (Decimal("1.234"), BadRow(3, f"seconds: {NO_RESULT}"))
 
 
 def test_a_workbook_has_the_limit_of_other_files_once_unpacked(read, monkeypatch):

@@ -10,7 +10,7 @@ from oceanway.api import imports, records
 from oceanway.api.requests import Meter, Reader
 from oceanway.api.routes.base import Limit, Offset, new_router
 from oceanway.client import models
-from oceanway.client.models.records import Import, NewImport, SimilarRecords, UsageSample
+from oceanway.client.models.records import Import, NewImport, PeriodRows, PeriodUsage, SimilarRecords, UsageSample
 
 router: Final = new_router()
 
@@ -25,6 +25,12 @@ def record_usage(caller: Meter, body: models.UsageBatch) -> Response:
 def find_similar_usage(caller: Reader, body: UsageSample) -> list[SimilarRecords]:
     """Find imported records that these may be copies of. Known and invalid records are left out. Scope: `read`."""
     return caller.execute(lambda session: records.similar(session, body.records))
+
+
+@router.post("/usage/periods")
+def find_usage_in_periods(caller: Reader, body: PeriodRows) -> list[PeriodUsage]:
+    """Total the billed usage that these sums may include, by period and import. Scope: `read`."""
+    return caller.execute(lambda session: records.in_periods(session, body.rows))
 
 
 @router.post("/usage/taken")

@@ -33,7 +33,7 @@ OwnRunOption = Annotated[
     bool, typer.Option("--own-run", help="Post each run to the ledger separately, not in a window. Much slower.")
 ]
 SimilarOption = Annotated[
-    bool, typer.Option("--allow-similar", help="Import the file even if it looks like a copy of an earlier one.")
+    bool, typer.Option("--allow-similar", help="Import the file even if it seems to repeat billed usage.")
 ]
 ExpiredOption = Annotated[bool, typer.Option("--bill-expired", help="Bill rows that have the ID of an expired call.")]
 StallOption = Annotated[
@@ -69,7 +69,7 @@ def import_file(
     Uses OCEANWAY_API_URL and OCEANWAY_API_KEY, or the server that `oceanway up` started in this directory.
     """
     from oceanway.client import Client
-    from oceanway.imports import copies, importer
+    from oceanway.imports import importer
 
     columns, tags = _pairs(column, "--column"), _pairs(tag, "--tag")
     options = Options(
@@ -85,8 +85,9 @@ def import_file(
             return _list(client, output) if undo is None else _undo(client, output, undo, wait)
         with output.progress("checking the file"):
             export = _read(client, file, options)
-            if not allow_similar:
-                copies.check(client, export, price_version)
+            warning = None if allow_similar else _compare(client, export, price_version)
+        if warning:
+            write_stderr("\n".join(map(inert, f"warning: {warning}".splitlines())))
         import_id = None if dry_run else client.begin_import(inert(file.name)[:256], digest=export.digest).id
         with output.progress("importing rows", export.row_count) as bar:
             imported = importer.send(
@@ -134,6 +135,15 @@ def _read(client: Client, file: Path, options: Options) -> Export:
     export = Export(file, options, units, id_units)
     former_ids.restore(client, export, books, is_book_given=options.price_book is not None)
     return export
+
+
+def _compare(client: Client, export: Export, version: str | None) -> str | None:
+    """Refuse a file that repeats billed usage, or return a warning if it may."""
+    from oceanway.imports import copies, sums
+
+    with export.naming_sheet():
+        copies.check(client, export, version)
+        return sums.check(client, export, version)
 
 
 def _money(amounts: Mapping[str, Decimal]) -> str:
@@ -188,6 +198,9 @@ def _report(
         "ignored columns": ", ".join(ignored) or None,
         "import": import_id or "none; this was a dry run",
     }
+    unread = list(export.sheet.unread) if export.sheet else []
+    if unread:
+        shown["unread sheets"] = ", ".join(unread)
     if imported.metered:
         shown["metered calls"] = ", ".join(f"{count} {state}" for state, count in sorted(imported.metered.items()))
     if skipped:
@@ -203,6 +216,7 @@ def _report(
         "longContextRows": imported.long_context,
         "pendingRuns": pending,
         "ignoredColumns": ignored,
+        "unreadSheets": unread,
         "importId": import_id,
     }
     table = Table(("account", "rows", "amount", "currency", "shortfall"), [list(one.values()) for one in accounts])

@@ -11,6 +11,7 @@ from oceanway.client.models.fields import (
     BATCH_MAX,
     Id,
     Instant,
+    Name,
     Number,
     OwnRun,
     Problem,
@@ -100,6 +101,34 @@ class SimilarRecords(ResponseBody):
 
     id: str
     earlier: list[EarlierRecord]
+
+
+class PeriodRow(RequestBody):
+    """A sum of usage, from `start` until before `end`."""
+
+    id: Id | None = None
+    account: Id
+    price_book: Name
+    start: Instant
+    end: Instant
+
+
+class PeriodRows(RequestBody):
+    """Sums to compare with billed usage."""
+
+    rows: list[PeriodRow] = Field(min_length=1, max_length=BATCH_MAX)
+
+
+class PeriodUsage(ResponseBody):
+    """What an account has used of a price book in a period, by one import or by none."""
+
+    row: int = Field(description="The position of the first row with this period, from 0.")
+    import_id: str | None
+    is_daily: bool = Field(description="Whether the import's records are at UTC midnight of several days.")
+    latest: datetime = Field(description="The time of the last run.")
+    amount: Number
+    repeats: int = Field(description="How many of the records have the ID of a row.")
+    repeated: Number = Field(description="The part of the amount that is for those records.")
 
 
 class NewImport(RequestBody):

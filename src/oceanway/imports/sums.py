@@ -1,0 +1,194 @@
+"""Recognizes a provider's sums for periods in which the account has already paid for usage under other IDs.
+
+A billed sum keeps its start and its cost, but neither its end nor its API key. Other usage in the period of a new sum
+may therefore be that of another key, and stops the import only if a further sign shows that it is the same.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, time, timedelta, tzinfo
+from decimal import Decimal
+from functools import partial
+from itertools import groupby
+from typing import Final, NamedTuple
+
+from pydantic import ValidationError
+
+from oceanway.client import Client, NotFound
+from oceanway.client.base import send
+from oceanway.client.models import BATCH_MAX
+from oceanway.client.models.records import Import, PeriodRow, PeriodUsage
+from oceanway.client.operations import post
+from oceanway.contracts import money
+from oceanway.imports import importer
+from oceanway.imports.export import Export, Row
+from oceanway.imports.options import UnreadableFile
+
+IMPORTS_SHOWN_MAX: Final = 10
+_MINUTE, _HOUR, _DAY = timedelta(minutes=1), timedelta(hours=1), timedelta(days=1)
+
+
+@dataclass(slots=True)
+class _Period:
+    """The file's sums for one account, price book and time.
+
+    Attributes:
+        billed: by import, what the account has used in that time.
+        cost: of those rows that are new.
+    """
+
+    account: str
+    book: str
+    start: datetime
+    end: datetime
+    rows: list[Row] = field(default_factory=list[Row])
+    billed: dict[str | None, PeriodUsage] = field(default_factory=dict[str | None, PeriodUsage])
+    cost: Decimal = Decimal(0)
+
+    @property
+    def others(self) -> list[PeriodUsage]:
+        """The usage that the file does not repeat."""
+        return [one for one in self.billed.values() if one.amount > one.repeated]
+
+
+class _Overlap(NamedTuple):
+    """New sums of one day, and the other usage in their periods."""
+
+    periods: list[_Period]
+    others: list[PeriodUsage]
+
+
+def check(client: Client, export: Export, version: str | None) -> str | None:
+    """Raise `UnreadableFile` if new sums evidently include billed usage. Return a warning if they only may."""
+    if not export.columns.has_sums:
+        return None
+    periods = _periods([(row, row.time) for row in export if isinstance(row, Row) and row.time], export.zone)
+    try:
+        _read_billed(client, periods)
+    except NotFound:
+        return "The server is too old to show whether these sums overlap billed usage; upgrade it."
+    days = [list(day) for _, day in groupby(periods, key=lambda one: (one.account, one.book, one.start.date()))]
+    days = [day for day in days if any(one.others for one in day)]
+    _read_costs(client, [one for day in days for one in day], version)
+    if not (overlaps := [found for day in days if (found := _overlap(day))]):
+        return None
+    imports = {one.id: one for one in client.imports()}
+    for sign, same in _signs(overlaps, periods, imports):
+        if same:
+            raise UnreadableFile(_message(same, imports, f"It {sign}, so nothing was billed."))
+    return _message(overlaps, imports, "Unless it is of another API key or project, this file bills it again.")
+
+
+def _periods(sums: Sequence[tuple[Row, datetime]], zone: tzinfo) -> list[_Period]:
+    """In order. Without a stated end, a period is the longest of a day, an hour and a minute that fits every start."""
+    starts = {start for _, start in sums}
+    zone = UTC if all(one.time() == time() for one in starts) else zone
+    clocks = {one.astimezone(zone).time() for one in starts}
+    width = _DAY if clocks == {time()} else _MINUTE if any(one.minute for one in clocks) else _HOUR
+    found: dict[tuple[str, str, datetime], _Period] = {}
+    for row, start in sums:
+        end = row.end or ((start.astimezone(zone) + width).astimezone(UTC) if width == _DAY else start + width)
+        key = row.account, row.price_book, start
+        period = found.setdefault(key, _Period(*key, end))
+        period.rows.append(row)
+        period.end = max(period.end, end)
+    for account, book, start in list(found):  # an earlier sum for the whole day would be at its start
+        midnight = datetime.combine(start, time(), UTC)
+        if found[account, book, start].end - start <= _HOUR:
+            found.setdefault((account, book, midnight), _Period(account, book, midnight, midnight + _MINUTE))
+    return [found[key] for key in sorted(found)]
+
+
+def _read_billed(client: Client, periods: Iterable[_Period]) -> None:
+    asked: list[tuple[_Period, PeriodRow]] = []
+    for one in periods:
+        for name in dict.fromkeys(row.id for row in one.rows) or [None]:
+            with suppress(ValidationError):  # the import rejects such a row
+                row = PeriodRow(id=name, account=one.account, price_book=one.book, start=one.start, end=one.end)
+                asked.append((one, row))
+    for first in range(0, len(asked), BATCH_MAX):
+        batch = asked[first : first + BATCH_MAX]
+        for found in send(client, post("usage/periods", list[PeriodUsage], rows=[row for _, row in batch])):
+            billed, usage = batch[found.row][0].billed, found
+            if before := billed.get(found.import_id):  # the period's rows are in two requests
+                repeated = money.total([before.repeated, found.repeated])
+                usage = found.model_copy(update={"repeats": before.repeats + found.repeats, "repeated": repeated})
+            billed[found.import_id] = usage
+
+
+def _read_costs(client: Client, periods: Sequence[_Period], version: str | None) -> None:
+    by_line = {row.line: one for one in periods for row in one.rows}
+    batches = importer.batches((row for one in periods for row in one.rows), version, [], combine=True, own_run=False)
+    for batch, results in importer.overlapped(partial(client.record, combine=True, dry_run=True), batches):
+        for line, result in zip(batch, results, strict=True):
+            if result.status != "duplicate" and (cost := result.uncovered or result.amount):
+                by_line[line].cost = money.total([by_line[line].cost, cost])
+
+
+def _overlap(day: Sequence[_Period]) -> _Overlap | None:
+    """Usage at midnight may be a sum for the whole day. One hour that costs the same does not show that."""
+    new = [one for one in day if one.cost]
+    whole = _Overlap(new, day[0].others if day[0].start.time() == time() else [])
+    if new and (any(one.is_daily for one in whole.others) or (len(new) > 1 and _costs_the_same(whole))):
+        return whole._replace(others=[*whole.others, *(usage for one in day[1:] if one.cost for usage in one.others)])
+    shared = [one for one in new if one.others]
+    return _Overlap(shared, [usage for one in shared for usage in one.others]) if shared else None
+
+
+def _costs_the_same(overlap: _Overlap) -> _Overlap | None:
+    """The overlap with the one import, or else with all usage, that costs as much as the new sums."""
+    sources: dict[str | None, list[PeriodUsage]] = defaultdict(list)
+    for one in overlap.others:
+        sources[one.import_id].append(one)
+    cost = money.total(one.cost for one in overlap.periods)
+    for some in (*sources.values(), overlap.others):
+        if money.total(money.difference(one.amount, one.repeated) for one in some) == cost:
+            return overlap._replace(others=some)
+    return None
+
+
+def _signs(
+    overlaps: Sequence[_Overlap], periods: Iterable[_Period], imports: Mapping[str, Import]
+) -> Iterator[tuple[str, list[_Overlap]]]:
+    """Each sign of the same usage, with the overlaps that show it. Among many rows, one can agree by chance."""
+    equal = [found for one in overlaps if (found := _costs_the_same(one))]
+    yield "costs exactly as much as the new sums", equal if 2 * len(equal) >= len(overlaps) else []
+    repeats = Counter[str | None]()
+    for period in periods:
+        repeats.update({name: one.repeats for name, one in period.billed.items() if name})
+    changes = Counter(name for one in overlaps for name in {usage.import_id for usage in one.others})
+    changed = [
+        one._replace(others=same)
+        for one in overlaps
+        if (same := [usage for usage in one.others if 2 * repeats[usage.import_id] >= changes[usage.import_id]])
+    ]
+    yield "came in one file with rows that this file repeats, and the sum has changed since", changed
+    now = datetime.now(UTC)
+    early = [
+        _Overlap([period], [usage])
+        for period in periods
+        for usage in period.others
+        if period.cost and usage.latest == period.start and (source := imports.get(usage.import_id or ""))
+        if source.created_at < period.end <= now
+    ]
+    yield "was imported before that period had ended, and the sum has changed since", early
+
+
+def _message(overlaps: Sequence[_Overlap], imports: Mapping[str, Import], verdict: str) -> str:
+    first, count = overlaps[0].periods[0], sum(len(one.periods) for one in overlaps)
+    names = dict.fromkeys(usage.import_id for one in overlaps for usage in one.others)
+    earlier = [imports[name] for name in names if name and name in imports][:IMPORTS_SHOWN_MAX]
+    sources = [f"import {one.id} ({one.name})" for one in earlier] + ["calls that were not imported"] * (None in names)
+    more = f" The same holds for {count - 1} more of the file's periods." if count > 1 else ""
+    undo = " and ".join(f"`oceanway import --undo {one.id}`" for one in earlier)
+    replace = f"To replace that usage, run {undo}, then import this file and any rows that only the earlier one has.\n"
+    return (
+        f"Line {first.rows[0].line} is a sum for {first.start:%Y-%m-%d %H:%M} to {first.end:%Y-%m-%d %H:%M} UTC, and "
+        f"{first.account} already has usage of {first.book} in that time.{more}\n"
+        f"That usage is from {', '.join(sources)}. {verdict}\n{replace if earlier else ''}"
+        "To keep it, leave those periods out of this file. If this file has other usage, pass --allow-similar."
+    )

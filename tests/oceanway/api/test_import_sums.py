@@ -1,0 +1,230 @@
+"""A provider's sums are never billed twice in silence. The rows are made up."""
+
+import json
+import random
+from collections import Counter
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from typing import NamedTuple
+
+import pytest
+
+from oceanway.imports import sums
+from tests.kit.seeds import varied
+
+ANTHROPIC = "usage_date_utc,model,api_key,usage_input_tokens_no_cache,usage_output_tokens"
+OPENAI = "start_time,end_time,num_model_requests,model,api_key_id,input_tokens,output_tokens,input_cached_tokens"
+JANUARY = datetime(2026, 1, 1, tzinfo=UTC)
+HOUR, DAY = timedelta(hours=1), timedelta(days=1)
+PRICES = {"large": (2, 10), "small": (1, 3)}
+"""Millionths for an input and an output token."""
+
+pytestmark = pytest.mark.req("REF-63")
+
+
+class Result(NamedTuple):
+    """`verdict` is `quiet`, `warned` or `stopped`."""
+
+    verdict: str
+    message: str
+    import_id: str | None
+
+
+@pytest.fixture
+def load(client, oceanway, tmp_path):
+    """Give a function that imports lines under a header."""
+    client.top_up("acme", 10_000, reference="more")
+    for model, (inputs, outputs) in PRICES.items():
+        client.publish_prices(model, {"input_tokens": inputs, "output_tokens": outputs}, per=10**6)
+
+    def load(lines, *options, header=ANTHROPIC):
+        (path := tmp_path / "usage.csv").write_text("\n".join([header, *lines]))
+        time = f"--column=time={header.partition(',')[0]}"
+        code, out, error = oceanway("import", str(path), "--account=acme", time, *options, "--json")
+        assert code in {0, 1}, out + error
+        if code:
+            return Result("stopped", out + error, None)
+        return Result("warned" if "warning:" in error else "quiet", error, json.loads(out)["importId"])
+
+    return load
+
+
+def days(*pairs, key="a", model="large"):
+    """For each day of January, a sum of that many million input tokens, which cost 2 each."""
+    return [f"2026-01-{day:02},{model},{key},{count}000000,0" for day, count in pairs]
+
+
+def hours(*pairs):
+    """Likewise for the hours of January 5."""
+    return [f"2026-01-05 {hour:02}:00,large,a,{count}000000,0" for hour, count in pairs]
+
+
+CASES = {
+    "hours, then their day": (hours((10, 1), (11, 2)), days((5, 3)), "stopped"),
+    "a day, then its hours": (days((5, 3)), hours((10, 1), (11, 2)), "stopped"),
+    "days, then one's only hour": (days((5, 3), (6, 1)), hours((10, 3)), "stopped"),
+    "a last day that has grown": (days((5, 1), (6, 2)), days((5, 1), (6, 3)), "stopped"),
+    "the older download last": (days((5, 1), (6, 3)), days((5, 1), (6, 2)), "stopped"),
+    "grouped by key": (days((5, 3), key=""), days((5, 1)) + days((5, 2), key="b"), "stopped"),
+    "some hours, then their day": (hours((10, 1)), days((5, 3)), "warned"),
+    "days, then a later hour": (days((5, 3), (6, 1)), hours((10, 2)), "warned"),
+    "another key": (days((5, 1), (6, 2)), days((5, 3), (6, 4), key="b"), "warned"),
+    "one equal day of three": (days((5, 3), (6, 1), (7, 1)), days((5, 1), (5, 2), (6, 5), (7, 6), key="b"), "warned"),
+    "the next hours": (hours((0, 1), (11, 2)), hours((12, 2), (13, 1)), "quiet"),
+    "constant hours": (hours((0, 1)), hours((1, 1)), "quiet"),
+    "the next day": (days((5, 1)), days((5, 1), (6, 3)), "quiet"),
+    "the day before": (days((6, 3)), days((5, 1)), "quiet"),
+    "a further key": (days((5, 1)), days((5, 1)) + days((5, 2), key="b"), "quiet"),
+    "another model": (days((5, 1)), days((5, 2), model="small"), "quiet"),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_an_overlap_stops_or_warns_and_names_the_earlier_import(client, load, case):
+    """A dry run says the same. Once a file is billed, it is quiet."""
+    first, second, verdict = CASES[case]
+    earlier, charged = load(first), client.account("acme").charged
+    tried, result = load(second, "--dry-run"), load(second)
+    assert (earlier.verdict, result.verdict, tried.message) == ("quiet", verdict, result.message)
+    assert (client.account("acme").charged == charged) == (verdict == "stopped")
+    if verdict != "quiet":
+        assert f"--undo {earlier.import_id}" in result.message
+        assert load(second, "--allow-similar").verdict == load(second).verdict == "quiet"
+
+
+@pytest.mark.parametrize("options", [(), ("--run-per-row",), ("--own-run", "--wait=0")])
+def test_the_manuals_steps_replace_a_grown_day(api, client, load, oceanway, options):
+    """The earlier file has a day that the new one lacks."""
+    earlier = load(days((4, 1), (5, 1), (6, 2)), *options)
+    assert load(later := days((5, 1), (6, 3), (7, 1))).verdict == "stopped"
+    assert oceanway("import", "--undo", earlier.import_id, "--wait=0")[0] == 0
+    assert load(later).verdict == load(days((4, 1), (5, 1))).verdict == "quiet"
+    api.settle()
+    assert client.account("acme").charged == 12
+
+
+def test_the_upgrade_notes_find_and_refund_a_doubled_day(api, client, load, oceanway):
+    """Its runs cost more than the provider's row, and undoing the hours leaves the day."""
+    earlier = load(hours((10, 1), (11, 2)))
+    load(days((5, 3), (6, 1)), "--allow-similar")
+    out = oceanway("runs", "acme", "--start=2026-01-05", "--end=2026-01-06", "--json")[1]
+    assert sorted(run["total"] for run in json.loads(out)["runs"]) == ["2", "4", "6"]
+    assert oceanway("import", "--undo", earlier.import_id, "--wait=0")[0] == 0
+    api.settle()
+    assert load(days((5, 3), (6, 1))).verdict == "quiet"
+    assert client.account("acme").charged == 8
+
+
+def test_a_day_that_was_imported_before_its_end_stops_its_later_sum(api, load):
+    """Otherwise a single day may be that of another key."""
+    earlier = load(days((5, 1)))
+    assert load(days((5, 2)), "--dry-run").verdict == "warned"
+    api.sql("update api.import set created_at = '2026-01-05 18:00Z' where import_id = %s", earlier.import_id)
+    result = load(days((5, 2)))
+    assert (result.verdict, "before that period had ended" in result.message) == ("stopped", True)
+
+
+def test_litellms_daily_export_meets_the_calls_that_are_billed(client, load):
+    """A call that is corrected to nothing no longer counts."""
+    header = "Date,Team,Team ID,Model,Spend ($),Requests,Total Tokens,Prompt Tokens,Completion Tokens"
+    run = client.close_run(client.admit("acme", "large", reserve=1).id, {"input_tokens": 1000})
+
+    def day(tokens):
+        row = f"{run.occurred_at.astimezone(UTC):%F},shop,t1,large,0.002,1,{tokens},{tokens},0"
+        return load([row], "--ignore=Requests", "--dry-run", header=header)
+
+    assert (day(1000).verdict, day(1500).verdict) == ("stopped", "warned")
+    assert "calls that were not imported" in day(1500).message
+    client.correct(run.id, {"input_tokens": 0})
+    assert day(1000).verdict == "quiet"
+
+
+def test_a_period_can_have_more_rows_than_a_request(load, monkeypatch):
+    """Those that are billed are no other usage."""
+    monkeypatch.setattr(sums, "BATCH_MAX", 2)
+    billed = days((5, 1), (5, 2), (5, 3))
+    assert load(billed).verdict == load(billed + days((5, 7))).verdict == "quiet"
+
+
+def test_a_server_without_the_check_gets_a_warning(client, load, monkeypatch):
+    """The command can be newer than the server."""
+    post = sums.post
+    monkeypatch.setattr(sums, "post", lambda path, *more, **body: post(f"{path}-unknown", *more, **body))
+    assert "too old" in load(days((5, 1))).message
+    assert client.account("acme").charged == 2
+
+
+class Call(NamedTuple):
+    """One request to the provider."""
+
+    time: datetime
+    model: str
+    key: str
+    inputs: int
+    outputs: int
+
+
+def month(rng):
+    """Calls in January, of which some are in a day's first hour."""
+    return [
+        Call(
+            JANUARY + day * DAY + rng.choice([0, rng.randrange(24), rng.randrange(24)]) * HOUR + rng.random() * HOUR,
+            rng.choice(list(PRICES)),
+            rng.choice("ab"),
+            rng.randrange(1, 10**6),
+            rng.randrange(1, 10**5),
+        )
+        for day in range(31)
+        for _ in range(rng.randrange(9))
+    ]
+
+
+def export(calls, width, *, by_key, header):
+    """The provider's rows for these calls."""
+    inputs, outputs = Counter(), Counter()
+    for call in calls:
+        group = call.time - (call.time - JANUARY) % width, call.model, call.key if by_key else ""
+        inputs[group] += call.inputs
+        outputs[group] += call.outputs
+    for group in sorted(inputs):
+        (start, model, key), counts = group, f"{inputs[group]},{outputs[group]}"
+        if header == OPENAI:
+            yield f"{start.timestamp():.0f},{(start + width).timestamp():.0f},1,{model},{key},{counts},0"
+        else:
+            yield f"{start:{'%F' if width == DAY else '%F %R'}},{model},{key},{counts}"
+
+
+def price(calls):
+    """What the calls cost one by one."""
+    return sum(Decimal(c.inputs * PRICES[c.model][0] + c.outputs * PRICES[c.model][1]) for c in calls) / 10**6
+
+
+@pytest.mark.scenario(cases=4)
+@pytest.mark.parametrize("seed", range(40))
+def test_any_exports_of_a_month_cost_its_calls_or_the_import_says_so(client, load, oceanway, request, capsys, seed):
+    """A file that has no billed call, and shares no day and model with one, is quiet. A warned import is undone."""
+    seed = varied(seed)
+    request.node.add_report_section("call", "seed", f"{seed}\n{capsys.readouterr().out}")  # `load` reads the output
+    rng, verdicts = random.Random(seed), Counter()
+    calls, header, billed, whole_days = month(rng), rng.choice([ANTHROPIC, OPENAI]), set(), set()
+    for _ in range(14):
+        start, width, keys = JANUARY + rng.randrange(28) * DAY, rng.choice([HOUR, DAY]), rng.choice(["a", "b", "ab"])
+        start += rng.choice([0, rng.randrange(24)]) * HOUR * (width == HOUR)
+        end = start + rng.randrange(1, 10) * DAY - rng.choice([0, rng.random()]) * DAY  # the time of the download
+        part = {call for call in calls if start <= call.time < end and call.key in keys}
+        # The manual's limit: hours of a day whose sum came in an import that billed no other day.
+        part -= {call for call in part if width == HOUR and (call.time.day, call.model) in whole_days}
+        if not part:
+            continue
+        result = load(export(part, width, by_key=rng.random() < 0.5, header=header), header=header)
+        verdicts[result.verdict] += 1
+        if result.verdict == "quiet":
+            new, billed = part - billed, billed | part
+            if width == DAY and len({call.time.day for call in new}) == 1:
+                whole_days |= {(call.time.day, call.model) for call in new}
+        else:
+            assert {(call.time.day, call.model) for call in part} & {(call.time.day, call.model) for call in billed}
+        if result.verdict == "warned":
+            assert oceanway("import", "--undo", result.import_id, "--wait=0")[0] == 0
+        assert client.account("acme").charged == price(billed), result
+    assert 0 < verdicts["quiet"] < verdicts.total()
