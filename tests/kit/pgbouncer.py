@@ -1,4 +1,4 @@
-"""PgBouncer in transaction mode in front of the test server, with and without prepared statements.
+"""PgBouncer in front of the test server, with and without prepared statements.
 
 The program comes from the system (Debian: `apt-get install pgbouncer`). It refuses to run as root, so root starts it as
 whoever may reach the server's socket. A machine without it skips.
@@ -20,6 +20,7 @@ from typing import Final
 import psycopg
 import pytest
 from psycopg import conninfo
+from psycopg.rows import dict_row
 
 from tests.kit.database import DatabaseServer, open_directory
 from tests.kit.eventually import eventually
@@ -41,7 +42,7 @@ listen_addr = 127.0.0.1
 listen_port = {port}
 unix_socket_dir =
 auth_type = any
-pool_mode = transaction
+pool_mode = {mode}
 {prepared}
 default_pool_size = {size}
 max_client_conn = 200
@@ -67,6 +68,14 @@ class PgBouncer:
         given = conninfo.conninfo_to_dict(direct)
         return conninfo.make_conninfo("", host="127.0.0.1", port=self.port, user=given["user"], dbname=given["dbname"])
 
+    def clients(self) -> set[int]:
+        """The port of each connected client."""
+        dsn = conninfo.make_conninfo("", host="127.0.0.1", port=self.port, user="pgbouncer", dbname="pgbouncer")
+        with psycopg.connect(
+            dsn, autocommit=True, row_factory=dict_row, cursor_factory=psycopg.ClientCursor
+        ) as console:
+            return {row["port"] for row in console.execute("show clients")}
+
 
 def find() -> str | None:
     """The program, or None on a machine without it."""
@@ -74,7 +83,9 @@ def find() -> str | None:
 
 
 @contextmanager
-def running(server_dsn: str, *, prepared: bool) -> Generator[PgBouncer]:
+def running(
+    server_dsn: str, *, prepared: bool, mode: str = "transaction", size: int = POOL_SIZE
+) -> Generator[PgBouncer]:
     """Run a pooler before the server of this connection string; skips without the program."""
     program = find()
     if program is None:
@@ -90,7 +101,8 @@ def running(server_dsn: str, *, prepared: bool) -> Generator[PgBouncer]:
             server=_server(server_dsn),
             port=port,
             prepared=_prepared_setting(version, prepared=prepared),
-            size=POOL_SIZE,
+            mode=mode,
+            size=size,
             folder=folder,
         )
     )

@@ -1,4 +1,4 @@
-"""Decides when a job's Django connection is opened, checked, kept and closed (DJG-07).
+"""Decides when a job's Django connection is opened, checked, kept and closed (DJG-06).
 
 Calls that follow each other without a pause reuse connections, whatever `CONN_MAX_AGE` is. A connection is either
 
