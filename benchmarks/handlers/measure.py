@@ -162,23 +162,27 @@ class Drainer:
         self._finish(expected)
         return sample
 
-    def trickle(self, events: int) -> Sample:
+    def trickle(self, events: int, rest_seconds: float = REST_SECONDS) -> Sample:
         """Lone events. The value is the CPU time of the worker and its sessions, in microseconds per event."""
         own_ids = [one.info.backend_pid for one in (self.queue, self._effects)]
         _ = self._effects.execute(RESET.encode())
         self._meter.start()
-        before = meters.backend_seconds(self.queue, own_ids)
+        before = self._sessions_seconds(own_ids)
         for number in range(events):
             self._append(self.queue, range(number, number + 1))
             self._wait_for(WRITTEN, number + 1)
-            time.sleep(REST_SECONDS)
+            time.sleep(rest_seconds)
         self._wait_for(QUEUED[self._system], 0)
-        after, whole = meters.backend_seconds(self.queue, own_ids), self._meter.sample(events, 1)
+        after, whole = self._sessions_seconds(own_ids), self._meter.sample(events, 1)
         self._finish(events)
         if whole.server_us is None or whole.client_us is None:
             raise NotRun("needs Linux, and a server on this machine")
-        server_us = sum(max(0, seconds - before.get(one, 0)) for one, seconds in after.items()) * 1e6 / events
+        server_us = (after - before) * 1e6 / events
         return Sample(server_us + whole.client_us, server_us, whole.client_us)
+
+    def _sessions_seconds(self, own_ids: Sequence[int]) -> float:
+        """With the sessions that have ended, or a worker that reconnects would seem to cost the server nothing."""
+        return sum(meters.backend_seconds(self.queue, own_ids).values()) + (meters.ended_cpu_seconds(self.queue) or 0)
 
     def _wait_for(self, query: str, count: int) -> None:
         if not self._workers.wait(lambda: meters.scalar(self.queue, query) == count, DRAIN_SECONDS_MAX):
