@@ -33,7 +33,7 @@ VALUES = st.recursive(
 @example("x" * (2**20 - 1_000))
 @example("x" * 2**20)
 def test_any_argument_is_stored_or_refused_as_by_the_model(value):
-    """An explicit ID selects the general path."""
+    """The model is the oracle."""
     args, kwargs = json.loads(json.dumps([[value], {}]))
     model = call_of("default", TASK, args, kwargs)
     try:
@@ -47,7 +47,7 @@ def test_any_argument_is_stored_or_refused_as_by_the_model(value):
 
 @pytest.mark.parametrize("due", [None, NOW])
 def test_a_call_keeps_its_time_trace_and_producer(due, monkeypatch):
-    """Only a call that is due at once takes the fast path."""
+    """Whether it is due at once or later."""
     monkeypatch.setitem(DEFAULT_PRODUCERS, queue_event("mail"), "shop")
     with trace.use_span(trace.NonRecordingSpan(trace.SpanContext(10, 11, is_remote=False))):
         written = prepared_call("mail", TASK, [1], {}, due=due, now=NOW)
