@@ -7,7 +7,7 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Generator
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, suppress
 from typing import Final
 
 from amqp import spec
@@ -16,7 +16,7 @@ from kombu.transport import pyamqp
 from kombu.utils.json import loads
 
 from seapost.django._celery import publish
-from seapost.django._celery.publish import IDLE, Link, Message, send
+from seapost.django._celery.publish import IDLE, BrokerConnection, Message, send
 from seapost.django._queues.calls import TaskCall
 from seapost.inbox.sharing import Sharing
 from seapost.model.task_names import CELERY_PREFIX
@@ -25,6 +25,7 @@ BATCH_MAX: Final = 16
 REPEATED_MAX: Final = 100
 BYTES_MAX: Final = 100_000
 """A larger message goes alone. RabbitMQ closes the whole connection if its headers exceed a frame."""
+_CAN_CATCH_CLOSE: Final = hasattr(pyamqp.Channel, "_on_close")
 
 
 class _Channel(pyamqp.Channel):
@@ -32,8 +33,8 @@ class _Channel(pyamqp.Channel):
 
     is_answered = is_refused = False
 
-    def __init__(self, link: Link) -> None:
-        super().__init__(link.broker.connection)
+    def __init__(self, connection: BrokerConnection) -> None:
+        super().__init__(connection.broker.connection)
         del self.basic_publish  # the variant that waits for each confirm
         self.open()
         self.confirm_select()
@@ -58,72 +59,72 @@ def _publish_together(calls: list[TaskCall]) -> list[int]:
             if call.task.startswith(CELERY_PREFIX) and "relay" in stored and len(text) <= BYTES_MAX:
                 messages[position] = loads(text)
     try:
-        link = IDLE.pop()
+        connection = IDLE.pop()
     except IndexError:
         return taken
     try:
-        hand_over = _confirm if isinstance(link.broker.transport, pyamqp.Transport) else _pipe
-        hand_over(link, _declared(link, messages), taken)
+        has_channels = isinstance(connection.broker.transport, pyamqp.Transport) and _CAN_CATCH_CLOSE
+        hand_over = _confirm if has_channels else _pipe
+        hand_over(connection, _declared(connection, messages), taken)
     except Exception:  # noqa: BLE001 - `publish` meets it again
-        link.close(is_outage=True)
+        connection.close(is_outage=True)
     else:
-        for position in taken:
-            link.announce(messages[position])
-        IDLE.append(link)
+        connection.finish(messages[position] for position in taken)
     return taken
 
 
-def _declared(link: Link, messages: dict[int, Message]) -> dict[int, Message]:
-    """Those whose queues the broker accepts. Neighbours mostly have the same ones."""
+def _declared(connection: BrokerConnection, messages: dict[int, Message]) -> dict[int, Message]:
+    """Those whose queues the broker accepts. Neighbours mostly have the same queues and exchange."""
     found, known = dict[int, Message](), list[object]()
     for position, message in messages.items():
-        with _skipping_refusal(link):
-            if (queues := message["relay"]["queues"]) not in known:
-                link.declare(message)
-                known.append(queues)
+        with _skipping_refusal(connection):
+            if (needs := (message["relay"]["queues"], message["properties"]["delivery_info"]["exchange"])) not in known:
+                connection.declare(message)
+                known.append(needs)
             found[position] = message
     return found
 
 
-def _confirm(link: Link, messages: dict[int, Message], taken: list[int]) -> None:
+def _confirm(connection: BrokerConnection, messages: dict[int, Message], taken: list[int]) -> None:
     """Send all, then wait for RabbitMQ's answers."""
-    link.channels = [one for one in link.channels if one.is_open]
-    link.channels += [_Channel(link) for _ in range(len(messages) - len(link.channels))]
+    connection.channels = [one for one in connection.channels if one.is_open]
+    connection.channels += [_Channel(connection) for _ in range(len(messages) - len(connection.channels))]
     sent = dict[int, _Channel]()
     try:
-        for (position, message), channel in zip(messages.items(), link.channels, strict=False):
+        for (position, message), channel in zip(messages.items(), connection.channels, strict=False):
             channel.is_answered = channel.is_refused = False
-            with _skipping_refusal(link):
+            with _skipping_refusal(connection):
                 send(Producer(channel, auto_declare=False), message)
                 sent[position] = channel
         while not all(one.is_answered for one in sent.values()):
-            link.broker.drain_events(timeout=publish.PATIENCE_SECONDS)
+            connection.broker.drain_events(timeout=publish.PATIENCE_SECONDS)
     finally:
         taken += [position for position, one in sent.items() if one.is_answered and not one.is_refused]
 
 
-def _pipe(link: Link, messages: dict[int, Message], taken: list[int]) -> None:
-    """Kombu does not say which commands of a pipeline failed. So each of Redis's lists gets its own."""
-    groups = defaultdict[str, list[int]](list)
+def _pipe(connection: BrokerConnection, messages: dict[int, Message], taken: list[int]) -> None:
+    """Kombu does not say which commands failed. So each of Redis's lists gets a transaction, or messages go singly."""
+    groups = defaultdict[object, list[int]](list)
     for position, message in messages.items():
-        groups[repr([message["properties"][one] for one in ("delivery_info", "priority")])].append(position)
+        target = repr([message["properties"][one] for one in ("delivery_info", "priority")])
+        groups[target if connection.has_transactions else position].append(position)
     for group in groups.values():
-        with _skipping_refusal(link):
+        with _skipping_refusal(connection):
             sent = list[int]()
-            with link.producer.batch() if getattr(link.producer, "supports_batch_publish", False) else nullcontext():
+            with connection.transaction():
                 for position in group:
-                    with _skipping_refusal(link):
-                        send(link.producer, messages[position])
+                    with _skipping_refusal(connection):
+                        send(connection.producer, messages[position])
                         sent.append(position)
             taken += sent
 
 
 @contextmanager
-def _skipping_refusal(link: Link) -> Generator[None]:
+def _skipping_refusal(connection: BrokerConnection) -> Generator[None]:
     try:
         yield
     except Exception as error:
-        if link.refusal(error.__cause__ or error) is None:
+        if connection.refusal(error.__cause__ or error) is None:
             raise
 
 

@@ -4,15 +4,20 @@
 
 from __future__ import annotations
 
+import sys
 import time
 from base64 import b64decode
 from collections import deque
-from contextlib import suppress
+from collections.abc import Generator, Iterable
+from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
 from itertools import count
+from threading import Event, Thread
+from types import SimpleNamespace
 from typing import Any, Final
 
 from amqp.exceptions import ChannelError, FrameError, FrameSyntaxError, MessageNacked, PreconditionFailed
+from kombu import __version__ as kombu_version
 from kombu.entity import Exchange, Queue, binding
 from kombu.exceptions import OperationalError
 from kombu.messaging import Producer
@@ -25,6 +30,8 @@ from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
 PATIENCE_SECONDS: Final = 10
+EVENT_SECONDS: Final = 1
+"""A published task has no receipt while its `task-sent` waits for a confirm."""
 HEARTBEAT_SECONDS: Final = 120
 """Without heartbeats, RabbitMQ in an alarm would never notice the connections that we give up."""
 LOG_SECONDS: Final = 600
@@ -39,7 +46,8 @@ _CAUSES: Final = {  # by name, because Redis's client is optional; the errors' o
     "NoPermissionError": "the login may not write there",
     KeyError.__name__: "KeyError",  # Kombu lists it among Redis's connection errors
 }
-_logged: Final = dict[type, float]()
+_FULL: Final = "Redis has reached its maxmemory"
+_logged: Final = dict[tuple[type, bool], float]()
 
 
 class CeleryBrokerFailed(Retry):
@@ -50,16 +58,25 @@ class _Unroutable(ChannelError):
     """What RabbitMQ answers to a mandatory message, and Kombu's virtual transports do not."""
 
 
-class Link:
-    """A connection to the broker, for one thread at a time."""
+class BrokerConnection:
+    """A connection to the broker, for one thread at a time.
+
+    Attributes:
+        has_transactions: whether `transaction` works. That is known after the first message, which always goes alone.
+        is_blocked: whether RabbitMQ has reported an alarm.
+    """
 
     producer: Any = None
+    has_transactions = is_blocked = False
 
     def __init__(self, app: App) -> None:
         options = dict.fromkeys(_TIMEOUTS, PATIENCE_SECONDS) | app.conf.broker_transport_options
         options["confirm_publish"] = True
+        options["on_blocked"] = lambda _: setattr(self, "is_blocked", True)
+        options["on_unblocked"] = lambda: setattr(self, "is_blocked", False)
         self.app, self.broker = app, app.connection_for_write(transport_options=options, heartbeat=HEARTBEAT_SECONDS)
         self.channels = list[Any]()  # for batches
+        self._closed = Event()
 
     def open(self) -> None:
         """RabbitMQ in an alarm keeps what it does not confirm. So send nothing first, or each retry leaves a copy."""
@@ -69,6 +86,23 @@ class Link:
         elif isinstance(channel := self.broker.default_channel, virtual.Channel):
             vars(channel)["_lookup"] = partial(_bound_queues, channel._lookup)  # noqa: SLF001
         self.producer = Producer(channel, auto_declare=False)
+        if seconds := self.broker.get_heartbeat_interval():
+            Thread(target=self._send_heartbeats, args=[seconds / 4], name="seapost-heartbeats", daemon=True).start()
+
+    def _send_heartbeats(self, pause_seconds: float) -> None:
+        while not self._closed.wait(pause_seconds):
+            try:
+                IDLE.remove(self)
+            except ValueError:  # it is in use
+                continue
+            try:
+                with suppress(TimeoutError):
+                    self.broker.drain_events(timeout=0)
+                self.broker.heartbeat_check()
+            except Exception:  # noqa: BLE001 - the next task connects again, and reports an outage
+                self.close(is_outage=False)
+            else:
+                IDLE.appendleft(self)
 
     def declare(self, message: Message) -> None:
         """A queue whose arguments have changed since the task was stored is used as it is."""
@@ -82,13 +116,59 @@ class Link:
             if exchange := next((one for one in exchanges if one and one.name == name), None):
                 exchange.declare(channel=channel)
 
-    def announce(self, message: Message) -> None:
-        """Send the event `task-sent`, if the app wants it. Its failure must not repeat the task."""
-        with suppress(Exception):
-            if event := message["relay"]["sent_event"]:
-                queues = message["relay"]["queues"]
-                event |= _address(message) | {"queue": queues[0]["name"] if queues else None}
-                self.app.events.Dispatcher(self.broker, enabled=False).publish("task-sent", event, self.producer)
+    def send_alone(self, message: Message) -> None:
+        """The broker may have lost what this connection has declared, so a channel's error gets a second try."""
+        try:
+            self._declare_and_send(message)
+        except ChannelError:
+            self._declare_and_send(message)
+
+    def _declare_and_send(self, message: Message) -> None:
+        with self._starting_over():
+            self.declare(message)
+            with self.transaction():
+                send(self.producer, message)
+
+    @contextmanager
+    def transaction(self) -> Generator[None]:
+        """Redis takes all that the block sends, or nothing. Of a plain pipeline, a full Redis would take a part."""
+        is_piped = getattr(self.producer, "supports_batch_publish", False)
+        with self.producer.batch(sys.maxsize) if is_piped else nullcontext() as batch:
+            yield
+            pipeline: Any = getattr(getattr(getattr(batch, "state", None), "session", None), "pipeline", None)
+            self.has_transactions = isinstance(getattr(pipeline, "transaction", None), bool)  # it is also a method
+            if self.has_transactions:
+                pipeline.transaction = True
+
+    @contextmanager
+    def _starting_over(self) -> Generator[None]:
+        """After a channel's error, forget the declarations, and the confirm that RabbitMQ still owes."""
+        try:
+            yield
+        except ChannelError:
+            self.broker.declared_entities.clear()
+            if isinstance(channel := self.producer.channel, virtual.Channel):
+                channel.state.clear()
+            else:
+                channel.close()
+                self.producer = Producer(self.broker.channel(), auto_declare=False)
+            raise
+
+    def finish(self, published: Iterable[Message]) -> None:
+        """Send the events `task-sent`, if the app wants them, and become idle. A failure drops the remaining events."""
+        try:
+            with self._starting_over():
+                for message in published:
+                    if event := message["relay"]["sent_event"]:
+                        queues = message["relay"]["queues"]
+                        event |= _address(message) | {"queue": queues[0]["name"] if queues else None}
+                        events = self.app.events.Dispatcher(self.broker, enabled=False, buffer_while_offline=False)
+                        producer = SimpleNamespace(publish=partial(self.producer.publish, timeout=EVENT_SECONDS))
+                        events.publish("task-sent", event, producer)
+        except Exception as error:  # noqa: BLE001 - it must not repeat the tasks
+            self.release(error)
+        else:
+            IDLE.append(self)
 
     def refusal(self, error: BaseException) -> str | None:
         """Why a working broker does not take one message; None in an outage."""
@@ -98,11 +178,21 @@ class Link:
             return str(error.reply_text)
         if "WRONGTYPE" in str(error):
             return "its key in Redis is not a list"
+        if "used memory > 'maxmemory'" in str(error):
+            return _FULL
         outages = (OSError, OperationalError, *self.broker.connection_errors, *self.broker.channel_errors)
         return _CAUSES.get(name := type(error).__name__, None if isinstance(error, outages) else name)
 
+    def release(self, error: BaseException) -> bool:
+        """Keep the connection, and return True, if the error is a refusal that leaves it in a known state."""
+        is_refusal, is_answer = self.refusal(error) is not None, isinstance(error, ChannelError | MessageNacked)
+        is_kept = is_refusal and (is_answer or isinstance(self.producer.channel, virtual.Channel))
+        IDLE.append(self) if is_kept else self.close(is_outage=not is_refusal)
+        return is_kept
+
     def close(self, *, is_outage: bool) -> None:
         """With it go its declarations and unanswered confirms. A silent broker would also keep what idle ones send."""
+        self._closed.set()
         with suppress(Exception):
             self.broker.collect()
         with suppress(IndexError):
@@ -110,31 +200,29 @@ class Link:
                 IDLE.pop().close(is_outage=False)
 
 
-IDLE: Final = deque[Link]()
+IDLE: Final = deque[BrokerConnection]()
 
 
 def publish(app: App, message: Message) -> None:
     """In an outage the message keeps its place for a while, so that a backlog does not spin through its retries."""
     deadline = time.monotonic() + PATIENCE_SECONDS
     for failures in count():
-        link = None
+        connection = None
         with suppress(IndexError):
-            link = None if failures else IDLE.pop()
-        link, is_new = link or Link(app), link is None
+            connection = None if failures else IDLE.pop()
+        connection, is_new = connection or BrokerConnection(app), connection is None
         try:
             if is_new:
-                link.open()
-            link.declare(message)
-            send(link.producer, message)
+                connection.open()
+            connection.send_alone(message)
         except Exception as error:
-            refusal = link.refusal(error)
-            link.close(is_outage=refusal is None)
-            if (refusal and is_new) or time.monotonic() > deadline:  # an old link may rely on a lost declaration
-                raise _failure(link, message, error.__cause__ or error, refusal) from error
+            refusal = connection.refusal(cause := error.__cause__ or error)
+            if connection.release(cause) or (refusal and is_new) or time.monotonic() > deadline:
+                time.sleep(PAUSE_SECONDS_MAX if refusal == _FULL else 0)  # it would refuse the next task too
+                raise _failure(connection, message, cause) from error
             time.sleep(min(failures / 10, PAUSE_SECONDS_MAX))
         else:
-            link.announce(message)
-            IDLE.append(link)
+            connection.finish([message])
             return
 
 
@@ -177,15 +265,21 @@ def _entity(kind: Any, fields: dict[str, Any]) -> Any:  # noqa: ANN401 - Kombu's
     return kind(**fields | parts)
 
 
-def _failure(link: Link, message: Message, error: BaseException, refusal: str | None) -> CeleryBrokerFailed:
+def _failure(connection: BrokerConnection, message: Message, error: BaseException) -> CeleryBrokerFailed:
     """Each kind of error is logged once in a while."""
     problem = f"is unreachable or takes no tasks ({type(error).__name__})"
-    if refusal:
+    if connection.is_blocked:
+        problem = "is full (RabbitMQ has a memory or disk alarm)"
+    elif (refusal := connection.refusal(error)) == _FULL:
+        problem = f"is full ({refusal})"
+    elif refusal:
         exchange, key = _address(message)["exchange"], _address(message)["routing_key"]
         target = f"the exchange {exchange!r} with the routing key {key!r}" if exchange else f"the queue {key!r}"
         problem = f"refuses a task for {target} ({refusal.replace('NO_ROUTE', 'no queue takes it')})"
-    reason, period = f"Celery's broker {link.broker.as_uri()} {problem}", time.monotonic() // LOG_SECONDS
-    if _logged.get(type(error)) != period:
-        _logged[type(error)] = period
+    reason, period = f"Celery's broker {connection.broker.as_uri()} {problem}", time.monotonic() // LOG_SECONDS
+    if isinstance(error, AttributeError) and error.obj is not None:  # None is a closed connection or a missing client
+        reason = f"Seapost's relay does not work with Kombu {kombu_version} ({error.name} is missing). Upgrade Seapost"
+    if _logged.get(kind := (type(error), problem.startswith("is full"))) != period:
+        _logged[kind] = period
         get_logger("seapost.celery").error(LogEvent.CELERY_BROKER_FAILED, advice=f"{reason}. Its tasks are kept.")
     return CeleryBrokerFailed(reason, code="deferred")
