@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import sys
 from typing import Any, Final
+from weakref import WeakSet
 
 from django.core.exceptions import ImproperlyConfigured
 
@@ -19,12 +20,19 @@ _MODULE: Final = "seapost.django.celery"
 
 App = Any
 
+_current: Final = WeakSet[App]()
+"""The apps that have been current in some thread, for a Celery that does not list its apps."""
+
 
 def apps() -> list[App]:
     """Those that this process has created; Celery's default app first."""
-    if (state := sys.modules.get("celery._state")) is None:
+    if (package := sys.modules.get("celery.app")) is None:
         return []
-    return sorted(state._get_active_apps(), key=lambda one: (one is not state.default_app, str(one.main)))  # noqa: SLF001
+    state = sys.modules.get("celery._state")
+    if (active := getattr(state, "_get_active_apps", None)) is None:
+        _current.add(package.app_or_default())
+    default = getattr(state, "default_app", None)
+    return sorted(active() if active else _current, key=lambda one: (one is not default, str(one.main)))
 
 
 def names_transport(*settings: object) -> bool:

@@ -28,5 +28,8 @@ def task_entries() -> Iterator[tuple[str, dict[str, Any]]]:
 
 def is_testing() -> bool:
     """Whether a test runner has called Django's `setup_test_environment`."""
-    state = getattr(sys.modules.get("django.test.utils"), "_TestState", None)
-    return hasattr(state, "saved_data")  # `mail.outbox` also exists in a worker that has the mail backend `locmem`
+    utils = sys.modules.get("django.test.utils")
+    if state := getattr(utils, "_TestState", None):  # the runner gives it an attribute
+        return not all(name.startswith("__") for name in vars(state))
+    # Only a fallback, because a worker with the mail backend `locmem` has the documented `mail.outbox` too.
+    return utils is not None and hasattr(sys.modules.get("django.core.mail"), "outbox")
