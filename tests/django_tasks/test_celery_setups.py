@@ -117,15 +117,16 @@ def in_gunicorn(site):
     """Requests until both workers have answered."""
     pytest.importorskip("gunicorn")
     (site.folder / "wsgi.py").write_text("import django\ndjango.setup()\nfrom jobs.tasks import application\n")
-    port, env = free_port(), site.env | {"PYTHONPATH": str(ROOT)}
-    command = ["-m", "gunicorn", "--preload", "-w2", "--no-control-socket", f"-b127.0.0.1:{port}", "wsgi"]
+    port = free_port()
+    command = ["-m", "gunicorn", "--preload", "-w2", "--no-control-socket", f"-b127.0.0.1:{port}"]
+    command += ["--pythonpath", str(ROOT), "wsgi"]
 
     def ask():
         with ThreadPoolExecutor(4) as threads:
             [*threads.map(client.get, [f"http://127.0.0.1:{port}/"] * 4)]
         return len({one.split()[0] for one in lines(site, "sessions")}) == 2
 
-    with Running(*command, folder=site.folder, env=env, program=Path(sys.executable)) as server:
+    with Running(*command, folder=site.folder, env=site.env, program=Path(sys.executable)) as server:
         try:
             eventually(lambda: "Booting worker" in "".join(server.stderr), deadline_seconds=60)
             with httpx.Client(trust_env=False, timeout=30) as client:
