@@ -52,7 +52,7 @@ def run_migrations(*applications: Application, dsn: Dsn | None = None) -> None:
     migration = environment.get_context()
     is_upgrade = getattr(migration.opts.get("fn"), "__name__", "") == "upgrade"
     if is_upgrade and migration.as_sql:
-        raise util.CommandError("Seapost needs a database connection; use context.run_migrations() in offline mode.")
+        raise _refusal("Seapost needs a database connection; use context.run_migrations() in offline mode.")
     address = None
     with environment.begin_transaction():
         if is_upgrade and migration.bind is not None:
@@ -84,7 +84,7 @@ def upgrade_seapost(
         dsn: a direct connection string, if Alembic's connection goes through a pooler or cannot be copied.
     """
     if op.get_context().as_sql:
-        raise util.CommandError("upgrade_seapost() needs a database connection and cannot run in offline mode.")
+        raise _refusal("upgrade_seapost() needs a database connection and cannot run in offline mode.")
     dsn = _checked_dsn(op.get_bind(), dsn)
     with _command_errors():
         report = migrate(dsn, post=post, guards=guards, roles=roles)
@@ -108,10 +108,17 @@ def _say(lines: list[str]) -> None:
         logging.getLogger("alembic.seapost").info(line)
 
 
+def _refusal(message: str) -> util.CommandError:
+    """Flask-Migrate only logs the error, on a logger that an older `alembic.ini` disables."""
+    if logging.getLogger("flask_migrate").disabled:
+        logging.getLogger("alembic.seapost").error(message)
+    return util.CommandError(message)
+
+
 def _checked_dsn(bind: Connection, dsn: Dsn | None) -> str:
     address = dsn_text(dsn) or _dsn_of(bind)
     if _search_path(bind)[:1] == ["seapost"]:
-        raise util.CommandError(
+        raise _refusal(
             "The schema seapost would be first on the search_path, as it is for a login of that name, so your new "
             f"tables would be created in it. {_SET_SEARCH_PATH}"
         )
@@ -124,7 +131,7 @@ def _command_errors() -> Generator[None]:
         yield
     except SeapostError as error:
         is_pooled = isinstance(error, UnsupportedDatabase) and "pooler" in str(error)
-        raise util.CommandError(f"{error} {_GIVE_DSN}" if is_pooled else str(error)) from error
+        raise _refusal(f"{error} {_GIVE_DSN}" if is_pooled else str(error)) from error
 
 
 def include_name(name: str | None, type_: str, _parent_names: object) -> bool:
@@ -140,7 +147,7 @@ def _search_path(bind: Connection | None) -> list[str]:
 
 def _dsn_of(bind: Connection) -> str:
     if bind.dialect.name != "postgresql":
-        raise util.CommandError(f"Seapost needs PostgreSQL, not {bind.dialect.name}.")
+        raise _refusal(f"Seapost needs PostgreSQL, not {bind.dialect.name}.")
     database, login, role = bind.exec_driver_sql("select current_database(), session_user, current_user").one()
     info: Any = getattr(bind.connection.driver_connection, "info", None)
     parameters: dict[str, object]
@@ -151,7 +158,7 @@ def _dsn_of(bind: Connection) -> str:
         url = bind.engine.url
         parameters = {**url.translate_connect_args(), "sslmode": url.query.get("ssl"), **url.query}
         if "host" not in parameters:
-            raise util.CommandError("Seapost needs dsn=..., because the engine's URL has no host.")
+            raise _refusal("Seapost needs dsn=..., because the engine's URL has no host.")
     return dsn_from_parameters(parameters | {"dbname": database, "user": login}, role=None if role == login else role)
 
 
@@ -163,7 +170,7 @@ _LAST: dict[str, Any] = {"priority": util.DispatchPriority.LAST} if hasattr(util
 def _keep_schema(context: AutogenContext, operations: UpgradeOps, _schemas: object) -> Any:  # noqa: ANN401 - varies by version
     """Keep autogenerate from dropping projections' tables, and Seapost's when `include_name` is not used."""
     if "seapost" in _search_path(context.connection):
-        raise util.CommandError(
+        raise _refusal(
             f"The schema seapost is on the search_path, so autogenerate would drop its tables. {_SET_SEARCH_PATH}"
         )
     operations.ops[:] = [one for one in operations.ops if getattr(one, "schema", None) != "seapost"]

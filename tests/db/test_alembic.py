@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import logging
 from contextlib import suppress
 
 import pytest
@@ -166,3 +167,16 @@ def test_offline_mode_is_refused():
     )
     with Operations.context(context), pytest.raises(CommandError, match="offline mode"):
         upgrade_seapost()
+
+
+@pytest.mark.parametrize("is_disabled", [True, False])
+def test_a_refusal_is_logged_where_flask_migrate_would_hide_it(caplog, monkeypatch, is_disabled):
+    """It catches the error and exits, and `fileConfig` disables its logger unless `alembic.ini` lists that."""
+    monkeypatch.setattr(logging.getLogger("flask_migrate"), "disabled", is_disabled)
+    with (
+        sa.create_engine("sqlite://", poolclass=sa.NullPool).connect() as connection,
+        Operations.context(MigrationContext.configure(connection)),
+        pytest.raises(CommandError, match="sqlite"),
+    ):
+        upgrade_seapost()
+    assert caplog.messages == ["Seapost needs PostgreSQL, not sqlite."] * is_disabled
