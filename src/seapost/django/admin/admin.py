@@ -41,7 +41,7 @@ from seapost.telemetry.logging import get_logger
 if TYPE_CHECKING:
     from seapost.runtime import Operator
 
-__all__ = ["DeliveryAdmin"]
+__all__ = ["Delivery", "DeliveryAdmin"]
 
 _Request: TypeAlias = Any  # middleware adds `user`
 _SEARCH_SECONDS: Final = 10.0
