@@ -1,5 +1,6 @@
 """A new tick of a task's schedule retires those that have failed and wait."""
 
+import signal
 from datetime import timedelta
 
 import psycopg
@@ -15,6 +16,7 @@ from seapost.telemetry.gauges import Gauges
 from seapost.telemetry.relay import RELAY
 from tests.db.periodic.test_ticks import HOUR, Due
 from tests.db.periodic.test_turns import Hourly
+from tests.django_tasks.test_task_logs import lines
 from tests.kit.clock import Clock
 from tests.kit.eventually import eventually
 from tests.kit.kernel import Kernel
@@ -32,6 +34,19 @@ from django.tasks import task
 @task
 def poll():
     raise ConnectionError
+"""
+BLOCKED = "select every(blocked) from seapost.delivery_ready"
+ALONE = {"CRON": "* * * * *", "OVERLAP": False}
+SLOW = """
+import os, time
+from django.tasks import task
+
+@task
+def poll():
+    with open("runs", "a") as file:
+        file.write("began\\n")
+    while not os.path.exists("go"):
+        time.sleep(0.05)
 """
 
 
@@ -180,6 +195,75 @@ async def test_ticks_of_release_0_7_0_retire_nothing_and_the_next_new_one_catche
             assert not await one.tick()
             one.kernel.retry(one.take(), delay=LATER)
     assert (await one.tick(), one.states()) == (True, ["retired", "retired", "pending"])
+
+
+async def test_without_overlap_one_tick_waits_behind_a_slow_one(database):
+    """A slow task is not reported as failing. One that fails stays reported, although the waiting tick changes."""
+    one = Ticks(database, overlap=False)
+    await one.tick()
+    slow = one.take()
+    for _ in range(3):
+        assert (await one.tick(), one.claim()) == (False, [])
+    assert one.states() == ["leased", "retired", "retired", "pending"]
+    one.kernel.retry(slow, delay=LATER)
+    second = one.take()
+    assert [await one.tick() for _ in range(3)] == [True] * 3
+    assert [state for state in one.states() if state != "retired"] == ["leased", "pending"]
+    one.kernel.acknowledge(second)
+    one.kernel.acknowledge(one.take())
+    assert not await one.is_reported()
+
+
+async def test_the_released_function_keeps_waiting_ticks_and_the_new_one_clears_their_backlog(database, monkeypatch):
+    """So one tick waits even if the option is set behind a backlog."""
+    one = Ticks(database, overlap=False)
+    with monkeypatch.context() as patch:
+        patch.setattr(schedules, "_TICK", "select seapost.schedule_tick_v3(%s,%s,%s,%s,%s,%s,%s::int,%s,%s,%s)")
+        for _ in range(3):
+            await one.tick()
+    assert one.states() == ["pending"] * 3
+    assert (await one.tick(), one.states()) == (False, [*["retired"] * 3, "pending"])
+
+
+@pytest.mark.scenario
+@pytest.mark.parametrize("atomic", [[], ["default"]], ids=["plain", "atomic"])
+def test_an_entry_without_overlap_runs_alone_and_can_be_rolled_back(site, atomic):
+    """On two workers. Code without the option then runs the tick that waits, and its own ticks."""
+    settings = f"{SETTINGS}OPTIONS['ATOMIC_QUEUES'] = {atomic}\n"
+    site.write(f"{settings}OPTIONS['SCHEDULES']['jobs.tasks.poll'] = {ALONE}", tasks=SLOW)
+    site.manage("migrate")
+    kernel = Kernel(site.database.connect(autocommit=True))
+
+    def count(status):
+        return kernel.value("select count(*) from seapost.outbox_deliveries where status = %s", status)
+
+    def tick():
+        before = kernel.value("select ticks from seapost.schedule")
+        kernel.run("select seapost.schedule_advance(60)")
+        eventually(lambda: kernel.value("select ticks from seapost.schedule") > before, deadline_seconds=60)
+
+    with site.worker() as first, site.worker() as second:
+        tick()
+        eventually(lambda: lines(site, "runs"), what="the first run", deadline_seconds=60)
+        for _ in range(3):
+            tick()
+            eventually(lambda: kernel.value(BLOCKED), what="the claim, whose lock would hide the tick from the next")
+        assert (lines(site, "runs"), count("leased"), count("pending")) == (["began"], 1, 1)
+        assert "Healthy" in site.manage("seapost", "status")
+        site.manage("seapost", "destination", "pause", "tasks-default")
+        (site.folder / "go").touch()
+        eventually(lambda: count("acknowledged"), what="the end of the run")
+        for worker in (first, second):
+            worker.signal(signal.SIGTERM)
+            worker.finish()
+    site.write(settings, tasks=SLOW)
+    site.manage("migrate")
+    site.manage("seapost", "destination", "resume", "tasks-default")
+    retired = count("retired")
+    with site.worker():
+        tick()
+        eventually(lambda: count("acknowledged") >= 3, what="the waiting tick and a new one", deadline_seconds=60)
+    assert (count("retired"), kernel.defects()) == (retired, [])
 
 
 @pytest.mark.scenario

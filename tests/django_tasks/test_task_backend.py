@@ -146,6 +146,7 @@ def test_wrong_settings_are_named(site):
         "OPTIONS['ATOMIC_QUEUES'] = ['once']": "['ATOMIC_QUEUES']: 'once' is not in QUEUES",
         "OPTIONS['CONCURRENCY'] = {'Once': 0}": "['CONCURRENCY']: Input should be greater",
         "OPTIONS['SCHEDULES'] = {'jobs.tasks.undeclared': '@daily'}": "is not declared with @task",
+        "OPTIONS['SCHEDULES'] = {'a.b': {'CRON': '@daily', 'OVERLAPS': False}}": "['a.b']['OVERLAPS']: Extra inputs",
         "TASKS['default']['QUEUES'] = []": "['QUEUES']: must list every queue",
         "INSTALLED_APPS.remove('seapost.django')": "seapost.E006",
     }.items():

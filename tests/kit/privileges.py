@@ -99,7 +99,7 @@ SELECT: dict[str, set[str]] = {
 EXECUTE: dict[str, set[str]] = {
     "producer": {
         "task_read_v1",
-        *("schedule_tick_v1", "schedule_tick_v2", "schedule_tick_v3"),
+        *("schedule_tick_v1", "schedule_tick_v2", "schedule_tick_v3", "schedule_tick_v4"),
         "canonical_json_v1",
         "delivery_set_expect_v1",
         "delivery_set_expect_v2",

@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Mapping
 from contextlib import AbstractContextManager
 from functools import cache, partial
 from typing import Annotated, Final
@@ -12,7 +13,7 @@ from typing import Annotated, Final
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connections
-from pydantic import BaseModel, ConfigDict, Field, ValidationError
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 
 from seapost.adapters._django.routing import project_alias
 from seapost.adapters.django import DjangoTransactions
@@ -37,6 +38,18 @@ _Count = Annotated[int, Field(ge=1, le=EFFECT_CONCURRENCY_MAX)]
 _Seconds = Annotated[float, Field(gt=0, le=TIMEOUT_SECONDS_MAX)]
 
 
+class _Schedule(BaseModel):
+    """An entry of `SCHEDULES`, which may be just its expression."""
+
+    model_config = ConfigDict(extra="forbid", alias_generator=str.upper)
+
+    cron: str
+    overlap: bool = True
+
+
+_Entry = Annotated[_Schedule, BeforeValidator(lambda given: given if isinstance(given, Mapping) else {"CRON": given})]
+
+
 class _Options(BaseModel):
     """`OPTIONS`. A limit is one number, or numbers by queue."""
 
@@ -46,7 +59,7 @@ class _Options(BaseModel):
     max_attempts: _Count | dict[str, _Count] = {}
     concurrency: _Count | dict[str, _Count] = {}
     timeout_seconds: _Seconds | dict[str, _Seconds] = {}
-    schedules: dict[str, str] = {}
+    schedules: dict[str, _Entry] = {}
 
 
 class _TaskTransactions(DjangoTransactions):
@@ -66,7 +79,9 @@ def parts_of(alias: str) -> tuple[Application | Inbox, ...]:
         options = _Options.model_validate(entry.get("OPTIONS", {}))
     except ValidationError as error:
         first = max(error.errors(), key=lambda one: len(one["loc"]))
-        raise ImproperlyConfigured(f"{place}['OPTIONS']{list(first['loc'][:1]) or ''}: {first['msg']}.") from None
+        keys = first["loc"] if "SCHEDULES" in first["loc"][:1] else first["loc"][:1]  # the others continue with types
+        place += "".join(f"[{key!r}]" for key in ("OPTIONS", *keys))
+        raise ImproperlyConfigured(f"{place}: {first['msg']}.") from None
     for name, value in options.model_dump(by_alias=True, exclude={"schedules"}).items():
         if isinstance(value, list | dict) and (unknown := {*value} - {*queues}):
             raise ImproperlyConfigured(f"{place}['OPTIONS'][{name!r}]: {min(unknown)!r} is not in QUEUES.")
@@ -77,9 +92,9 @@ def parts_of(alias: str) -> tuple[Application | Inbox, ...]:
 def _parts(alias: str, queues: tuple[str, ...], options_json: str) -> tuple[Application | Inbox, ...]:
     options, application = _Options.model_validate_json(options_json), Application(name_of(f"django-tasks-{alias}"))
     inboxes = [_inbox(application, alias, queue, options) for queue in queues]
-    for path, cron in options.schedules.items():
+    for path, schedule in options.schedules.items():
         try:
-            _schedule(application, alias, path, cron)
+            _schedule(application, alias, path, schedule)
         except SeapostError as error:
             raise ImproperlyConfigured(f"TASKS[{alias!r}]['OPTIONS']['SCHEDULES'][{path!r}]: {error}") from error
     return application, *inboxes
@@ -118,10 +133,11 @@ def _run(alias: str, queue: str, connection: object, call: TaskCall, received: R
         run(alias, queue, connection, call, received)
 
 
-def _schedule(application: Application, alias: str, path: str, cron: str) -> None:
+def _schedule(application: Application, alias: str, path: str, schedule: _Schedule) -> None:
     task = declared(":".join(path.rsplit(".", 1)))
     if task.backend != alias:
         raise InvalidSetting(f"The task belongs to the backend {task.backend!r}.")
     call = call_of(stored_name(alias, task.queue_name), path_of(task), [], {})
     name = name_of(path[1 - NAME_LENGTH_MAX :])
-    application.periodic(name, cron, call, timezone=settings.TIME_ZONE or "UTC", missed="latest")
+    zone = settings.TIME_ZONE or "UTC"
+    application.periodic(name, schedule.cron, call, timezone=zone, missed="latest", overlap=schedule.overlap)

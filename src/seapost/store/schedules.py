@@ -19,7 +19,7 @@ Identity = tuple[str, str]
 
 _DECLARE: Final = "select * from seapost.schedule_declare_v1(%s, %s, %s, %s, %s, %s)"
 _REMOVE: Final = "select seapost.schedule_remove_v1(%s, %s::text[], %s, %s)"
-_TICK: Final = "select seapost.schedule_tick_v3(%s, %s, %s, %s, %s, %s, %s::int, %s, %s, %s)"
+_TICK: Final = "select seapost.schedule_tick_v4(%s, %s, %s, %s, %s, %s, %s::int, %s, %s, %s)"
 
 
 class Stored(NamedTuple):

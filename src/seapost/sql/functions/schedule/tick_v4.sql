@@ -1,0 +1,65 @@
+-- Purpose: appends the event of the tick `p_tick_at` and moves the schedule from `p_due_at` to `p_next_at`. A tick
+-- later than `p_due_at` skips those before it. Returns false if another process has moved the schedule (PER-01).
+-- With `p_overlap`, an attempt holds the schedule's other ticks for one period at most. `p_replaces` retires the
+-- previous tick where it waits and has not failed. `p_replaces_failed` retires those of the last 1,000 ticks that have
+-- failed and wait for a retry; the limit bounds the cost of a long history or backlog. Together, they retire all of
+-- those ticks that wait (PER-01).
+-- Locks: the schedule row; those of outbox_ingest_v2; the advisory lock "destination", shared; for a route's first
+-- tick, the destination_setting row; earlier ticks' queue rows, SKIP LOCKED; those of delivery_give_up.
+-- Errors: SP013 the tick is not due, or the times are out of order; those of outbox_ingest_v2.
+create or replace function seapost.schedule_tick_v4(
+    p_application text, p_name text, p_due_at timestamptz, p_tick_at timestamptz, p_next_at timestamptz,
+    p_envelope bytea, p_generated int, p_overlap boolean, p_replaces boolean, p_replaces_failed boolean
+)
+returns boolean
+language plpgsql
+security definer
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+    v_now timestamptz;
+    v_seed uuid;
+    v_event_id uuid;
+    v_one record;
+    v_ended uuid[];
+    v_has_failed boolean;
+begin
+    update seapost.schedule as s set next_at = p_next_at, last_at = p_tick_at, ticks = s.ticks + 1, failure = null,
+        former_next_at = null
+    where s.application = p_application and s.name = p_name and s.next_at = p_due_at
+    returning seapost.clock_now() + s.ahead, s.seed into v_now, v_seed;
+    if not found then
+        return false;
+    elsif (p_tick_at between p_due_at and v_now and p_next_at > p_tick_at) is not true then
+        raise exception using errcode = 'SP013', message = 'p_tick_at must be due, and before p_next_at';
+    end if;
+    v_event_id := seapost.outbox_ingest_v2('seapost.periodic',
+        convert_to(concat_ws('/', p_application, p_name, seapost.archive_moment(p_tick_at)), 'UTF8'),
+        p_envelope, p_generated, p_compare_content => false);
+    for v_one in select r.* from seapost.delivery_ready as r where r.event_id = v_event_id order by r.destination loop
+        if (v_one.member_id = any ((seapost.destination_read_setting(v_one.destination)).tick_members)) is not true then
+            insert into seapost.destination_setting as s (
+                destination, fair_lanes, lanes_claimed, changed_at, tick_members)
+            values (v_one.destination, 1, 1, seapost.clock_now(), array[v_one.member_id])
+            on conflict (destination) do update set tick_members = s.tick_members || excluded.tick_members;
+        end if;
+        continue when not (p_replaces or p_replaces_failed);
+        select array_agg(r.event_id), bool_or(r.has_failed) into v_ended, v_has_failed
+        from (select k.event_id from seapost.schedule_tick as k where k.seed = v_seed
+              order by 1 desc limit case when p_replaces_failed then 1000 else 1 end) as k
+        cross join lateral (
+            select r.event_id, r.failure_count + r.lost_count > 0 as has_failed from seapost.delivery_ready as r
+            where r.event_id = k.event_id and r.destination = v_one.destination
+              and case when r.failure_count + r.lost_count > 0 then p_replaces_failed else p_replaces end
+            for update skip locked) as r;
+        continue when v_ended is null;
+        v_ended := array(select seapost.redelivery_dequeue(v_one.destination, v_ended));
+        perform seapost.delivery_give_up(v_one.destination, v_ended, '{}', 'periodic');
+        update seapost.schedule as s set replacing_id = v_event_id  -- a failing schedule stays reported
+        where s.application = p_application and s.name = p_name and (v_has_failed or s.replacing_id = any (v_ended));
+    end loop;
+    insert into seapost.schedule_tick (event_id, seed, period)
+    select v_event_id, v_seed, case when p_overlap then p_next_at - p_tick_at end where v_event_id is not null
+    on conflict do nothing;
+    return true;
+end $$;
