@@ -14,6 +14,7 @@ from seapost.model.errors import NotReady
 from seapost.projections.cutover import Cutover
 from seapost.projections.rebuild import Rebuild
 from seapost.runtime import Worker
+from seapost.store.projection_changes import missing_grants
 from seapost.testing import run_until_idle, run_until_idle_async
 from tests.kit.eventually import eventually_async
 from tests.kit.server_defaults import set_defaults
@@ -111,6 +112,7 @@ async def test_missing_keys_are_logged_once_and_raise_nothing(database, capfd, r
 def test_a_cutover_names_the_grants_that_its_readers_and_writers_lack(database, remedy):
     """PostgreSQL itself then lets them use the table, its schema and its sequence."""
     grants = f"grant select on crates_1 to {READER}; grant insert on crates_1 to {WRITER}"
+    grants += f"; grant usage on crates_1_id_seq to {WRITER}"
     deployed(database, Packed, script=grants)
     append(database, Packed)
     second = deployed(database, Packed, number="2", table="next.crates")
@@ -130,6 +132,41 @@ def test_a_cutover_names_the_grants_that_its_readers_and_writers_lack(database, 
             writer.execute("insert into next.crates default values")
             with pytest.raises(psycopg.errors.InsufficientPrivilege):
                 reader.execute("insert into next.crates default values")
+
+
+PRIVATE = "revoke usage on schema public from public"
+OPEN = "grant usage on schema next to public"
+
+
+@pytest.mark.req("SET-30")
+@pytest.mark.parametrize(
+    ("script", "expected"),
+    [
+        (f"{PRIVATE}; grant select on crates_1, next.crates to public, {READER}", []),
+        (f"grant select on crates_1, next.crates to public; {OPEN}", []),
+        (
+            f"{PRIVATE}; grant select on crates_1, next.crates to public; grant usage on schema public to {READER}",
+            [f"GRANT USAGE ON SCHEMA next TO {READER};"],
+        ),
+        (
+            f"{OPEN}; grant insert, update, delete on crates_1 to {WRITER}; grant insert on next.crates to {WRITER}",
+            [f"GRANT DELETE, UPDATE ON next.crates TO {WRITER};"],
+        ),
+        (
+            f"{OPEN}; grant insert on crates_1, next.crates to {WRITER}; grant usage on crates_1_id_seq to {WRITER}",
+            [f"GRANT USAGE ON SEQUENCE next.crates_id_seq TO {WRITER};"],
+        ),
+        (f"{OPEN}; grant insert on crates_1, next.crates to {WRITER}", []),
+    ],
+    ids=["no schema", "open schema", "table through a group", "some writes", "sequence", "no sequence"],
+)
+def test_a_cutover_demands_exactly_what_a_role_has(database, script, expected):
+    """Each privilege counts by itself, and one that the role lacks on the active version is not demanded."""
+    deployed(database, Packed)
+    second = deployed(database, Packed, number="2", table="next.crates")
+    with database.connect(autocommit=True) as connection:
+        connection.execute(script)
+        assert missing_grants(connection, second.target) == expected
 
 
 def test_a_conflict_at_the_commit_is_no_error(database, caplog, capfd):

@@ -29,7 +29,7 @@ def describe(target: ProjectionTarget, changes: Changes, arguments: str = "APP")
     """The gravest change and its remedy, or nothing. `arguments` are those of the command that it names."""
     for change, text in _TEXTS.items():
         if change in changes:
-            words = text.format(changes[change], command=f"seapost projection cutover {arguments}")
+            words = text.format(", ".join(changes[change]), command=f"seapost projection cutover {arguments}")
             return f"Version {target.version} of {target.name} {words}"
     return ""
 
