@@ -1,12 +1,13 @@
 """A database or role default of `default_transaction_read_only` stops our writes until it is lifted."""
 
 import asyncio
+import re
 from contextlib import AsyncExitStack, ExitStack
 
 import httpx
 import psycopg
 import pytest
-from psycopg.conninfo import make_conninfo
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 import seapost
 from oceanway.cli.health import Health
@@ -15,9 +16,10 @@ from orbit.cli.main import run as run_orbit
 from seapost.cli.main import run as run_seapost
 from seapost.database import checkout
 from seapost.database.pool import open_pool, open_sync_pool
-from seapost.runtime import Worker, apply_routes, migrate
+from seapost.runtime import Operator, Worker, apply_routes, migrate
 from seapost.runtime.cli import ExitCode
 from tests.kit.eventually import eventually, eventually_async
+from tests.kit.hosting import owned_databases
 from tests.kit.server_defaults import frozen, show
 from tests.orbit.kit.database import new_orbit_database
 from tests.orbit.kit.server import serving
@@ -83,6 +85,23 @@ async def test_a_worker_started_during_a_freeze_waits_for_its_end(database, caps
             assert "writes are frozen" in capsys.readouterr().out
             assert billed == []
         await eventually_async(lambda: billed == [1] and not worker.problems())
+
+
+@pytest.mark.parametrize("where", ["", "in database {}"], ids=["role", "role in database"])
+@pytest.mark.parametrize("appends", [True, False])
+async def test_status_says_how_to_lift_the_freeze_of_a_role(database_server, database, where, appends):
+    """A login that only reads may well be read-only, and that is no freeze."""
+    with owned_databases(database_server) as [own], database.connect(autocommit=True) as admin:
+        dsn, user = make_conninfo(own.dsn, dbname=database.name), f'"{conninfo_to_dict(own.dsn)["user"]}"'
+        admin.execute(f"grant seapost_auditor{', seapost_producer' * appends} to {user}")
+        admin.execute(f"alter role {user} {where.format(database.name)} set default_transaction_read_only = on")
+        advice = (await Operator(dsn).status()).write_freeze
+        assert bool(advice) == appends
+        with psycopg.connect(dsn, autocommit=True) as connection:
+            for statement in re.findall("`(.+?)`", advice or ""):
+                connection.execute(statement)
+        with psycopg.connect(dsn) as connection:
+            assert show(connection, "transaction_read_only") == ("off" if appends else "on")
 
 
 @pytest.mark.req("orbit:OPS-05")

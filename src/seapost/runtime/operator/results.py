@@ -86,6 +86,7 @@ class Status:
         cancelled: how many events the application has cancelled or replaced in the last 24 hours.
         running: by destination, the `event_id`, `event_type` and `started_at` of up to five attempts that have run for
             five seconds or more, longest first.
+        write_freeze: if writes are frozen, a sentence that says so and how to lift the freeze.
     """
 
     database: str
@@ -108,6 +109,7 @@ class Status:
     failing_endpoints: Mapping[str, Sequence[WaitingGroup]] = field(default_factory=dict[str, Sequence[WaitingGroup]])
     route_notes: Sequence[RouteDifference | Stranded] = ()
     is_deletion_stalled: bool = False
+    write_freeze: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
