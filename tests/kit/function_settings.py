@@ -179,6 +179,7 @@ INVOKER_FUNCTIONS = {
     "release_hold_once",
     "retention_add_counts",
     "retention_attach",
+    *(f"retention_{name}" for name in ("beyond", "fits", "is_attaching")),
     "retention_border",
     "retention_copy",
     "retention_detach",
@@ -220,6 +221,7 @@ INVOKER_FUNCTIONS = {
 }
 # Inlined by the planner only without settings; every name inside is qualified.
 UNPINNED_FUNCTIONS = {
+    "retention_fits",
     "retention_deletion_stay",
     "destination_lock_key",
     "ordering_key_of",

@@ -2,17 +2,27 @@
 
 from __future__ import annotations
 
+import asyncio
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from datetime import timedelta
+from pathlib import Path
 from uuid import UUID
 
+import psycopg
 import pytest
 
+from seapost.database.doctor import examine
+from seapost.database.installer import migrate
+from seapost.database.installer.tree import packaged_tree
 from seapost.model.errors import CannotSplit
 from seapost.store import retention as store
 from seapost.upkeep.retention import Retention
 from tests.kit import builders, old_events
 from tests.kit.clock import Clock
 from tests.kit.database import TestDatabase
+from tests.kit.eventually import eventually
 from tests.kit.kernel import Kernel
 
 TABLES = (
@@ -69,7 +79,8 @@ def test_events_from_the_future_move_to_their_partition(
 
 
 SMALL = "create or replace function seapost.retention_small_bytes() returns bigint language sql immutable as 'select 0'"
-MARKS = "select count(*) from pg_constraint where conname ~ '^ends_'"
+SPLIT_PATIENTLY = "select seapost.retention_extend_v1('event', 30000)"
+MARKS = "select count(*) from pg_constraint where conname ~ '^(split|ends)_'"
 
 
 def test_a_big_partition_is_read_before_it_is_split(lean_kernel: Kernel) -> None:
@@ -97,6 +108,85 @@ def test_a_split_that_was_given_up_closes_no_door(database: TestDatabase, lean_k
     extend(database)
     assert kernel.value(MARKS) == 0
     _ = old_events.delivered(kernel, clock, 1)
+
+
+def prepared(kernel: Kernel) -> Clock:
+    """Stop the split of a big partition just before its last step."""
+    clock = Clock(kernel.connection)
+    _ = old_events.delivered(kernel, clock, 5)
+    kernel.run(SMALL)
+    for _ in range(1 + len(TABLES)):
+        assert not kernel.value("select seapost.retention_extend_v1('event', 1000)")
+    assert kernel.value(f"{MARKS} and convalidated") == len(TABLES)
+    return clock
+
+
+@pytest.mark.req("F71")
+def test_an_unfinished_split_disturbs_nobody(database: TestDatabase, lean_kernel: Kernel) -> None:
+    """Events beyond its bound are stored and found, also by a role that may call no function. `doctor` is silent."""
+    kernel, clock = lean_kernel, prepared(lean_kernel)
+    clock.advance(timedelta(days=365).total_seconds())
+    [late] = map(builders.event_id_of, old_events.delivered(kernel, clock, 1))
+    for connection in (kernel.connection, database.connect("pg_read_all_data")):
+        query = "select count(*) from seapost.event where event_id = %s"
+        assert connection.execute(query, (late,)).fetchone() == (1,)
+
+    async def findings() -> list[str]:
+        async with await database.connect_async(autocommit=True) as connection:
+            return [one.subject for one in (await examine(connection)).findings]
+
+    assert [one for one in asyncio.run(findings()) if "partition" in one] == []
+
+
+@pytest.mark.req("F71")
+@pytest.mark.parametrize(("isolation", "scans"), [("read committed", 0), ("repeatable read", len(TABLES))])
+def test_a_prepared_split_scans_nothing_under_its_lock(lean_kernel: Kernel, isolation: str, scans: int) -> None:
+    """PostgreSQL says which tables it verifies. It must do so if the split's snapshot could have missed a row."""
+    kernel, said = lean_kernel, []
+    prepared(kernel)
+    kernel.connection.add_notice_handler(lambda notice: said.append(notice.message_primary))
+    with kernel.connection.transaction():
+        kernel.run(f"set transaction isolation level {isolation}; set local client_min_messages = debug1")
+        kernel.run("select seapost.retention_extend_v1('event', 1000)")
+    assert len(borders(kernel)) == 2
+    assert len([one for one in said if one.startswith("verifying table") and "_0001" in one]) == scans
+
+
+@pytest.mark.req("F71")
+def test_an_event_that_arrives_beyond_the_bound_at_the_last_moment_is_moved(
+    database: TestDatabase, lean_kernel: Kernel
+) -> None:
+    """It commits while the split waits for its lock. No scan would notice it in the wrong partition."""
+    kernel, clock = lean_kernel, prepared(lean_kernel)
+    producer = Kernel(database.connect())
+    producer.run("select pg_advisory_xact_lock_shared(seapost.delivery_set_lock_key())")
+    with ThreadPoolExecutor(1) as thread:
+        split = thread.submit(database.connect(autocommit=True).execute, SPLIT_PATIENTLY)
+        eventually(lambda: kernel.value("select count(*) from pg_locks where locktype = 'advisory' and not granted"))
+        producer.append(*old_events.envelopes(clock.now + timedelta(days=365), 1))
+        producer.connection.commit()
+        split.result()
+    assert [kernel.count(f"{table}_from_20260308") for table in ("event", "delivery")] == [1, 1]
+
+
+@pytest.mark.req("F71")
+def test_the_upgrade_drops_the_constraints_of_an_earlier_release(empty_database: TestDatabase, tmp_path: Path) -> None:
+    """Up to 0.10.0, an unfinished split left constraints that refuse later events."""
+    tree = packaged_tree()
+    shutil.copytree(str(tree.root), tmp_path, dirs_exist_ok=True)
+    for path in tmp_path.glob("migrations/*.sql"):
+        if path.name >= "0059":
+            path.unlink()
+    migrate(empty_database.dsn, tree=replace(tree, root=tmp_path, version="0.10.0"))
+    kernel = Kernel(empty_database.connect(autocommit=True))
+    kernel.route()
+    for table in (*TABLES, "accepted_event"):
+        bound = "check (event_id < '01900000-0000-0000-0000-000000000000')"
+        kernel.run(f"alter table seapost.{table}_0001 add constraint ends_019000000000 {bound}")
+    with pytest.raises(psycopg.errors.CheckViolation):
+        kernel.append_new()
+    migrate(empty_database.dsn)
+    assert (len(kernel.append_new()), kernel.value(MARKS)) == (1, 0)
 
 
 def test_what_cannot_be_split_is_said(strict_database: TestDatabase, strict_kernel: Kernel) -> None:

@@ -25,8 +25,8 @@ def granted(acl: LiteralString, kind: LiteralString, owner: LiteralString) -> Li
                        else pg_get_userbyid(a.grantee) end
                   || case when a.grantor <> {owner} then ' (by ' || pg_get_userbyid(a.grantor) || ')' else '' end
                   as holder,
-                  jsonb_agg(lower(a.privilege_type) || case when a.is_grantable then '*' else '' end
-                            order by a.privilege_type) as rights
+                  jsonb_agg(lower(a.privilege_type collate "C") || case when a.is_grantable then '*' else '' end
+                            order by a.privilege_type collate "C") as rights
            from aclexplode(coalesce({acl}, acldefault({kind}, {owner}))) as a
            where not (a.grantee = {owner} and a.privilege_type = 'MAINTAIN')
            group by 1) as g)"""
@@ -135,7 +135,8 @@ join pg_constraint as k on k.conrelid = r.oid and k.contype in ('c', 'u', 'p', '
 left join pg_constraint as p on p.oid = k.conparentid
 left join pg_inherits as i on r.relispartition and k.contype = 'c' and i.inhrelid = r.oid
 left join pg_constraint as c on c.conrelid = i.inhparent and c.conname = k.conname  -- an inherited CHECK: its parent's
-where k.conparentid = 0 or (r.relispartition and (k.contype <> 'f' or k.confrelid = p.confrelid))
+where (k.conparentid = 0 or (r.relispartition and (k.contype <> 'f' or k.confrelid = p.confrelid)))
+  and not (r.relispartition and k.conname ~ '^split_[0-9a-f]{12}$')  -- a split's own, which refuses no row
 union all
 select r.label || ' ' || r.shown, 'foreign key of ' || k.conrelid::regclass || ' ' || k.conname,
        jsonb_build_object('definition', pg_get_constraintdef(k.oid))

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from itertools import pairwise
 
 from seapost.database.doctor.finding import MISSING, NOT_THERE, PRESENT, Finding, drift
-from seapost.database.doctor.snapshot import Json, Objects, Partition, Parts, Properties
+from seapost.database.doctor.snapshot import Json, Objects, Partition, Parts, Properties, Snapshot
 
 
 def compare(expected: Objects, found: Objects) -> Iterator[Finding]:
@@ -41,6 +41,19 @@ def _properties(subject: str, expected: Properties, found: Properties) -> Iterat
 def _is_reported_per_column(expected: Json, found: Json) -> bool:
     """Whether two column lists differ by more than order; such differences are reported per column."""
     return isinstance(expected, list) and isinstance(found, list) and set(map(str, expected)) != set(map(str, found))
+
+
+def repeated_grants(snapshot: Snapshot) -> Iterator[tuple[str, str]]:
+    """Yield the subject and property of each SELECT that a partition shares with its table, as new partitions do."""
+    for table, found in snapshot.partitions.items():
+        granted = snapshot.objects.get(f"table {table}", {}).get("", {})
+        if "row security" in granted:  # a grant on a partition bypasses it
+            continue
+        readers = {about for about, rights in granted.items() if isinstance(rights, list) and "select" in rights}
+        for name in (f"partition {one.name}" for one in found):
+            for about, rights in snapshot.objects.get(name, {}).get("", {}).items():
+                if rights == ["select"] and about in readers and about != "privileges of the owner":
+                    yield name, about
 
 
 def partition_findings(partitions: Mapping[str, tuple[Partition, ...]]) -> Iterator[Finding]:

@@ -8,7 +8,7 @@ import psycopg
 from psycopg import sql
 
 from seapost.database.doctor.activity import SNAPSHOT_SECONDS, activity_findings
-from seapost.database.doctor.compare import compare, partition_findings
+from seapost.database.doctor.compare import compare, partition_findings, repeated_grants
 from seapost.database.doctor.data import data_findings, uncopied_findings
 from seapost.database.doctor.finding import NOT_THERE, Examination, Finding, FindingKind, drift
 from seapost.database.doctor.health import (
@@ -144,12 +144,14 @@ def _closest(
 ) -> tuple[GuardLevel, Objects, list[Finding]]:
     """The closest matching level among `levels`, with its expected objects and its differences."""
     compared: list[tuple[GuardLevel, Objects, list[Finding]]] = []
+    repeated = set(repeated_grants(snapshot))
     for level in levels:
         expected = manifest.expected(level, snapshot)
         differences = [
             one
             for one in compare(expected, snapshot.objects)
             if one.found != manifest.restored.get(f"{one.subject}: {one.about}", one.expected)
+            and (one.subject, one.about) not in repeated
         ]
         compared.append((level, expected, differences))
     return min(compared, key=lambda one: len(one[2]))

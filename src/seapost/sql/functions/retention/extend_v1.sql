@@ -21,7 +21,7 @@ declare
 begin
     if v_border is null then
         if exists (select from pg_constraint as c
-                   where c.connamespace = 'seapost'::regnamespace and c.conname ~ '^ends_[0-9a-f]{12}$') then
+                   where c.connamespace = 'seapost'::regnamespace and c.conname ~ '^(split|ends)_[0-9a-f]{12}$') then
             perform seapost.retention_lock(p_source_kind, v_lockers, p_wait_milliseconds);
             perform seapost.retention_unmark(p_source_kind);  -- abandon an unfinished split
         end if;
@@ -40,8 +40,7 @@ begin
         perform seapost.retention_make(v_tables[v_at], v_tables[v_at] || v_suffix);
     end loop;
     perform seapost.retention_lock(p_source_kind, v_lockers, p_wait_milliseconds);
-    execute format('select array(select s.event_id from seapost.%I as s where s.event_id >= $1)', p_source_kind)
-        into v_beyond using v_border;
+    v_beyond := seapost.retention_beyond(p_source_kind, v_border, null);
     for v_at in 1 .. cardinality(v_tables) loop
         perform seapost.retention_copy(v_tables[v_at], v_tables[v_at] || v_suffix, v_beyond);
     end loop;
@@ -49,10 +48,15 @@ begin
         perform seapost.retention_detach(v_tables[v_at], v_last[v_at]);
         execute format('delete from seapost.%I as s where s.event_id = any ($1)', v_last[v_at]) using v_beyond;
     end loop;
+    -- No row is beyond the bound now, so ATTACH need not scan. An older snapshot may have missed one.
+    if v_is_big and current_setting('transaction_isolation') = 'read committed' then
+        perform set_config('seapost.attaching', 'on', true);
+    end if;
     for v_at in reverse cardinality(v_tables) .. 1 loop
         perform seapost.retention_attach(v_tables[v_at], v_last[v_at], v_lows[v_at], v_border);
         perform seapost.retention_attach(v_tables[v_at], v_tables[v_at] || v_suffix, v_border, null);
     end loop;
+    perform set_config('seapost.attaching', '', true);
     perform seapost.retention_unmark(p_source_kind);
     return false;
 end $$;
