@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Generator, Mapping
+from collections.abc import Callable, Generator, Mapping
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from contextvars import ContextVar
+from dataclasses import dataclass, field
 from typing import Any, Final, cast
+from weakref import WeakKeyDictionary
 
-from sqlalchemy import Connection
+from sqlalchemy import Connection, Engine
 from sqlalchemy import event as events
 from sqlalchemy.orm import Session, SessionTransaction
 
 from seapost.database.statement_monitor import StatementMonitor, text_of
 
 _SET_ROLE: Final = re.compile(r"(?i)\bset\s+local\s+role\b")
+_OPENING: Final[ContextVar[StatementMonitor | None]] = ContextVar("seapost_opening", default=None)
+_engines: Final[WeakKeyDictionary[SessionTransaction, set[Engine]]] = WeakKeyDictionary()
+"""Those that a transaction has connected to during `opening`. A Session cannot be asked without connecting."""
 
 
 @dataclass(eq=False)
@@ -24,19 +29,62 @@ class _Bind:
     connect: Callable[[], Connection]
 
 
-def begin(session: Session, *, is_muted: bool = False) -> tuple[Connection, set[str]]:
-    """The Session's connection, and the parameters that listeners have set for the transaction, without a tenant.
+@dataclass
+class Preset:
+    """What the application has done in a transaction before its first handler.
 
-    They may choose the isolation level or the inbox's role. If one fails for want of a tenant, begin without any.
+    Attributes:
+        parameters: those that listeners have set for the transaction, without a tenant.
+        is_used: the factory or `context` has used the Session, so the listeners have had their turn.
+        is_lasting: that use has left state on the connection that outlasts the transaction.
     """
-    bind, preset = session.get_bind(), set[str]()
+
+    parameters: set[str] = field(default_factory=set[str])
+    is_used: bool = False
+    is_lasting: bool = False
+
+
+@contextmanager
+def opening() -> Generator[None]:
+    """Observe the statements of a factory and of `context`, from here until `begin`."""
+    token = _OPENING.set(StatementMonitor())
+    try:
+        yield
+    finally:
+        _OPENING.reset(token)
+
+
+@events.listens_for(Session, "after_transaction_create")
+def _on_create(session: Session, transaction: SessionTransaction) -> None:
+    if _OPENING.get() is not None:
+        _engines[transaction] = set()
+        events.listen(session, "after_begin", _on_begin)
+
+
+def _on_begin(_session: Session, transaction: SessionTransaction, connection: Connection) -> None:
+    if (monitor := _OPENING.get()) is not None:
+        _engines.setdefault(transaction, set()).add(connection.engine)
+        events.listen(connection, "before_cursor_execute", lambda *sent: monitor.observe(text_of(sent[2])))
+
+
+def begin(session: Session, *, is_muted: bool = False) -> tuple[Connection, Preset]:
+    """The Session's connection, which it keeps if it has one.
+
+    Listeners may choose the isolation level or the inbox's role. If one fails for want of a tenant, begin without any.
+    """
+    bind, preset, earlier = session.get_bind(), Preset(), _OPENING.get() or StatementMonitor()
+    _OPENING.set(None)
+    if (transaction := session.get_transaction()) and bind.engine in _engines.get(transaction, {bind.engine}):
+        if isinstance(bind, Connection):
+            _restore_options_at_end(session, bind)
+        return session.connection(), Preset(is_used=True, is_lasting=earlier.has_lasting_parameter or earlier.discard)
     connection = bind if isinstance(bind, Connection) else bind.connect()
     hooks: dict[str, Any] = {"begin": connection.dispatch, "after_begin": session.dispatch}
     has_listeners = not is_muted and any(getattr(dispatch, name) for name, dispatch in hooks.items())
 
     def observe(_connection: object, _cursor: object, statement: str, *_arguments: object) -> None:
         (monitor := StatementMonitor()).observe(text := text_of(statement))
-        preset.update(
+        preset.parameters.update(
             () if monitor.has_lasting_parameter else monitor.parameters, ["role"] * bool(_SET_ROLE.search(text))
         )
 
@@ -77,9 +125,10 @@ def _restore_options_at_end(session: Session, connection: Any) -> None:  # noqa:
 
 
 @contextmanager
-def repeated(session: Session, connection: Connection, preset: Collection[str]) -> Generator[Callable[[], None]]:
+def repeated(session: Session, connection: Connection, preset: Preset) -> Generator[Callable[[], None]]:
     """Yields a function after which the next use of the Session does what the first use of a new one does.
 
+    If its factory or `context` has used it, only the handler's own options apply: a listener would undo their choice.
     Every statement, flush and savepoint gets its connection from `_connection_for_bind`. No public hook precedes it.
     """
     transaction: Any = session.get_transaction()
@@ -96,12 +145,15 @@ def repeated(session: Session, connection: Connection, preset: Collection[str]) 
         if bind is not connection.engine and bind is not connection:
             return connect(bind, given)
         connect(bind, {name: value for name, value in (given or {}).items() if name in fixed})  # too late: it warns
-        options = {**getattr(session, "execution_options", {}), **(given or {})}  # a Session has them since 2.1
+        own = {} if preset.is_used else getattr(session, "execution_options", {})  # a Session has them since 2.1
+        options = {**own, **(given or {})}
         connection.execution_options(**{name: options[name] for name in options.keys() - fixed})
         stop()
+        if preset.is_used:
+            return connection
         try:
-            if preset:  # such as a bypass of row security, which the listener would not grant to a tenant
-                resets = ", ".join(f"pg_catalog.set_config('{name}', null, true)" for name in sorted(preset))
+            if names := sorted(preset.parameters):  # such as a bypass of row security, which no tenant would get
+                resets = ", ".join(f"pg_catalog.set_config('{name}', null, true)" for name in names)
                 connection.exec_driver_sql(f"select {resets}")
             connection.dispatch.begin(connection)
             session.dispatch.after_begin(session, transaction, connection)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Generator
+from collections.abc import Callable, Generator
 from contextlib import ExitStack, contextmanager
 from contextvars import ContextVar, copy_context
 from functools import lru_cache
@@ -141,7 +141,7 @@ def _observed(base: Any) -> type:  # noqa: ANN401 - a cursor class of SQLAlchemy
 
 @contextmanager
 def watched(
-    session: Session, connection: Connection, preset: Collection[str] = (), handed: object = None
+    session: Session, connection: Connection, preset: _first_use.Preset, handed: object = None
 ) -> Generator[SessionWatch]:
     """Observe the Session, the AsyncSession that is `handed` in its place, and the connection while handlers run."""
     pooled: Any = connection.connection
@@ -166,6 +166,10 @@ def watched(
         stack.callback(_LINK.reset, _LINK.set(link))
         stack.callback(uncommitted.take, session)  # the inbox commits them, or reports why not
         watch = SessionWatch(session, link, handed)
+        link.monitor.discard |= preset.is_lasting
+        link.monitor.starts_with_local_values = preset.is_used or bool(preset.parameters)
+        if preset.is_used:  # the next event gets a choice of its own
+            link.monitor.floor = Scope.TRANSACTION
         watch.after_handler = stack.enter_context(_first_use.repeated(session, connection, preset))
         yield watch
 

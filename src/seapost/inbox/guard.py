@@ -107,7 +107,10 @@ class Guard:
         unknown = seen - self._values.keys()
         values: dict[str, str | None] = {**self._values, **dict.fromkeys(unknown)}
         late = [name for name in values if at_commit and name not in _NEEDED_BY_RECEIPT]
-        changed = await store.restore(self._connection, values, at_commit=late) - {"lock_timeout"}
+        may_be_local = self._monitor.starts_with_local_values  # such a value must not become the session's
+        locally = seen if may_be_local and not self._monitor.has_lasting_parameter else set[str]()
+        changed = await store.restore(self._connection, values, at_commit=late, locally=locally) - {"lock_timeout"}
+        self._monitor.discard |= may_be_local and bool(changed - locally)
         self._restored_at_commit.update(late)
         self._traits.watch(unknown)
         self._monitor.parameters.clear()

@@ -6,7 +6,7 @@ Parameters are read and restored by plain SQL, because a SQL function would hide
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Final, LiteralString, cast
 from uuid import UUID
@@ -40,7 +40,7 @@ _MEET_AND_RECORD: Final = (
 )
 _READ: Final = f"select {_VALUES}"
 _RESTORE: Final = f"""{OWN_STATEMENT}
-select p.name, pg_catalog.set_config(p.name, case when not p.is_local then p.wanted end, false),
+select p.name, pg_catalog.set_config(p.name, case when not p.is_local then p.wanted end, p.name = any (%b::text[])),
     case when p.name = any (%b::text[]) then pg_catalog.set_config(p.name, p.found, true)
          when p.is_local then pg_catalog.set_config(p.name, p.wanted, true) end
 from (select g.*, coalesce(pg_catalog.current_setting(g.name, true), '') as found, g.name = any (%b::text[]) as is_local
@@ -111,14 +111,16 @@ async def read(connection: AnyConnection, parameters: Sequence[str]) -> list[str
     return (await _fetch(connection, _READ, TextArray(parameters)))[0][0]
 
 
-async def restore(connection: AnyConnection, values: Mapping[str, str | None], *, at_commit: Sequence[str]) -> set[str]:
+async def restore(
+    connection: AnyConnection, values: Mapping[str, str | None], *, at_commit: Sequence[str], locally: Collection[str]
+) -> set[str]:
     """Set parameters back to `values` (None: their default); return those that differed.
 
     Those named in `at_commit` keep their present value until the transaction ends. Behind a pooler, the values of our
-    own `SET LOCAL` are restored for this transaction only.
+    own `SET LOCAL` are restored for this transaction only, as those named in `locally` always are.
     """
     local = setup.names if (setup := setup_of(connection)) else ()
-    rows = await _fetch(connection, _RESTORE, *map(TextArray, (at_commit, local, values, values.values())))
+    rows = await _fetch(connection, _RESTORE, *map(TextArray, (locally, at_commit, local, values, values.values())))
     return {row[0] for row in rows}
 
 
