@@ -10,6 +10,7 @@ RELEASES = {
     "0.7.0": "3a9bc3f3",
     "0.8.0": "9e2f8866",
     "0.9.0": "501e5d0a",
+    "0.10.0": "e2a9eb4e",
 }
 """The commit of each release, oldest first."""
 

@@ -23,6 +23,7 @@ PARTS = {
     "results_data": "0.7.0",
     **dict.fromkeys(["celery_data", "pickles_data"], "0.8.0"),
     "relay_data": "0.9.0",
+    **dict.fromkeys(["gained_data", "encodings_data"], "0.10.0"),
 }
 """Each writer, and the first release that has its features."""
 COMPAT = Path(__file__).resolve().parents[1]
