@@ -16,6 +16,13 @@ if __name__ == "__main__":
     sys.is_prepared = True
     execute_from_command_line()
 """
+MIGRATE = """
+import sys
+from django.core.management import execute_from_command_line
+sys.addaudithook(lambda event, given: event == "open" and str(given[0]).endswith(".sql") and print(given[0]))
+execute_from_command_line(["manage.py", "migrate", "-v0"])
+print(*sys.modules)
+"""
 
 
 def test_djangos_settings_go_between_variables_and_the_file(site):
@@ -39,6 +46,21 @@ def test_a_web_process_loads_no_part_of_a_worker(site):
     loaded = {one.removeprefix("seapost.") for one in done.stdout.split()}
     assert "jobs.tasks" in loaded, done.stderr
     assert not loaded & {"dispatcher", "database.installer", "projections", "upkeep", "prometheus_client", "structlog"}
+
+
+def test_migrate_loads_no_feature_that_the_project_lacks(site):
+    """It reads each SQL file once. A projection that is not registered is still named, even without a route."""
+    settings = "INSTALLED_APPS = ['seapost.django', 'jobs']" + SETTINGS
+    site.write(settings, tasks="from django.tasks import task\n@task\ndef rest(): pass")
+    site.manage("migrate")
+    done = finished(PYTHON, ["-c", MIGRATE], folder=site.folder, env=site.env | {"PYTHONPATH": str(ROOT)})
+    loaded = [one.removeprefix("seapost.") for one in done.stdout.split()]
+    assert "runtime.deploy" in loaded, done.stderr
+    assert {"runtime.unregistered", "runtime.operator", "prometheus_client", "structlog", "rich"} & {*loaded} == set()
+    assert [one.endswith("/delivery/renew_v1.sql") for one in loaded].count(True) == 1
+
+    site.write(settings, inbox="import seapost\nsales = seapost.Projection('sales', '1')")
+    assert "projection cutover jobs.inbox:sales" in site.manage("migrate")
 
 
 def test_a_reloading_worker_runs_manage_py(site):

@@ -16,6 +16,7 @@ from django.core.management.base import CommandError
 from django.db.backends.base.schema import BaseDatabaseSchemaEditor
 
 from seapost import runtime
+from seapost.contracts.delivery_set import projection_versions
 from seapost.django import project
 from seapost.model.errors import SeapostError
 from seapost.outbox.application import Application
@@ -98,6 +99,9 @@ def after_migrate(
 
 
 def _unregistered() -> list[str]:
+    found = project.discover()
+    if not any(map(projection_versions, found.applications)) and not any(one.projection for one in found.inboxes):
+        return []
     from seapost.projections.projection import Projection  # noqa: PLC0415 - a web process does not need it
     from seapost.runtime.unregistered import unregistered  # noqa: PLC0415 - as above
 
@@ -106,7 +110,7 @@ def _unregistered() -> list[str]:
     for name in sorted(names & sys.modules.keys()):
         members = vars(sys.modules[name]).items()
         targets |= {one.target: f"{name}:{key}" for key, one in members if issubclass(type(one), Projection)}
-    return [f"Seapost: {line}" for line in unregistered(project.settings(), project.discover().applications, targets)]
+    return [f"Seapost: {line}" for line in unregistered(project.settings(), found.applications, targets)]
 
 
 def _say(lines: list[str], verbosity: int, stdout: TextIO | None) -> None:

@@ -27,9 +27,8 @@ from seapost.store import projection_changes, projection_routes
 from seapost.store.route_differences import missed
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
-from seapost.telemetry.metrics import release
+from seapost.telemetry.version import release
 
-_log = get_logger(__name__)
 _ResultT = TypeVar("_ResultT")
 
 
@@ -128,12 +127,17 @@ async def _apply(
     if expected is not None and plan.definition != expected.definition:  # another application was applied in between
         await register(plan)
     for route in plan.removed:
-        _log.warning(LogEvent.ROUTE_REMOVED, event_type=route.event_type, destination=route.destination)
+        _warn(LogEvent.ROUTE_REMOVED, event_type=route.event_type, destination=route.destination)
     for change in plan.breaking:
-        _log.warning(LogEvent.BREAKING_CHANGE, event_type=change.event_type, pointer=change.pointer)
+        _warn(LogEvent.BREAKING_CHANGE, event_type=change.event_type, pointer=change.pointer)
     for warning in replace(plan, kept=tuple(one for one in plan.kept if one.destination not in local)).warnings:
-        _log.warning(LogEvent.ROUTES_MAY_STALL, reason=warning)
+        _warn(LogEvent.ROUTES_MAY_STALL, reason=warning)
     return plan
+
+
+def _warn(event: LogEvent, **fields: object) -> None:
+    """Most deployments log nothing, and the first logger is slow to import."""
+    get_logger(__name__).warning(event, **fields)
 
 
 def apply_routes(

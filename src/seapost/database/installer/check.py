@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from functools import lru_cache
 from typing import Final
 
 from psycopg import AsyncConnection, Connection, sql
@@ -14,7 +13,7 @@ from seapost.database.installer.migrations import MigrationKey, Phase
 from seapost.database.installer.objects import ObjectKey, ObjectKind
 from seapost.database.installer.plan import refuse_changed, refuse_gap, refuse_newer, without_rows
 from seapost.database.installer.state import AppliedMigration, SchemaState
-from seapost.database.installer.tree import SchemaBundle, SqlTree, packaged_tree, read_tree
+from seapost.database.installer.tree import SchemaBundle, SqlTree, packaged_bundle, read_tree
 from seapost.model.errors import SchemaMissing
 
 _VIEW_EXISTS: Final = """
@@ -33,15 +32,10 @@ def _versions(tree: SqlTree) -> sql.Composed:
     )
 
 
-@lru_cache(maxsize=1)
-def _packaged_bundle() -> SchemaBundle:
-    return read_tree(packaged_tree())
-
-
 def _bundle(tree: SqlTree | SchemaBundle | None) -> SchemaBundle:
     if isinstance(tree, SchemaBundle):
         return tree
-    return _packaged_bundle() if tree is None else read_tree(tree)
+    return packaged_bundle() if tree is None else read_tree(tree)
 
 
 def check_schema(connection: Connection, *, tree: SqlTree | SchemaBundle | None = None) -> None:

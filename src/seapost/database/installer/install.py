@@ -31,7 +31,7 @@ from seapost.database.installer.server import check_server, ensure_roles, take_o
 from seapost.database.installer.state import SchemaState, execute_text, read_as_owner, read_state
 from seapost.database.installer.statements import split
 from seapost.database.installer.table_locks import lock_tables, set_lock_timeout
-from seapost.database.installer.tree import SchemaBundle, SqlTree, packaged_tree, read_tree
+from seapost.database.installer.tree import SchemaBundle, SqlTree, packaged_bundle, read_tree
 from seapost.database.pool import part_dsn, refuse_pooler
 from seapost.database.sessions import SessionOptions, connect
 from seapost.model.errors import InvalidSetting, MigrationBlocked, SeapostError, UnsupportedDatabase
@@ -94,7 +94,7 @@ def migrate(
             f"The lock timeout must be above 0 and at most {LOCK_TIMEOUT_SECONDS_MAX} seconds, not "
             f"{lock_timeout_seconds}."
         )
-    bundle = read_tree(tree or packaged_tree())
+    bundle = read_tree(tree) if tree else packaged_bundle()
     with connect_directly(dsn) as connection:
         check_server(connection)
         if dry_run:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from functools import cache
 from importlib.resources import files
 from importlib.resources.abc import Traversable
 from typing import Final
@@ -92,6 +93,12 @@ class SchemaBundle:
 def packaged_tree() -> SqlTree:
     """Return the SQL tree that ships with Seapost."""
     return SqlTree(files("seapost").joinpath("sql"), allows_single_role=True, version=release_name())
+
+
+@cache
+def packaged_bundle() -> SchemaBundle:
+    """The files that ship with Seapost, read once."""
+    return read_tree(packaged_tree())
 
 
 def read_tree(tree: SqlTree) -> SchemaBundle:
