@@ -14,11 +14,11 @@ from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
 from seapost.contracts.receipts import ConsumerReceipt
 from seapost.database.pool import AsyncPool, open_pool
 from seapost.dispatcher.batch import Batch
-from seapost.dispatcher.call import Call
+from seapost.dispatcher.call import ConsumerCall
 from seapost.dispatcher.context import Context, new_owner
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.dispatcher import Dispatcher
-from seapost.dispatcher.link import Link
+from seapost.dispatcher.link import TransportLink
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
 from seapost.dispatcher.stopping import Stopping
 from seapost.model.delivery import Claim
@@ -181,9 +181,9 @@ async def open_context(
         )
 
 
-def call_of(context: Context, transport: Transport, batch: Batch) -> Call:
+def call_of(context: Context, transport: Transport, batch: Batch) -> ConsumerCall:
     """A call with the quick settings, whose outcomes the test settles."""
-    return Call(context, Link(context, Destination(QUICK, transport)), batch)
+    return ConsumerCall(context, TransportLink(context, Destination(QUICK, transport)), batch)
 
 
 def destination(name: str) -> DestinationSettings:

@@ -10,7 +10,7 @@ from unittest.mock import patch
 import pytest
 from hypothesis import strategies as st
 
-from seapost.dispatcher.link import Link
+from seapost.dispatcher.link import TransportLink
 from seapost.transport import progress
 from tests.kit.ordering import use_long_runs
 from tests.kit.server_defaults import frozen
@@ -101,7 +101,7 @@ class Deliveries(Model):
     def replace_transports(self, backlog):
         """Replace each remote transport after every call, as after a stall."""
         self.trade(["stop", *backlog])
-        with patch.object(Link, "observe", lambda link, *_: link._replace(0)):
+        with patch.object(TransportLink, "observe", lambda link, *_: link._replace(0)):
             self.trade(["deliver"])
 
     @action(1, meanwhile=TRAFFIC)

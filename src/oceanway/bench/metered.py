@@ -46,7 +46,7 @@ BASELINE_ROWS: Final = 1_000
 """A baseline imports only the start of the trace, because release 0.2.0 would need many minutes for all of it."""
 
 
-class Call(NamedTuple):
+class TraceRow(NamedTuple):
     """A row of the trace with its account and model."""
 
     time: str
@@ -84,7 +84,7 @@ class Metered:
     rows: int
 
 
-def read_trace(files: Sequence[Path]) -> list[Call]:
+def read_trace(files: Sequence[Path]) -> list[TraceRow]:
     """The rows in time order. Account n gets a share proportional to 1/n."""
     rows: list[tuple[str, int, int]] = []
     for file in files:
@@ -101,12 +101,12 @@ def read_trace(files: Sequence[Path]) -> list[Call]:
     accounts = rng.choices(ACCOUNTS, [1 / rank for rank in range(1, len(ACCOUNTS) + 1)], k=len(rows))
     models = rng.choices(list(PRICES), MODEL_WEIGHTS, k=len(rows))
     return [
-        Call(at, account, model, *tokens)
+        TraceRow(at, account, model, *tokens)
         for (at, *tokens), account, model in zip(sorted(rows), accounts, models, strict=True)
     ]
 
 
-def measure(trace: Sequence[Call], seconds: float, source: Path | None = None) -> Metered:
+def measure(trace: Sequence[TraceRow], seconds: float, source: Path | None = None) -> Metered:
     """Run each test on a temporary installation of this release, or of the one in the directory `source`.
 
     Raises:
@@ -149,14 +149,14 @@ class _Site:
         self._environment = environment
         self._client = client
         self._sessions = sessions
-        self.billed: list[Call] = []
+        self.billed: list[TraceRow] = []
         for model, (first, second) in PRICES.items():
             client.publish_prices(model, {"input_tokens": first, "output_tokens": second}, per=10**6)
         for account in ACCOUNTS:
             client.create_account(account)
             client.top_up(account, 10**6, reference=account)
 
-    def meter(self, trace: Sequence[Call], due: Callable[[int], float], end: float) -> list[float]:
+    def meter(self, trace: Sequence[TraceRow], due: Callable[[int], float], end: float) -> list[float]:
         """Meter the next calls of the trace, each at its due time, and return how long each admission took."""
         numbers, first = itertools.count(), len(self.billed)
         waits: list[float] = []
@@ -175,13 +175,13 @@ class _Site:
                 future.result()
         return waits
 
-    def import_rows(self, rows: Sequence[Call], *options: str) -> None:
+    def import_rows(self, rows: Sequence[TraceRow], *options: str) -> None:
         """Run the installation's own `oceanway import`."""
         file, first = self._folder / "usage.csv", len(self.billed)
         with file.open("w", newline="", encoding="utf-8") as stream:
             skipped = 0 if rows[0].time else 1
             writer = csv.writer(stream)
-            writer.writerow(("id", *Call._fields[skipped:]))
+            writer.writerow(("id", *TraceRow._fields[skipped:]))
             writer.writerows((f"row-{number:032x}", *one[skipped:]) for number, one in enumerate(rows, first))
         command = [sys.executable, *supervise.OCEANWAY, "import", str(file), *options]
         done = subprocess.run(  # noqa: S603 - our own program

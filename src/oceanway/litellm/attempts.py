@@ -16,7 +16,7 @@ from oceanway.contracts.providers.members import items, member
 from oceanway.contracts.providers.responses import usage_of
 from oceanway.litellm.deployments import Deployment
 from oceanway.litellm.requests import Refusal
-from oceanway.litellm.spool import Call
+from oceanway.litellm.spool import ProviderCall
 
 _LAST_EVENTS: Final = frozenset({"response.completed", "response.incomplete", "response.failed"})
 _MESSAGE_EVENTS: Final = frozenset({"message_start", "message_delta", "message_stop"})
@@ -54,9 +54,9 @@ class Attempt:
         sent_counts: the kinds of count in the provider's own answer, or None if only LiteLLM's version was seen.
     """
 
-    call: Call
+    call: ProviderCall
     deployment: Deployment
-    report: Callable[[Call], None]
+    report: Callable[[ProviderCall], None]
     call_types: set[str]
     earlier_error: BaseException | None = None
     is_sent: bool = False

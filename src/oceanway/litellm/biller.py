@@ -29,7 +29,7 @@ from oceanway.client.base import transport_of
 from oceanway.client.operations import post
 from oceanway.litellm.requests import Refusal
 from oceanway.litellm.settings import Settings
-from oceanway.litellm.spool import Call, Spool
+from oceanway.litellm.spool import ProviderCall, Spool
 
 REPLAY_SECONDS: Final = 2.0
 BLOCKED_SECONDS: Final = 15.0
@@ -87,7 +87,7 @@ class Biller:
                 return await self._send(post("price-books/choose", list[str], names=names, former_names=former))
         return await self._send(post("price-books/choose", list[str], names=former or names))
 
-    async def admit(self, call: Call, estimate: Mapping[str, int], service_tier: str | None = None) -> None:
+    async def admit(self, call: ProviderCall, estimate: Mapping[str, int], service_tier: str | None = None) -> None:
         """Hold funds for a call, or raise `Refusal`."""
         try:
             try:
@@ -107,7 +107,7 @@ class Biller:
         except ApiError as error:
             raise _refusal(call, error) from None
 
-    def _note_unheld(self, call: Call) -> None:
+    def _note_unheld(self, call: ProviderCall) -> None:
         """Take the place of the hold, which would list the call if this process died."""
         lost = call.model_copy(update={"review": "the proxy ended during the call"})
         try:
@@ -116,7 +116,7 @@ class Biller:
             _LOG.exception("OceanWay: cannot write to the spool")
             raise Refusal(503, "billing_unavailable", "billing is unavailable; try again later") from None
 
-    async def _hold(self, call: Call, estimate: Mapping[str, int], service_tier: str | None = None) -> None:
+    async def _hold(self, call: ProviderCall, estimate: Mapping[str, int], service_tier: str | None = None) -> None:
         name = await self._book(call.price_books, call.former_books)
         await self._client.admit(
             call.account,
@@ -129,7 +129,7 @@ class Biller:
         )
         call.price_books, call.former_books, call.is_held = [name], [], True
 
-    def finish(self, call: Call) -> None:
+    def finish(self, call: ProviderCall) -> None:
         """Store a call's result, and report it without making the caller wait."""
         try:
             self._spool.put(call, REPLAY_SECONDS)
@@ -139,7 +139,7 @@ class Biller:
         self._reports.add(task)
         task.add_done_callback(self._reports.discard)
 
-    async def _report_once(self, call: Call) -> None:
+    async def _report_once(self, call: ProviderCall) -> None:
         with suppress(Unavailable):
             await self._report(call)
 
@@ -154,7 +154,7 @@ class Biller:
                 _LOG.exception("OceanWay: cannot report the usage in %s", self._settings.spool)
             await asyncio.sleep(REPLAY_SECONDS)
 
-    async def _report(self, call: Call) -> None:
+    async def _report(self, call: ProviderCall) -> None:
         """The call leaves the spool only when OceanWay has billed, released or listed it."""
         try:
             if call.review is None and call.usage is not None:
@@ -171,7 +171,7 @@ class Biller:
         else:
             self._spool.remove(call)
 
-    async def _release(self, call: Call) -> None:
+    async def _release(self, call: ProviderCall) -> None:
         """An admission that timed out can still arrive, so an unknown ID is used up by an empty hold."""
         with suppress(NotFound, Conflict):
             try:
@@ -183,7 +183,7 @@ class Biller:
             if run.outcome == "expired":  # during an outage; the call is known to be free, so it needs no review
                 await self._record(call.model_copy(update={"usage": {"input_tokens": 0}}))
 
-    async def _bill(self, call: Call) -> str | None:
+    async def _bill(self, call: ProviderCall) -> str | None:
         """Returns why OceanWay will never accept the usage, or None once it has."""
         try:
             await self._client.close_run(call.id, call.usage)
@@ -193,7 +193,7 @@ class Biller:
             return await self._record(call)
         return None
 
-    async def _record(self, call: Call) -> str | None:
+    async def _record(self, call: ProviderCall) -> str | None:
         fields = call.model_dump(include={"id", "account", "usage", "tags", "occurred_at"})
         try:
             record = UsageRecord(price_book=await self._book(call.price_books, call.former_books), **fields)
@@ -207,7 +207,7 @@ class Biller:
             raise ApiError(detail, status=status)
         return detail
 
-    async def _list(self, call: Call, reason: str) -> None:
+    async def _list(self, call: ProviderCall, reason: str) -> None:
         detail = re.sub("[^ -~]", "?", f"{reason[:800]}; response {call.response_id or 'unknown'}"[:1_000])
         cause = "unanswered" if call.is_unanswered else call.cause
         broken = {"broken": True} if call.is_broken else {}
@@ -229,7 +229,7 @@ class Biller:
             _LOG.error("OceanWay: call %s of %s needs review: %s", call.id, call.account, detail)
 
 
-def _refusal(call: Call, error: ApiError) -> Refusal:
+def _refusal(call: ProviderCall, error: ApiError) -> Refusal:
     message = str(error)
     match error:
         case InsufficientFunds():

@@ -27,7 +27,7 @@ from oceanway.litellm.attempts import Attempt, Request, is_only_usage, was_not_s
 from oceanway.litellm.biller import Biller
 from oceanway.litellm.deployments import Deployment, bare, region_of
 from oceanway.litellm.requests import BILLED, GENERATING, ROUTES, Refusal
-from oceanway.litellm.spool import Call
+from oceanway.litellm.spool import ProviderCall
 from oceanway.litellm.watching import ATTEMPT
 from seapost.errors import InvalidSetting
 
@@ -150,7 +150,7 @@ class Billing(CustomLogger):
 
     async def _begin(self, request: Request, kwargs: Mapping[str, Any], kind: str) -> None:
         deployment, kept = _deployment(request, kwargs), _kept(kwargs)
-        call = Call(
+        call = ProviderCall(
             id=f"litellm-{uuid4()}",
             account=request.account,
             price_books=deployment.price_books,

@@ -18,7 +18,7 @@ from seapost.errors import InvalidSetting
 _LOG: Final = logging.getLogger("oceanway.litellm")
 
 
-class Call(BaseModel):
+class ProviderCall(BaseModel):
     """One request to a provider. Files outlive a release: add only fields with defaults.
 
     Attributes:
@@ -58,7 +58,7 @@ class Spool:
         except OSError as error:
             raise InvalidSetting(f"callback_settings.oceanway.spool: must be a writable directory: {error}") from None
 
-    def put(self, call: Call, due_in_seconds: float) -> None:
+    def put(self, call: ProviderCall, due_in_seconds: float) -> None:
         """Store a call. Without a hold, this file is its only trace, so it is flushed to disk."""
         path, due = self._directory / f"{call.id}.json", time.time() + due_in_seconds
         partial = path.with_suffix(f".{os.getpid()}.tmp")
@@ -70,16 +70,16 @@ class Spool:
         os.utime(partial, (due, due))
         partial.replace(path)
 
-    def remove(self, call: Call) -> None:
+    def remove(self, call: ProviderCall) -> None:
         """Forget a call that OceanWay has."""
         (self._directory / f"{call.id}.json").unlink(missing_ok=True)
 
-    def due(self, within_seconds: float = 0) -> Iterator[Call]:
+    def due(self, within_seconds: float = 0) -> Iterator[ProviderCall]:
         """The calls that a process has left behind or could not report, and those that are due soon."""
         for path in self._directory.glob("*.json"):
             try:
                 if path.stat().st_mtime <= time.time() + within_seconds:
-                    yield Call.model_validate_json(path.read_bytes())
+                    yield ProviderCall.model_validate_json(path.read_bytes())
             except FileNotFoundError:  # another worker was faster
                 continue
             except ValidationError:

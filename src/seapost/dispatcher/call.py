@@ -21,7 +21,7 @@ from uuid import UUID
 from seapost.dispatcher import policy, runs
 from seapost.dispatcher.batch import Batch, Cancelled
 from seapost.dispatcher.context import Context
-from seapost.dispatcher.link import InvalidAnswers, Link
+from seapost.dispatcher.link import InvalidAnswers, TransportLink
 from seapost.dispatcher.runs import want_of
 from seapost.dispatcher.supplies import SUPPLIES
 from seapost.model.answer import Answer, TypedRetry
@@ -44,7 +44,7 @@ _LOG: Final = get_logger("seapost.dispatcher")
 Outcomes = list[tuple[Claim, Answer]]
 
 
-class Call:
+class ConsumerCall:
     """Delivers the claims that a batch still holds.
 
     Args:
@@ -60,7 +60,7 @@ class Call:
     def __init__(
         self,
         context: Context,
-        link: Link,
+        link: TransportLink,
         batch: Batch,
         store: Callable[[Outcomes], Awaitable[None]] | None = None,
         on_report: Callable[[Sequence[UUID], Sequence[UUID]], None] = lambda _started, _unanswered: None,

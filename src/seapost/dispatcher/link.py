@@ -41,7 +41,7 @@ class InvalidAnswers(Exception):
     """The transport did not return one outcome for each claim."""
 
 
-class Link:
+class TransportLink:
     """The way to one destination's consumer. It closes the transports that it has opened or replaced.
 
     Attributes:

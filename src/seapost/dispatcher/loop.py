@@ -17,12 +17,12 @@ from seapost.database.listener import Listener
 from seapost.dispatcher import policy, spans
 from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.breaker import Breaker, BreakerState, is_early
-from seapost.dispatcher.call import CANCEL_SECONDS_MAX, Call, Outcomes
+from seapost.dispatcher.call import CANCEL_SECONDS_MAX, ConsumerCall, Outcomes
 from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.demand import Demand
 from seapost.dispatcher.destination import Destination
-from seapost.dispatcher.link import Link
+from seapost.dispatcher.link import TransportLink
 from seapost.dispatcher.liveness import LoopHeartbeat, LoopStatus
 from seapost.dispatcher.overdue import note_overdue
 from seapost.dispatcher.rate import TokenBucket
@@ -30,7 +30,7 @@ from seapost.dispatcher.renew import Renewer
 from seapost.dispatcher.runs import want_of
 from seapost.dispatcher.session import backoff_seconds
 from seapost.dispatcher.settle import Settler
-from seapost.dispatcher.slots import Slots
+from seapost.dispatcher.slots import CallSlots
 from seapost.dispatcher.wake import Wake
 from seapost.model.causes import is_given_back, typed
 from seapost.model.delivery import Claim
@@ -77,7 +77,7 @@ class DestinationLoop:
             probes_early=settings.max_attempts != 1,  # there, each failed probe would quarantine an event
             on_answer=self._wake.nudge,
         )
-        self.link, self.slots = Link(context, destination), Slots(context, settings)
+        self.link, self.slots = TransportLink(context, destination), CallSlots(context, settings)
         self._claimer = Claimer(context, settings)
         self._demand = Demand(
             settings, self.link.batch_sizes, self.link.occupancies, context.clock, self.nudge, reports=self.link.reports
@@ -205,7 +205,7 @@ class DestinationLoop:
 
         while True:
             self.slots.heartbeats[slot].expect(self.settings.call_seconds_max + CANCEL_SECONDS_MAX)
-            call = Call(context, self.link, batch, store, on_report, is_repeat=is_repeat)
+            call = ConsumerCall(context, self.link, batch, store, on_report, is_repeat=is_repeat)
             outcomes = await spans.deliver(call, call.run())
             self._judge(call)
             running = [pair for pair in outcomes if want_of(pair[1]) is Want.TIME]
@@ -225,7 +225,7 @@ class DestinationLoop:
                 return running
             is_repeat = True
 
-    def _judge(self, call: Call) -> None:
+    def _judge(self, call: ConsumerCall) -> None:
         """Tell the link, the circuit breaker and the length of later runs what a call has shown."""
         batch, breaker, name = call.batch, self.breaker, self.settings.name
         if not call.answers:

@@ -18,7 +18,7 @@ SLOW_CALLS_MAX: Final = 500
 """Each can have a socket."""
 
 
-class Slots:
+class CallSlots:
     """The calls without a slot hold at most as many envelope bytes as the slots do.
 
     Attributes:

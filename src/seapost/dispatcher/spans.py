@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from opentelemetry.trace import Span
 
     from seapost.dispatcher.batch import Batch
-    from seapost.dispatcher.call import Call, Outcomes
+    from seapost.dispatcher.call import ConsumerCall, Outcomes
     from seapost.dispatcher.write import Settled
     from seapost.model.delivery import Claim
 
@@ -38,7 +38,7 @@ async def claim(destination: str, claiming: Awaitable[Batch | None]) -> Batch | 
     return batch
 
 
-async def deliver(call: Call, delivering: Awaitable[Outcomes]) -> Outcomes:
+async def deliver(call: ConsumerCall, delivering: Awaitable[Outcomes]) -> Outcomes:
     """Await a call to the consumer. The span fails if any delivery does."""
     if call.batch.traceparent is None:
         return await delivering

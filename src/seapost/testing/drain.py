@@ -24,11 +24,11 @@ from typing_extensions import override
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, ReceiptRegistry
 from seapost.database.installer.ownership import usable_role
 from seapost.database.pool import AsyncPool, open_pool, open_sync_pool
-from seapost.dispatcher.call import Call
+from seapost.dispatcher.call import ConsumerCall
 from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.context import Context, new_owner
 from seapost.dispatcher.destination import Destination
-from seapost.dispatcher.link import Link
+from seapost.dispatcher.link import TransportLink
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.policy import RetryDecision, decide
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
@@ -287,7 +287,7 @@ class Line:
     quarantine_after: int | None = None
     _settings: DestinationSettings = field(init=False)
     _claimer: Claimer = field(init=False)
-    _link: Link = field(init=False)
+    _link: TransportLink = field(init=False)
     _settler: Settler = field(init=False)
 
     def __post_init__(self) -> None:
@@ -300,7 +300,7 @@ class Line:
             rollout_seconds=0.0,  # no other process can have the handler
         )
         self._claimer = Claimer(self.context, settings)
-        self._link = Link(self.context, Destination(settings, InProcessTransport(self.receiver)))
+        self._link = TransportLink(self.context, Destination(settings, InProcessTransport(self.receiver)))
         self._settler = Settler(self.context, settings, LoopHeartbeat("testing", self.context.clock))
 
     async def turn(self, drained: Drained, attempts_max: int) -> bool:
@@ -309,7 +309,7 @@ class Line:
         batch = await self._claimer.run_once(self._settings.batch_size)
         if batch is None:
             return False
-        delivered = await Call(self.context, self._link, batch).run()
+        delivered = await ConsumerCall(self.context, self._link, batch).run()
         outcomes = [(claim, self._bounded(claim, outcome, attempts_max)) for claim, outcome in delivered]
         settled = await self._settler.run_once(batch, outcomes)
         self._claimer.finished(batch)

@@ -23,7 +23,7 @@ from seapost.transport.address import PUBLIC_ONLY, AddressPolicy
 from seapost.transport.deadline import NOT_SENT, Deadline
 from seapost.transport.progress import OnProgress, reporting
 from seapost.transport.webhook_message import MEDIA_TYPES, Format, Request, WebhookSigner
-from seapost.transport.webhook_peer import Call, OnGone, Peer, misrouted
+from seapost.transport.webhook_peer import OnGone, Peer, WebhookCall, misrouted
 
 CONCURRENCY: Final = 16
 CONCURRENCY_MAX: Final = 256
@@ -104,7 +104,7 @@ class WebhookTransport:
 
         Unsent claims are deferred once half the time has passed, or the endpoint is unreachable or asks for a pause.
         """
-        call, waiting = Call(timeout_seconds), deque(enumerate(claims))
+        call, waiting = WebhookCall(timeout_seconds), deque(enumerate(claims))
         peer, deadline = self._peer, Deadline(timeout_seconds)
         interruptions = peer.interruptions
 
@@ -132,7 +132,7 @@ class WebhookTransport:
         peer.revise(call)
         return [call.outcomes.get(position, NOT_SENT) for position in range(len(claims))]
 
-    async def _send(self, claim: Claim, call: Call, position: int) -> None:
+    async def _send(self, claim: Claim, call: WebhookCall, position: int) -> None:
         has_hung = claim.attempt_number > 1 and claim.fence.event_id in self._hung
         if has_hung and self._hung_slots.locked():
             call.outcomes[position] = replace(_WAITING, reference=self._peer.outage or _WAITING.reference)

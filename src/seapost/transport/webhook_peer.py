@@ -53,7 +53,7 @@ OnGone = Literal["auto", "pause", "retry"]
 
 
 @dataclass(slots=True)
-class Call:
+class WebhookCall:
     """The state of one `deliver`, by the position of the claim.
 
     Attributes:
@@ -102,7 +102,7 @@ class Peer:
             self._throttle.started(time.monotonic())
             return True
 
-    async def send(self, claim: Claim, request: Request, call: Call, position: int) -> None:
+    async def send(self, claim: Claim, request: Request, call: WebhookCall, position: int) -> None:
         """Store the outcome before reading the body, so that a timeout there cannot undo a 2xx."""
         outcomes = call.outcomes
         call.running[position] = time.monotonic()
@@ -150,7 +150,7 @@ class Peer:
                 self.outage = None if outcome.reached else outcome.reference
             await _discard_body(response)
 
-    def _refused(self, claim: Claim, response: Response, call: Call, position: int) -> Retryable:
+    def _refused(self, claim: Claim, response: Response, call: WebhookCall, position: int) -> Retryable:
         status, started_at = response.status, call.running[position]
         reference, message = self._report(claim, f"the endpoint answered {status}")
         wish = parse_retry_after(response.headers.get("retry-after"), datetime.now(UTC))
@@ -190,7 +190,7 @@ class Peer:
             return report(claim, reason, label), None
         return report(claim, reason, label, endpoint=self._name), f"endpoint {self._name}: {reason}"
 
-    def revise(self, call: Call) -> None:
+    def revise(self, call: WebhookCall) -> None:
         """After a call during which nothing was accepted, revise the refusals that have proved to be general."""
         if self._accepted_at >= call.began_at:
             return

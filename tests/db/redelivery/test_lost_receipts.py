@@ -9,7 +9,7 @@ import pytest
 
 from seapost.cli.job_problems import exit_code, problem_lines
 from seapost.dispatcher.destination import Destination
-from seapost.dispatcher.link import Link
+from seapost.dispatcher.link import TransportLink
 from seapost.dispatcher.receipt_check import HELD
 from seapost.model.causes import is_in_doubt
 from seapost.model.errors import RedeliveryRefused
@@ -68,7 +68,7 @@ async def consumer(database, lean_kernel):
     lean_kernel.run(ORDER)
     made = Consumer(lean_kernel)
     async with dispatching.open_context(database) as context:
-        made.link = Link(replace(context, clock=lambda: made.now), Destination(dispatching.QUICK, made))
+        made.link = TransportLink(replace(context, clock=lambda: made.now), Destination(dispatching.QUICK, made))
         await made.call()
         yield made
 

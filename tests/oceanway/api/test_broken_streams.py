@@ -15,7 +15,7 @@ from oceanway.client import AsyncClient, InsufficientFunds, LimitExceeded, Usage
 from oceanway.installation.layout import Database
 from oceanway.installation.settings import Settings
 from oceanway.litellm import biller, settings
-from oceanway.litellm.spool import Call
+from oceanway.litellm.spool import ProviderCall
 from tests.kit.backends import backends
 from tests.kit.eventually import eventually
 from tests.oceanway.api.test_corrections import rows
@@ -247,7 +247,9 @@ async def test_the_plug_in_reports_a_broken_stream(api, tenant, outage, tmp_path
     """A server that does not know the field, as 0.7.0, still lists the call, and keeps its hold."""
     async with AsyncClient(api.url, api.key(tenant)) as books:
         worker = biller.Biller(books, settings.read({"spool": tmp_path}))
-        call = Call(id="a", account="acme", price_books=["mini"], tags={"key": "k"}, occurred_at=datetime.now(UTC))
+        call = ProviderCall(
+            id="a", account="acme", price_books=["mini"], tags={"key": "k"}, occurred_at=datetime.now(UTC)
+        )
         await worker.admit(call, {"output_tokens": 10**6})
         if not is_known:
             send = worker._send

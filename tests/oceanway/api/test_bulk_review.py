@@ -12,7 +12,7 @@ from oceanway.cli.commands import status
 from oceanway.client import AsyncClient
 from oceanway.console import reviews
 from oceanway.litellm import biller, settings
-from oceanway.litellm.spool import Call, Spool
+from oceanway.litellm.spool import ProviderCall, Spool
 from seapost.console import Access
 from tests.kit.html_pages import mounted, read, visible
 from tests.oceanway.api.test_console_books import console  # noqa: F401 - a fixture
@@ -51,7 +51,9 @@ async def test_unanswered_attempts_are_listed_and_hold_nothing(api, client, tena
     async with AsyncClient(api.url, api.key(tenant)) as books:
         worker = biller.Biller(books, settings.read({"spool": tmp_path}))
         for name in "abc":
-            call = Call(id=name, account="acme", price_books=["mini"], tags={"key": "k"}, occurred_at=datetime.now(UTC))
+            call = ProviderCall(
+                id=name, account="acme", price_books=["mini"], tags={"key": "k"}, occurred_at=datetime.now(UTC)
+            )
             await worker.admit(call, {"output_tokens": 10**6})
             Spool(tmp_path).put(call.model_copy(update={"review": "a timeout", "is_unanswered": True}), 0)
     client.close_run("c", outcome="failed")

@@ -13,7 +13,7 @@ from oceanway.api.keys import Scope
 from oceanway.client import AsyncClient, Client, Conflict
 from oceanway.litellm import biller, requests, settings
 from oceanway.litellm.requests import Refusal
-from oceanway.litellm.spool import Call, Spool
+from oceanway.litellm.spool import ProviderCall, Spool
 from seapost.errors import InvalidSetting
 
 USAGE = {"prompt_tokens": 10, "completion_tokens": 2}
@@ -21,7 +21,7 @@ USAGE = {"prompt_tokens": 10, "completion_tokens": 2}
 
 def _call(name, **fields):
     fields = {"account": "shop", "price_books": ["openai/m", "m"], "tags": {"key": "k"}} | fields
-    return Call(id=name, occurred_at=datetime.now(UTC), **fields)
+    return ProviderCall(id=name, occurred_at=datetime.now(UTC), **fields)
 
 
 async def _until(condition):

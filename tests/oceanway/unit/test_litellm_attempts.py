@@ -9,7 +9,7 @@ import pytest
 from oceanway.litellm import versions
 from oceanway.litellm.attempts import Attempt
 from oceanway.litellm.deployments import Deployment
-from oceanway.litellm.spool import Call
+from oceanway.litellm.spool import ProviderCall
 from tests.kit.documents import ROOT
 
 START = {"type": "message_start", "message": {"id": "msg_1", "usage": {"input_tokens": 90, "output_tokens": 1}}}
@@ -22,7 +22,7 @@ COUNT = {"usageMetadata": {"promptTokenCount": 9, "candidatesTokenCount": 2}}
 @pytest.fixture
 def attempt():
     """An attempt that has seen nothing."""
-    call = Call(id="a", account="acme", price_books=["m"], tags={}, occurred_at=datetime.now(UTC))
+    call = ProviderCall(id="a", account="acme", price_books=["m"], tags={}, occurred_at=datetime.now(UTC))
     return Attempt(call, Deployment("m", "m", None, {}), lambda _: None, set())
 
 

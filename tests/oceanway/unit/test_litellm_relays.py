@@ -8,13 +8,13 @@ import pytest
 from oceanway.litellm import relays
 from oceanway.litellm.attempts import Attempt, Request
 from oceanway.litellm.deployments import Deployment
-from oceanway.litellm.spool import Call
+from oceanway.litellm.spool import ProviderCall
 
 WORD = {"choices": [{"delta": {"content": "a"}}]}
 
 
 def _relay(stream):
-    call = Call(id="a", account="acme", price_books=["m"], tags={}, occurred_at=datetime.now(UTC))
+    call = ProviderCall(id="a", account="acme", price_books=["m"], tags={}, occurred_at=datetime.now(UTC))
     attempt = Attempt(call, Deployment("m", "m", None, {}), lambda _: None, set())
     request = Request("acme", {}, "acompletion", [attempt])
     return relays.Relay(stream, request, attempt.finish), request, attempt

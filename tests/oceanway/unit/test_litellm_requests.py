@@ -9,7 +9,7 @@ from oceanway.litellm import requests
 from oceanway.litellm.attempts import Attempt
 from oceanway.litellm.deployments import Deployment
 from oceanway.litellm.requests import Refusal
-from oceanway.litellm.spool import Call
+from oceanway.litellm.spool import ProviderCall
 
 CATALOG = {
     name: {"input_cost_per_token": price, "output_cost_per_token": price}
@@ -19,7 +19,7 @@ USAGE = {"prompt_tokens": 10, "completion_tokens": 5}
 
 
 def _read(response, *answers, model="openai/mini"):
-    call = Call(id="a", account="shop", price_books=["mini"], tags={}, occurred_at=datetime.now(UTC))
+    call = ProviderCall(id="a", account="shop", price_books=["mini"], tags={}, occurred_at=datetime.now(UTC))
     attempt = Attempt(call, Deployment(model, "retail", None, CATALOG), print, {"acompletion"})
     for headers, body in answers:
         attempt.see_answer(headers, body)

@@ -29,7 +29,7 @@ class Identity(TypedDict):
 
 
 @dataclass(frozen=True, slots=True)
-class Call(Generic[BodyT_co]):
+class HttpCall(Generic[BodyT_co]):
     """A call without an idempotency key."""
 
     token: TokenDigest
@@ -45,11 +45,11 @@ class KeyedCall(Generic[BodyT_co]):
     identity: Identity
 
 
-async def read_call(request: Request, model: type[BodyT_co]) -> Call[BodyT_co]:
+async def read_call(request: Request, model: type[BodyT_co]) -> HttpCall[BodyT_co]:
     """Read a call with a body."""
     _ = read_query(request, ())
     given = read_request(model, await read_body(request, bytes_max=model.bytes_max))
-    return Call(bearer(request), given.body)
+    return HttpCall(bearer(request), given.body)
 
 
 async def read_keyed_call(request: Request, model: type[BodyT_co]) -> KeyedCall[BodyT_co]:

@@ -39,7 +39,7 @@ from seapost.transport.exchange import Client
 from seapost.transport.progress import OnProgress, reporting
 from seapost.transport.webhook_endpoint import InvalidEndpoint, WebhookEndpoint, request_for
 from seapost.transport.webhook_message import Format
-from seapost.transport.webhook_peer import Call, OnGone, Peer, misrouted, report
+from seapost.transport.webhook_peer import OnGone, Peer, WebhookCall, misrouted, report
 
 REQUESTS_MAX: Final = 512
 IDLE_CONNECTIONS_MAX: Final = 256
@@ -190,7 +190,7 @@ class EndpointsTransport:
             lambda: (Peer(self._client, self._on_gone, name), asyncio.Lock()),
         )
         group.is_background = gate.is_stuck
-        call, event_id = Call(batch.deadline.timeout_seconds), claim.fence.event_id
+        call, event_id = WebhookCall(batch.deadline.timeout_seconds), claim.fence.event_id
         async with gate.turn(lambda: batch.running.pop(event_id)) as turn:
             batch.running[event_id] = time.monotonic()
             if not (
