@@ -49,6 +49,7 @@ def nothing(*_arguments):
 
 LOCAL_PATH = sending("set local search_path = {}")
 DEFAULT_TENANT = after_begin(lambda _, connection: default_tenant(connection))
+FROM_INFO = after_begin(lambda one, connection: set_tenant(connection, one.info.get("tenant")))
 WAYS = {  # what the factory does, the listeners, and what the handler does first
     "options": (options, None, nothing),
     "options after a listener": (options, DEFAULT_TENANT, nothing),
@@ -57,7 +58,13 @@ WAYS = {  # what the factory does, the listeners, and what the handler does firs
     "SET LOCAL after a listener of the engine": (LOCAL_PATH, on_begin(default_tenant), nothing),
     "SET LOCAL, changed by the handler": (LOCAL_PATH, None, sending("set local search_path = public")),
     "SET LOCAL, changed by the handler's SET": (LOCAL_PATH, None, sending("set search_path = public")),
+    "SET": (sending("set search_path = {}"), None, nothing),
     "row security": (lambda _, one, tenant: set_tenant(one.connection(), tenant), DEFAULT_TENANT, nothing),
+    "a transaction without a connection": (
+        lambda _, session, _tenant: session.begin(),
+        FROM_INFO,
+        lambda _, session, tenant: session.info.update(tenant=tenant),
+    ),
 }
 
 
@@ -188,3 +195,15 @@ async def test_a_listeners_first_run_leaves_nothing_in_the_pool(kind, database):
         found = await pooled_settings(service)
         await service.aclose()
     assert found == expected
+
+
+async def test_asking_a_factory_for_its_engine_holds_no_connection(database):
+    """A worker asks for the size of the pool, and the testing kit for the database's name."""
+    service = Choosing("sqlalchemy", database.dsn, WAYS["SET LOCAL"])
+    service.waiting += WORDS
+    async with rig_of("sqlalchemy", database) as rig:
+        rig.transactions = service.transactions
+        async with rig.started():
+            assert service.transactions.database_names() == {database.name}
+            assert service.engine.pool.checkedout() == 0
+        await service.aclose()

@@ -2,8 +2,15 @@
 
 from __future__ import annotations
 
-from sqlalchemy.orm import Session
+from contextlib import AbstractContextManager, nullcontext
+
+from sqlalchemy.orm import Session, scoped_session
 from sqlalchemy.pool import QueuePool
+
+
+def released(session: Session, factory: object) -> AbstractContextManager[Session]:
+    """Closes the session, because its factory may have connected. A scoped one may be in use, and stays open."""
+    return nullcontext(session) if isinstance(factory, scoped_session) else session
 
 
 def pool_of(session: Session) -> tuple[object, int]:

@@ -33,8 +33,8 @@ from typing_extensions import override
 from seapost.adapters import sqlalchemy_calls as calls
 from seapost.adapters._asyncio import AsyncConnection, AsyncEngine, AsyncSession, async_scoped_session
 from seapost.adapters._effect_context import around_effect
-from seapost.adapters._engines import databases_of, pool_of
-from seapost.adapters._first_use import begin
+from seapost.adapters._engines import databases_of, pool_of, released
+from seapost.adapters._first_use import begin, opening
 from seapost.adapters.session_watch import SessionWatch, watched
 from seapost.contracts.envelope import PreparedEvent
 from seapost.contracts.events import Event
@@ -293,8 +293,8 @@ class SessionTransactions(Transactions):
 
     def database_names(self) -> set[str]:
         """The databases in the URLs of the sessions' engines, without connecting."""
-        with self.context():
-            return databases_of(self._session())
+        with self.context(), released(self._session(), self.sessions) as session:
+            return databases_of(session)
 
     @override
     def needs_transaction_per_event(self) -> bool:
@@ -330,8 +330,8 @@ class SessionTransactions(Transactions):
                 self.sessions.remove()  # pyright: ignore[reportUnknownMemberType]
 
     def _pool(self) -> tuple[object, int]:
-        with self.context():
-            return pool_of(self._session())
+        with self.context(), released(self._session(), self.sessions) as session:
+            return pool_of(session)
 
     def _session(self) -> Session:
         try:
@@ -344,7 +344,7 @@ class SessionTransactions(Transactions):
     @contextmanager
     def _open(self) -> Generator[SessionTransaction]:
         self._remove_scoped()  # an earlier function of this thread may have left writes or a tenant in it
-        with self.context(), self._session() as session:
+        with opening(), self.context(), self._session() as session:
             with watched(session, *begin(session)) as watch:
                 yield SessionTransaction(session, watch.link, watch)
             with watch.committing():
@@ -386,7 +386,9 @@ class AsyncSessionTransactions(AsyncTransactions):
 
     @asynccontextmanager
     async def _open(self) -> AsyncGenerator[AsyncSessionTransaction]:
-        async with self.sessions() as session:
+        async with AsyncExitStack() as stack:
+            stack.enter_context(opening())
+            session = await stack.enter_async_context(self.sessions())
             connection, preset = await session.run_sync(begin)
             if connection.dialect.driver == "asyncpg":
                 # SQLAlchemy sends BEGIN with its own first statement, and ours do not go through SQLAlchemy.
