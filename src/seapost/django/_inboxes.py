@@ -29,7 +29,7 @@ from seapost.inbox.permits import KEEPING_CONCURRENCY_MAX
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.task_names import CELERY_PREFIX, DESTINATION_PREFIX
 from seapost.outbox.application import Application, Destination
-from seapost.runtime.retries import TaskQueue
+from seapost.runtime.task_queues import TaskQueue
 
 ATTEMPTS: Final = 20
 CONCURRENCY: Final = 4

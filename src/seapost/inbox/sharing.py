@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
-from typing import Any, Final
-from weakref import WeakKeyDictionary
+from typing import Any
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,7 +22,3 @@ class Sharing:
     is_ready: Callable[[], bool]
     size_max: int
     unrecorded_max: int
-
-
-SHARINGS: Final[WeakKeyDictionary[object, Sharing]] = WeakKeyDictionary()
-"""By inbox."""

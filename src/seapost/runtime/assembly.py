@@ -36,9 +36,9 @@ from seapost.runtime.cli.output import write_stderr
 from seapost.runtime.databases import connected, dsn_of
 from seapost.runtime.endpoints import check_lookup_settings, endpoints_of, lookups_of
 from seapost.runtime.keys import signing_key
-from seapost.runtime.retries import with_retries
 from seapost.runtime.settings import AddressSettings, DatabaseSettings, DestinationEntry, Settings
 from seapost.runtime.streaming import publisher_opener
+from seapost.runtime.task_queues import with_retries
 from seapost.runtime.transports import Endpoint, factories_of, read_receipt
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger

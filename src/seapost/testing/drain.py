@@ -42,8 +42,8 @@ from seapost.model.errors import InvalidSetting
 from seapost.model.outcome import Outcome, Retryable
 from seapost.outbox.application import Application
 from seapost.projections.projection import Projection, ProjectionInbox
-from seapost.runtime.retries import with_retries
 from seapost.runtime.settings import AddressSettings, DestinationEntry, load_settings
+from seapost.runtime.task_queues import with_retries
 from seapost.store import schedules
 from seapost.store.destination import shorten_waits
 from seapost.telemetry.error_details import showing_details

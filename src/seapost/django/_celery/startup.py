@@ -21,8 +21,7 @@ from seapost.django._celery.logs import set_up_logs
 from seapost.django._celery.send import APP, refuse_rpc
 from seapost.django._celery.transport import Transport
 from seapost.django._queues.entries import is_testing
-from seapost.inbox.sharing import SHARINGS
-from seapost.runtime.retries import TaskQueue
+from seapost.runtime.task_queues import TaskQueue
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
@@ -111,7 +110,7 @@ def set_up_relay_queue(queue: TaskQueue) -> None:
     """Give the relay's own queue its defaults."""
     queue.backoff_max_seconds, queue.linger_seconds = RELAY_BACKOFF_MAX_SECONDS, RELAY_LINGER_SECONDS
     if not is_testing():
-        SHARINGS[queue] = SHARING
+        queue.sharing = SHARING
 
 
 def _warn_of_locks(app: App) -> None:

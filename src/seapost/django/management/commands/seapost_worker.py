@@ -27,8 +27,8 @@ from seapost.django.deploy import command_errors
 from seapost.inbox.inbox import Inbox
 from seapost.runtime import development
 from seapost.runtime.cli.exit_codes import ExitCode
-from seapost.runtime.retries import TaskQueue
 from seapost.runtime.signals import interruptible
+from seapost.runtime.task_queues import TaskQueue
 from seapost.telemetry import adopt_library_logs, logging
 
 _CHILD: Final = "SEAPOST_RELOADED"
