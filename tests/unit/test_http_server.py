@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import resource
 import select
 import socket
 
@@ -21,6 +22,17 @@ async def test_a_stop_from_another_thread_needs_no_tick(monkeypatch, date_header
         await server.listening.wait()
         await asyncio.to_thread(server.stop)
         await asyncio.wait_for(serving, 20)
+
+
+def test_a_server_raises_its_limit_of_open_files():
+    """Every server of Seapost, Orbit and OceanWay is an `HttpServer`."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (256, hard))
+    try:
+        HttpServer(Response(), ws="none")
+        assert resource.getrlimit(resource.RLIMIT_NOFILE) == (10_240 if hard == resource.RLIM_INFINITY else hard, hard)
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
 @pytest.mark.parametrize("turns", range(-5, 5))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import resource
 import socket
 from collections.abc import AsyncGenerator, Generator, Iterable
 from contextlib import asynccontextmanager, contextmanager, suppress
@@ -17,6 +18,8 @@ __all__ = ["BACKLOG", "HttpServer", "listen", "url_of"]
 
 TICK_SECONDS: Final = 1.0
 """The resolution of the `Date` header."""
+OPEN_FILES_FALLBACK: Final = 10_240
+"""macOS reports no hard limit of open files, and may refuse a soft one above this."""
 
 
 async def stop_accepting(descriptors: Iterable[int]) -> None:
@@ -30,8 +33,19 @@ async def stop_accepting(descriptors: Iterable[int]) -> None:
             await asyncio.sleep(0)
 
 
+def _allow_open_files() -> None:
+    """Each connection takes a file, and the soft limit is often 1,024."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = OPEN_FILES_FALLBACK if hard == resource.RLIM_INFINITY else hard
+    if 0 <= soft < wanted:
+        with suppress(OSError, ValueError):  # a sandbox may forbid it
+            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+
+
 class HttpServer(uvicorn.Server):
     """A uvicorn server that leaves signals and logging to its caller.
+
+    Creating one raises the process's soft limit of open files to the hard one.
 
     Args:
         drain_seconds: grace period for running requests after `stop`.
@@ -42,6 +56,7 @@ class HttpServer(uvicorn.Server):
     """
 
     def __init__(self, app: ASGIApp, *, drain_seconds: float = 20.0, **options: Any) -> None:
+        _allow_open_files()
         defaults: dict[str, Any] = {
             "access_log": False,
             "backlog": BACKLOG,
