@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable, Iterable
-from typing import Final
+from typing import Any, Final
 
 READY_SECONDS_MAX: Final = 2.0
+STEPS: Final = 20
+"""The timeout is counted in steps, so that a stall of the event loop uses up only one of them."""
+BUSY_FACTOR: Final = 3
+"""Stalls extend the timeout up to so many times its length."""
 
 
 class Probe:
@@ -23,13 +28,21 @@ class Probe:
             self._run = asyncio.create_task(self._check())
         run = self._run
         # The run's own timeout is not enough: psycopg waits for the server when a query is cancelled.
-        await asyncio.wait({run}, timeout=self._seconds_max)
-        return run.result() if run.done() else TimeoutError()
+        return run.result() if await self._ends_in_time(run) else TimeoutError()
 
     async def _check(self) -> BaseException | None:
+        checks = asyncio.gather(*(check() for check in self._checks), return_exceptions=True)
         try:
-            async with asyncio.timeout(self._seconds_max):
-                results = await asyncio.gather(*(check() for check in self._checks), return_exceptions=True)
-        except TimeoutError as error:
-            return error
-        return next((result for result in results if result is not None), None)
+            if await self._ends_in_time(checks):
+                return next((result for result in checks.result() if result is not None), None)
+            return TimeoutError()
+        finally:
+            _ = checks.cancel()
+            _ = await asyncio.gather(checks, return_exceptions=True)
+
+    async def _ends_in_time(self, work: asyncio.Future[Any]) -> bool:
+        deadline = time.monotonic() + BUSY_FACTOR * self._seconds_max
+        for _ in range(STEPS):
+            if not work.done() and time.monotonic() < deadline:
+                _ = await asyncio.wait({work}, timeout=self._seconds_max / STEPS)
+        return work.done()
