@@ -19,7 +19,7 @@ import httpx2
 from orbit.sdk.addresses import Access, CertificateAuthority
 from orbit.sdk.requests import RETRIES_MAX, Call, client_options, exchange, request_options
 from orbit.sdk.values import Page
-from orbit.sdk.waiting import Backoff
+from orbit.sdk.waiting import call_backoff
 
 ParametersT = ParamSpec("ParametersT")
 ValueT = TypeVar("ValueT")
@@ -58,7 +58,7 @@ class AsyncHttpClient:
 
     async def send(self, call: Call[ValueT]) -> ValueT:
         """Send a request with retries. Raises OrbitApiError or Unreachable."""
-        steps = exchange(call, self._retries_max, Backoff())
+        steps = exchange(call, self._retries_max, call_backoff())
         outcome: httpx2.Response | Exception | None = None
         try:
             while True:
@@ -121,7 +121,7 @@ class HttpClient:
 
     def send(self, call: Call[ValueT]) -> ValueT:
         """As `AsyncHttpClient.send`."""
-        steps = exchange(call, self._retries_max, Backoff())
+        steps = exchange(call, self._retries_max, call_backoff())
         outcome: httpx2.Response | Exception | None = None
         try:
             while True:

@@ -1,7 +1,7 @@
-"""Retry delays: exponential backoff with full jitter, and `Retry-After`.
+"""Retry delays: exponential backoff with jitter, and `Retry-After`.
 
 Jitter applies at every step, including the first and the cap, so that clients that were disconnected together do not
-reconnect together (F59, SDK-14).
+reconnect together (F59, SDK-14). An HTTP call has few retries, so it waits at least half of each bound (SDK-04).
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ class Backoff:
 
     Args:
         first: the initial bound, and `most` the maximum, in seconds.
-        draw: returns a uniformly distributed number from 0 to 1.
+        draw: returns the share of the bound to wait, from 0 to 1.
     """
 
     def __init__(
@@ -45,6 +45,11 @@ class Backoff:
     def reset(self) -> None:
         """Restore the initial bound, after a period without failures."""
         self._bound = self._first
+
+
+def call_backoff() -> Backoff:
+    """The delays of one HTTP call. Five of them last 7.75 to 15.5 seconds, which outlasts a server's restart."""
+    return Backoff(draw=lambda: random.uniform(0.5, 1))
 
 
 def retry_after(headers: Mapping[str, str]) -> float:

@@ -1,6 +1,8 @@
 """When the SDK retries, how long it waits, and which error it raises."""
 
 import json
+import random
+import socket
 from types import SimpleNamespace
 
 import httpx2
@@ -34,6 +36,32 @@ def test_gateway_errors_repeat_only_repeatable_calls(status, repeatable, claim):
     calls = [tasks.submit("q", 1), tasks.heartbeat(CLAIM), tasks.confirm(CLAIM, outcome="failed")]
     assert [tries(call, status) for call in calls] == [repeatable] * 3
     assert tries(tasks.claim_tasks("q", "w", 1), status) == claim
+
+
+@pytest.mark.req("orbit:SDK-04")
+@pytest.mark.parametrize("kind", [sdk.TaskClient, sdk.AsyncTaskClient, sdk.ManagementClient, sdk.AsyncManagementClient])
+@pytest.mark.parametrize("draw", [min, max])
+async def test_the_default_retries_outlast_a_restart(monkeypatch, kind, draw):
+    """With the shortest and with the longest delays that chance can choose."""
+    monkeypatch.setattr(random, "uniform", draw)
+    waits = []
+
+    async def pause(seconds):
+        waits.append(seconds)
+
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        client = kind(f"http://127.0.0.1:{closed.getsockname()[1]}", "token")
+        if hasattr(client, "aclose"):
+            client._pause = pause
+            async with client:
+                with pytest.raises(sdk.Unreachable):
+                    await client.send(tasks.submit("q", 1))
+        else:
+            client._pause = waits.append
+            with client, pytest.raises(sdk.Unreachable):
+                client.send(tasks.submit("q", 1))
+    assert (len(waits), sum(waits)) == (5, 7.75 if draw is min else 15.5)
 
 
 @pytest.mark.req("orbit:SDK-05")
