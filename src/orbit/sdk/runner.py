@@ -26,6 +26,7 @@ from orbit.sdk.dialing import is_terminal
 from orbit.sdk.errors import OrbitApiError, OrbitSdkError
 from orbit.sdk.outages import OutageLog
 from orbit.sdk.reporting import RETRY_SECONDS_MAX, Reporter, unknown_failure
+from orbit.sdk.tasks import claim_tasks
 from orbit.sdk.threads import HandlerThreads
 from orbit.sdk.values import Receipt, TaskClaim
 from orbit.sdk.waiting import Backoff
@@ -40,6 +41,10 @@ TICK_SECONDS: Final = 0.05
 OLD_CLAIM_MAX: Final = 16
 """The largest claim that a server up to 0.5.0 accepts."""
 STOPPED: Final = {"error": "WorkerStopped"}
+HELD_BACK: Final = (
+    "tasks wait because queue %s runs at most %d at once on all workers, although concurrency=%d allows more here; "
+    "to raise its limit, use `orbit queues update --max-running`"
+)
 
 TaskHandler = Callable[[TaskClaim], object]
 HandlerT = TypeVar("HandlerT", bound=TaskHandler)
@@ -138,6 +143,7 @@ class TaskRunner:
         self._working: dict[TaskClaim, asyncio.Task[object]] = {}
         self._in_thread: set[TaskClaim] = set()
         self._claim_max = WORKER_CLAIM_MAX
+        self._noted_limits: dict[str, int] = {}
         self._is_signalled = False
         self._is_claiming = False
         self._wake = asyncio.Event()
@@ -268,7 +274,7 @@ class TaskRunner:
                 continue
             backoff.reset()
             outages.ended("claiming works again")
-            empty = 0 if claims else empty + 1
+            empty = 0 if len(claims) == free else empty + 1  # a short claim has taken all that there is
             self._tasks_left -= len(claims)
             self._unconfirmed.update(claims)
             for claim in claims:
@@ -282,7 +288,7 @@ class TaskRunner:
         """A disabled queue counts as empty, so that the runner resumes when an operator enables it."""
         self._is_claiming = True
         try:
-            return await client.claim(queue, max=most)
+            return await client.send(claim_tasks(queue, self._worker_id, most, partial(self._note_limit, queue)))
         except OrbitApiError as error:
             if error.code == ErrorCode.VALIDATION_FAILED and most > OLD_CLAIM_MAX:
                 self._claim_max = OLD_CLAIM_MAX
@@ -291,6 +297,12 @@ class TaskRunner:
             return []
         finally:
             self._is_claiming = False
+
+    def _note_limit(self, queue: str, max_running: int) -> None:
+        """Warn only once of each limit, because it may be intended."""
+        if self._noted_limits.get(queue) != max_running:
+            self._noted_limits[queue] = max_running
+            _log.warning(HELD_BACK, queue, max_running, self._concurrency)
 
     async def _pause(self, seconds: float) -> None:
         """Wait until a task finishes or the time is over."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from datetime import datetime
 from email.utils import parsedate_to_datetime
 from typing import Any, Final
@@ -38,12 +39,19 @@ def submit(
     return with_member(call, "input", text_of(input))
 
 
-def claim_tasks(queue: str, worker_id: str, most: int) -> Call[list[TaskClaim]]:
-    """Claim ready tasks. Not idempotent: if the response is lost, the leases expire."""
+def claim_tasks(
+    queue: str, worker_id: str, most: int, on_limit: Callable[[int], None] | None = None
+) -> Call[list[TaskClaim]]:
+    """Claim ready tasks. Not idempotent: if the response is lost, the leases expire.
+
+    `on_limit` gets the queue's `max_running` if that left a task waiting.
+    """
 
     def read(answer: RawAnswer) -> list[TaskClaim]:
-        items = raw_members(answer.text, around=DEPTH_AROUND_INPUT)["items"]
-        return [TaskClaim.from_text(item) for item in raw_elements(items, WORKER_CLAIM_MAX)]
+        body = raw_members(answer.text, around=DEPTH_AROUND_INPUT)
+        if on_limit is not None and body.get("max_running", "").isdecimal():
+            on_limit(int(body["max_running"]))
+        return [TaskClaim.from_text(item) for item in raw_elements(body["items"], WORKER_CLAIM_MAX)]
 
     members = {"queue": queue, "worker_id": worker_id, "max": most}
     return Call("POST", "/v1/worker/claims", read, body=body_of(members), repeatable=False, raw=True)

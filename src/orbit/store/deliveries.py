@@ -20,6 +20,8 @@ LATEST: Final = datetime.max.replace(tzinfo=UTC)
 """Later than every deadline; the held floor of a connection without leases."""
 
 _CLAIM: Final = "select * from orbit.delivery_claim_v1(%s, %s, %s, %s, %s, %b, %s, %s, %s)"
+_PROBE: Final = """select orbit.delivery_probe_v1(
+    string_to_array(%s, ','), %b::timestamptz[], %b::bigint[], string_to_array(%s, ',', '')::integer[], null)"""
 _ACKS: Final = "orbit.delivery_acknowledge_v1(%s, %s, %s, %b::text[], %b::bigint[], %b)"
 _ACKNOWLEDGE: Final = f"select code, acked_at, duplicate from {_ACKS}"  # noqa: S608 - constants
 _ACKNOWLEDGE_AND_CLAIM: Final = f"""
@@ -198,12 +200,22 @@ async def waiting(connection: AsyncConnection[Any], subscription_id: str, bounds
 
 async def due(connection: AsyncConnection[Any], pulls: Sequence[WaitingPull]) -> list[WaitingPull]:
     """The pulls that should claim; takes no lock (WSS-08)."""
-    query = "select orbit.delivery_probe_v1(%b::text[], %b::timestamptz[], %b::bigint[], %s::integer[], null)"
-    return [pulls[i - 1] for (i,) in await call(connection, query, [list(one) for one in zip(*pulls, strict=True)])]
+    # psycopg encodes a list element by element, so two arrays go as text. Idle pulls have no floors; they come last,
+    # where `unnest` pads the floors with nulls.
+    bounded = [one for one in pulls if one.ready_floor or one.lease_floor != EARLIEST]
+    pulls = bounded + [one for one in pulls if not one.ready_floor and one.lease_floor == EARLIEST]
+    arguments = (
+        ",".join(one.subscription_id for one in pulls),
+        [one.lease_floor for one in bounded],
+        [one.ready_floor for one in bounded],
+        ",".join("" if one.pending_count is None else str(one.pending_count) for one in pulls),
+    )
+    return [pulls[i - 1] for (i,) in await call(connection, _PROBE, arguments)]
 
 
 async def denied(connection: AsyncConnection[Any], pairs: Sequence[tuple[bytes, str]]) -> list[tuple[bytes, str]]:
     """The pairs of token digest and subscription ID that may no longer consume."""
+    pairs = sorted(pairs)  # so that each token is checked once
     query = "select orbit.subscription_denied_v1(%b, %b::text[])"
     return [pairs[i - 1] for (i,) in await call(connection, query, [list(one) for one in zip(*pairs, strict=True)])]
 

@@ -287,12 +287,14 @@ async def heartbeat(
     return deadline
 
 
-async def claim(connection: AsyncConnection[Any], token_sha256: bytes, order: WorkerClaim) -> list[ClaimedTask]:
-    """Begin attempts (TX-02); the tasks come oldest first."""
+async def claim(
+    connection: AsyncConnection[Any], token_sha256: bytes, order: WorkerClaim
+) -> tuple[list[ClaimedTask], int | None]:
+    """Begin attempts (TX-02). Return the tasks, oldest first, and the queue's limit if that left one waiting."""
     rows = await call(
         connection,
-        "select i, task_id, attempt_id, number, lease_expires_at, available_at, input_json"
-        " from orbit.task_claim_v1(%s, %s, %s, %s, %b, %s)",
+        "select i, task_id, attempt_id, number, lease_expires_at, available_at, input_json, max_running"
+        " from orbit.task_claim_v2(%s, %s, %s, %s, %b, %s)",
         (
             token_sha256,
             order.queue,
@@ -302,7 +304,7 @@ async def claim(connection: AsyncConnection[Any], token_sha256: bytes, order: Wo
             order.available_from,
         ),
     )
-    return [ClaimedTask(*row) for row in rows]
+    return [ClaimedTask(*row[:-1]) for row in rows if row[0] is not None], rows[0][-1] if rows else None
 
 
 async def expired(

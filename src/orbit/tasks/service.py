@@ -95,15 +95,16 @@ class Tasks:
         secrets, digests = zip(*(new_secret() for _ in range(maximum)), strict=True)
         key = (token.sha256, queue)
         bound = self._floors.bound(key)
-        claimed = await self._claim(token, queue, worker_id, digests, bound)
+        claimed, max_running = await self._claim(token, queue, worker_id, digests, bound)
         if not claimed:
             lost = await self._database.run(
                 lambda connection: store.expired(connection, RECOVERED_PER_CLAIM_MAX, token.sha256, queue)
             )
             if await self._recover_each(lost) or (bound is not None and self._floors.may_rescan(key)):
-                claimed = await self._claim(token, queue, worker_id, digests, None)
+                claimed, max_running = await self._claim(token, queue, worker_id, digests, None)
         items = (_claim_body(task, secret) for task, secret in zip(claimed, secrets, strict=False))
-        return '{"items":[' + ",".join(items) + "]}"
+        end = "]}" if max_running is None else f'],"max_running":{max_running}}}'
+        return '{"items":[' + ",".join(items) + end
 
     async def heartbeat(self, token: TokenDigest, *, attempt_id: str, secret_sha256: bytes) -> datetime:
         """Set the deadline of an attempt to now plus the queue's lease duration, and return it."""
@@ -232,12 +233,12 @@ class Tasks:
 
     async def _claim(
         self, token: TokenDigest, queue: str, worker_id: str, digests: Sequence[bytes], bound: datetime | None
-    ) -> list[store.ClaimedTask]:
+    ) -> tuple[list[store.ClaimedTask], int | None]:
         order = store.WorkerClaim(queue, worker_id, len(digests), digests, bound)
-        claimed = await self._database.run(lambda connection: store.claim(connection, token.sha256, order))
+        claimed, max_running = await self._database.run(lambda connection: store.claim(connection, token.sha256, order))
         first = claimed[0].available_at if claimed else None
         self._floors.note((token.sha256, queue), bounded=bound is not None, first=first)
-        return claimed
+        return claimed, max_running
 
     async def _settle(self, work: Callable[[AsyncConnection[Any]], Awaitable[Settled]]) -> Answer:
         """Commit a result, wake the waiting pulls, and return the response once the result is on disk.

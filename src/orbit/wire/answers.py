@@ -19,7 +19,7 @@ Number = Annotated[int, Field(ge=1, le=SEQUENCE_MAX)]
 
 
 class AnswerBody(BaseModel):
-    """Base class of response bodies; all members are always present."""
+    """Base class of response bodies; a member without a default is always present."""
 
     model_config = ConfigDict(strict=True, frozen=True, extra="ignore", hide_input_in_errors=True)
 
@@ -148,6 +148,9 @@ class TaskClaims(AnswerBody):
     """The tasks claimed by a worker."""
 
     items: list[TaskClaim] = Field(max_length=WORKER_CLAIM_MAX)
+    max_running: Number | None = Field(
+        default=None, description="the queue's limit; present only if it left a task waiting that the worker asked for"
+    )
 
 
 class AttemptLease(AnswerBody):

@@ -123,7 +123,7 @@ def test_a_safe_retry_and_a_claim_take_no_stream_row() -> None:
     assert callers == {"journal_append", "subscription_create_v2", "admin_advance_watermark_v1"}
     users = {name for name, body in _bodies().items() if "orbit.journal_append(" in body and name != "journal_append"}
     assert users
-    assert "task_claim_v1" not in users
+    assert "task_claim_v2" not in users
 
 
 @pytest.mark.req("orbit:LCK-08", "orbit:JRN-17")

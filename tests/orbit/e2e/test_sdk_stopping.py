@@ -26,7 +26,7 @@ async def test_claimed_tasks_are_given_back_unless_that_would_fail_them(
     runner, orbit_scene, monkeypatch, stopper, expected
 ):
     """The stop comes while the claim is in flight, or from the first handler of its batch."""
-    started, claim = [], AsyncWorker.claim
+    started, claim = [], AsyncWorker.send
 
     async def claim_and_stop(*arguments, **options):
         runner.stop()
@@ -38,7 +38,7 @@ async def test_claimed_tasks_are_given_back_unless_that_would_fail_them(
         runner.stop()
 
     if stopper == "claim":
-        monkeypatch.setattr(AsyncWorker, "claim", claim_and_stop)
+        monkeypatch.setattr(AsyncWorker, "send", claim_and_stop)
     assert (await runner.run_async(), started) == (0, expected)
     states = orbit_scene.rows("select state from orbit.tasks order by input_json")
     assert states == [("succeeded" if number in expected else "queued",) for number in range(3)]

@@ -10,10 +10,16 @@ set search_path = pg_catalog, pg_temp
 as $$
 declare
     r record;
+    v_token bytea;
+    v_credential orbit.credentials;
 begin
     for r in select * from unnest(p_tokens_sha256, p_subscription_ids) with ordinality as g (token, id, i) loop
         begin
-            perform orbit.subscription_read(orbit.access_check(r.token, 'events:consume'), r.id);
+            if (r.token = v_token) is not true then  -- neighbours with the same token share its check
+                v_credential := orbit.access_check(r.token, 'events:consume');
+                v_token := r.token;
+            end if;
+            perform orbit.subscription_read(v_credential, r.id);
         exception when sqlstate 'OB000' then  -- the whole class
             return next r.i;
         end;

@@ -1,5 +1,5 @@
--- Purpose: returns the IDs of a queue's oldest ready tasks, oldest first. The caller has locked the queue row, without
---   which no task of the queue changes, so the tasks can be chosen first and then locked in key order (LCK-09). The
+-- Purpose: returns the IDs of a queue's oldest ready tasks, oldest first. No task of the queue changes while the
+--   caller locks the queue row, so the tasks can be chosen first and then locked in key order (LCK-09). The
 --   lower bound on available_at is a hint for skipping dead index entries (TSK-09, LSE-35).
 -- Locks: none
 -- Errors: none
