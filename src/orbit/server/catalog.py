@@ -14,6 +14,7 @@ class LogEvent(StrEnum):
     REQUEST_SERVED = "orbit.request_served"
     REQUEST_FAILED = "orbit.request_failed"
     REQUESTS_ABANDONED = "orbit.requests_abandoned"
+    CONNECTIONS_LIMITED = "orbit.connections_limited"
     NOT_READY = "orbit.not_ready"
     READY = "orbit.ready"
     ATTEMPTS_RECOVERED = "orbit.attempts_recovered"

@@ -18,7 +18,6 @@ from orbit.server.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
 FRESH_SECONDS: Final = READINESS_KEPT_SECONDS / 2
-CHECK_SECONDS_MAX: Final = 3.0
 UNREACHABLE: Final = "the database cannot be reached"
 
 _log: Final = get_logger("orbit.server", database_messages=False)
@@ -78,8 +77,7 @@ class Readiness:
 
     async def _run(self) -> None:
         try:
-            async with asyncio.timeout(CHECK_SECONDS_MAX):
-                found = await self._check()
+            found = await self._check()
         except OrbitError as error:
             # A busy database is reachable and gives no sign of a schema change, so keep the last result.
             found = self._reasons if error.code is ErrorCode.SERVICE_BUSY else (UNREACHABLE,)

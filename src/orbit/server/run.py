@@ -8,6 +8,7 @@ change is one transaction, and the client retries with its key or proof.
 from __future__ import annotations
 
 import asyncio
+import resource
 import socket
 from dataclasses import dataclass
 from pathlib import Path
@@ -22,13 +23,15 @@ from orbit.server.recovery import Recovery
 from orbit.server.retention import run_retention
 from orbit.server.services import POOL_SIZE_DEFAULT, Services, open_services
 from orbit.server.sharing import warn_of_shared_results
-from orbit.server.ws.endpoint import add_event_endpoint
+from orbit.server.ws.endpoint import EventEndpoint, add_event_endpoint
 from orbit.server.ws.options import ws_options
 from orbit.tasks.fence import CommitMode
 from seapost.runtime.http import BACKLOG, HttpServer, listen, url_of
 from seapost.telemetry.logging import get_logger
 
 KEEP_ALIVE_SECONDS: Final = 75
+HTTP_FILES: Final = 1000
+"""Open files that consumers leave to HTTP clients and the process itself; at most a quarter of the limit."""
 
 _log: Final = get_logger("orbit.server")
 
@@ -115,7 +118,7 @@ class OrbitServer:
                 recovery_delay_seconds=settings.recovery_delay_seconds,
             ) as services:
                 app = create_app(services, access_log=settings.access_log)
-                add_event_endpoint(app, services, allowed_origins=settings.allowed_origins)
+                events = add_event_endpoint(app, services, allowed_origins=settings.allowed_origins)
                 self.address = url_of(listening)
                 server = HttpServer(
                     app,
@@ -125,6 +128,7 @@ class OrbitServer:
                     timeout_keep_alive=KEEP_ALIVE_SECONDS,
                     **ws_options(),
                 )
+                _fit_open_files(events, settings.pool_size)
                 server.listening = self.started
                 self._serving = server, services
                 for _ in range(self._early_stops):
@@ -154,6 +158,18 @@ class OrbitServer:
 
     def _count_abandoned(self, server: HttpServer) -> None:
         self.abandoned = max(self.abandoned, sum(not task.done() for task in server.server_state.tasks))
+
+
+def _fit_open_files(events: EventEndpoint, pool_size: int) -> None:
+    """Admit no more consumers than the limit of open files allows, which `HttpServer` has raised as far as it can."""
+    files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    database_files = 2 * pool_size  # a connection holds a duplicate of its socket
+    left = files - database_files - min(HTTP_FILES, files // 4)
+    if files != resource.RLIM_INFINITY and left < events.connections_max:
+        needed = events.connections_max + database_files + HTTP_FILES
+        hint = f"raise the hard limit of open files to {needed} to serve {events.connections_max} consumers"
+        events.connections_max = max(left, 1)
+        _log.warning(LogEvent.CONNECTIONS_LIMITED, connections_max=events.connections_max, open_files=files, hint=hint)
 
 
 def open_listener(settings: ServerSettings) -> socket.socket:

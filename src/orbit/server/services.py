@@ -11,6 +11,7 @@ from psycopg import AsyncConnection
 
 from orbit.journal.wake import WakeHub
 from orbit.model.limits import RECOVERY_DELAY_SECONDS
+from orbit.server.check_thread import check_thread
 from orbit.server.metrics import Metrics
 from orbit.server.readiness import UNREACHABLE, Readiness
 from orbit.store.calls import call
@@ -71,11 +72,12 @@ async def open_services(
     wakes = WakeHub()
     async with (
         Database(session_dsn(dsn, commit_mode), size_max=pool_size, role=role) as database,
-        Database(dsn, part=READINESS_PART, size_max=1, role=role) as beside,  # a full pool must not fail readiness
+        # It has its own connection, because a full pool must not fail readiness.
+        check_thread(Database(dsn, part=READINESS_PART, size_max=1, role=role), _reasons) as check_database,
     ):
 
         async def check() -> tuple[str, ...]:
-            return await beside.run(_reasons) or ((UNREACHABLE,) if database.unreachable else ())
+            return await check_database() or ((UNREACHABLE,) if database.unreachable else ())
 
         readiness = Readiness(check)
         try:

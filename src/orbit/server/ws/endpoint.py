@@ -36,7 +36,7 @@ class EventEndpoint:
         limits: timeouts of its sessions.
         bounds: the lower scan bounds of this process's claims.
         connections_max: maximum open connections; further ones are rejected with SERVICE_BUSY (F59).
-        serving: number of open connections.
+        serving: number of connections, including those in their handshake.
     """
 
     def __init__(self, services: Services, *, limits: SessionLimits, origin_rule: OriginRule) -> None:
@@ -50,18 +50,16 @@ class EventEndpoint:
         self.serving = 0
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Serve one connection."""
+        """Serve one connection. It counts from the start, or a burst would pass the limit while tokens are checked."""
+        self.serving += 1
         try:
             token = await self._admit(scope)
         except OrbitError as error:
             await refuse(scope, receive, send, error)
-            return
         except Exception as error:  # noqa: BLE001 - clients get no stack trace
             _log.error(LogEvent.SESSION_FAILED, exc_info=error)
             await refuse(scope, receive, send, OrbitError(ErrorCode.INTERNAL))
-            return
-        self.serving += 1
-        try:
+        else:
             await self._session(scope, receive, send, token).run()
         finally:
             self.serving -= 1
@@ -69,7 +67,7 @@ class EventEndpoint:
     async def _admit(self, scope: Scope) -> TokenDigest:
         if self._services.stopping:
             raise OrbitError(ErrorCode.SERVER_SHUTTING_DOWN)
-        if self.serving >= self.connections_max:
+        if self.serving > self.connections_max:
             raise OrbitError(ErrorCode.SERVICE_BUSY, "the server has reached its connection limit; try again later")
         if await self._services.readiness.reasons():
             raise OrbitError(ErrorCode.SERVICE_NOT_READY)
