@@ -279,6 +279,9 @@ bench-orbit: venv ##bench Benchmark Orbit's result stream and deliveries into bu
 bench-orbit-clients: venv ##bench Measure 200 and 1,000 idle Orbit consumers, and their reconnection; about 3 min
 	@$(BIN)/python -m benchmarks.orbit.clients
 
+bench-orbit-celery: venv ##bench Compare Orbit's CPU per result with that of Celery on Redis; about 2 min
+	@$(BIN)/python -m benchmarks.orbit.against_celery
+
 bench-oceanway: venv ##bench Benchmark OceanWay (RUNS=n)
 	@$(BIN)/python -c 'from oceanway.cli.main import main; main()' bench --runs $(RUNS)
 

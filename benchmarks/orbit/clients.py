@@ -8,9 +8,12 @@ import os
 import resource
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import AsyncGenerator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
+from http import HTTPStatus
+from http.client import HTTPConnection
 from pathlib import Path
 from typing import Final
 
@@ -28,13 +31,20 @@ SETTLE_SECONDS: Final = 15
 """PostgreSQL's counters lag by up to 10 s."""
 IDLE_SECONDS: Final = 40
 """Two whole pulls."""
+SERVE: Final = """
+import resource
+resource.setrlimit(resource.RLIMIT_NOFILE, (1024, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
+from orbit.cli.main import main
+main()"""
+"""The server starts with the usual soft limit, not with that of the consumers' process."""
+READY_EVERY_SECONDS: Final = 0.5
 TRANSACTIONS: Final = "select xact_commit + xact_rollback from pg_stat_database where datname = current_database()"
 
 
 @asynccontextmanager
 async def serving(dsn: str, port: int) -> AsyncGenerator[int]:
     """Run `orbit serve`, and yield its process ID."""
-    program = ("-c", "from orbit.cli.main import main; main()", "serve", f"--port={port}")
+    program = ("-c", SERVE, "serve", f"--port={port}")
     quiet = asyncio.subprocess.DEVNULL
     process = await asyncio.create_subprocess_exec(
         sys.executable, *program, env={**os.environ, "ORBIT_DATABASE_URL": dsn}, stdout=quiet, stderr=quiet
@@ -53,6 +63,35 @@ async def seconds_until(condition: Callable[[], bool]) -> float:
         while not condition():  # noqa: ASYNC110 - consumers signal no change of state
             await asyncio.sleep(0.1)
     return time.monotonic() - began
+
+
+def _watch_readiness(port: int, stop: threading.Event) -> str:
+    """Ask as a load balancer would, on a new connection each time, from the server's first answer on."""
+    checks: list[tuple[bool, float]] = []
+    while not stop.wait(READY_EVERY_SECONDS) or not checks:
+        began = time.monotonic()
+        with closing(HTTPConnection("127.0.0.1", port, timeout=30)) as connection:
+            try:
+                connection.request("GET", "/readyz")
+                is_ready = connection.getresponse().status == HTTPStatus.OK
+            except OSError as error:
+                if isinstance(error, ConnectionRefusedError) and not (checks or stop.is_set()):
+                    continue
+                is_ready = False
+        checks.append((is_ready, time.monotonic() - began))
+    passed, slowest = sum(is_ready for is_ready, _ in checks), max(seconds for _, seconds in checks)
+    return f"ready in {passed} of {len(checks)} checks, of which the slowest took {slowest:.1f} s"
+
+
+async def _until_connected(consumers: list[AsyncEventConsumer], port: int) -> tuple[float, str]:
+    """How long it took, and whether the server was ready meanwhile."""
+    stop = threading.Event()
+    watching = asyncio.create_task(asyncio.to_thread(_watch_readiness, port, stop))
+    try:
+        seconds = await seconds_until(lambda: all(one.stats.connected for one in consumers))
+    finally:
+        stop.set()
+    return seconds, await watching
 
 
 async def _idle_cost(dsn: str, server: int) -> str:
@@ -85,13 +124,14 @@ async def measure(dsn: str, count: int) -> None:
                     made = await client.create_subscription(name=f"s{number}", queue=tenant.queue_names[0])
                     consumers.append(AsyncEventConsumer(url, tenant.token, made.subscription_id, handle))
         running = asyncio.gather(*(one.run() for one in consumers))
-        seconds = await seconds_until(lambda: all(one.stats.connected for one in consumers))
-        print(f"{count} consumers connected at once in {seconds:.1f} s")
+        seconds, readiness = await _until_connected(consumers, port)
+        print(f"{count} consumers connected at once in {seconds:.1f} s; {readiness}", flush=True)
         print(f"  idle: {await _idle_cost(dsn, server)}; {peak_mib(server):.0f} MiB", flush=True)
     await seconds_until(lambda: not any(one.stats.connected for one in consumers))
     async with serving(dsn, port) as server:
-        seconds = await seconds_until(lambda: all(one.stats.connected for one in consumers))
-        print(f"  restart: all back in {seconds:.1f} s, for {tree_cpu_seconds(server):.1f} s of Orbit's CPU")
+        seconds, readiness = await _until_connected(consumers, port)
+        cpu = tree_cpu_seconds(server)
+        print(f"  restart: all back in {seconds:.1f} s, for {cpu:.1f} s of Orbit's CPU; {readiness}", flush=True)
         for tenant in tenants.values():
             await asyncio.to_thread(produce_results, dsn, tenant, 1, "1")
         await seconds_until(lambda: len(received) == count)
