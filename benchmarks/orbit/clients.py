@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import logging
 import os
 import resource
@@ -21,6 +22,7 @@ import psycopg
 
 from benchmarks.meters import peak_mib, scalar, server_cpu_seconds, tree_cpu_seconds
 from orbit.bench.stock import new_tenant, produce_results
+from orbit.cli.commands.serve import GC_THRESHOLD
 from orbit.sdk import AsyncEventConsumer, AsyncManagementClient, ReceivedEvent
 from orbit.store.schema import orbit_tree
 from seapost.database import EmbeddedServer, migrate
@@ -141,6 +143,7 @@ async def measure(dsn: str, count: int) -> None:
 
 if __name__ == "__main__":
     logging.disable(logging.WARNING)
+    gc.set_threshold(GC_THRESHOLD)  # this process stands for thousands, whose pauses would not add up
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     for size in map(int, sys.argv[1:] or (200, 1000)):

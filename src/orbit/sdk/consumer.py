@@ -139,15 +139,16 @@ class AsyncEventConsumer(BaseConsumer):
     async def _watch(self, serving: asyncio.Task[None]) -> None:
         """Wait until draining has finished, dropping a connection that has become unresponsive."""
         was_silent = False
+        serving.add_done_callback(lambda _: self._nudge.set())
         while not serving.done() and not self._core.finished_draining:
             while len(self._tasks) - len(self._reports) < self._capacity:  # also replaces a task that was cancelled
                 self._spawn(self._work(), handler_context())
             self._core.log_slow_handlers()
-            nudged = asyncio.create_task(self._nudge.wait())
             until = self._core.deadline
             seconds = POLL_SECONDS if until is None else min(POLL_SECONDS, max(0.0, until - time.monotonic()))
-            await asyncio.wait({serving, nudged}, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
-            nudged.cancel()
+            alarm = asyncio.get_running_loop().call_later(seconds, self._nudge.set)
+            await self._nudge.wait()
+            alarm.cancel()
             self._nudge.clear()
             silent = self._socket is not None and self._core.silent is not None
             if silent and was_silent and self._socket is not None:  # twice, as a handler may have kept the loop busy

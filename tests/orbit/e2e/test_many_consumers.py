@@ -15,6 +15,7 @@ from orbit.sdk import AsyncTaskClient
 from orbit.server import check_thread
 from orbit.server.readiness import UNREACHABLE
 from orbit.server.services import open_services
+from orbit.server.ws import endpoint
 from orbit.store.database import Database
 from orbit.store.deliveries import EARLIEST
 from orbit.subscriptions.deliveries import Deliveries, WaitingPull
@@ -24,6 +25,7 @@ from tests.kit.eventually import eventually_async
 from tests.kit.forked import Child, command
 from tests.kit.proxy import Proxy, Way
 from tests.orbit.conformance.client import event_client
+from tests.orbit.kit.events import event_server
 from tests.orbit.kit.scene import QUEUE
 
 LOW_LIMIT = "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (64, 200))"
@@ -62,6 +64,27 @@ async def test_consumers_leave_open_files_to_http_clients(orbit_database, orbit_
         server.kill()
         server.wait(30)
         server.stderr.close()
+
+
+@pytest.mark.req("orbit:WSS-03")
+async def test_a_burst_of_handshakes_leaves_the_pool_to_requests(orbit_database, orbit_scene, monkeypatch):
+    """One handshake may use the database, and its answer is held back. The next is refused without asking."""
+    monkeypatch.setattr(endpoint, "HANDSHAKES_MAX", 1)
+    monkeypatch.setattr(endpoint, "HANDSHAKE_SECONDS", 0.05)
+    subscription = orbit_scene.subscribe()
+    async with event_server(orbit_database.dsn) as events:
+
+        async def connect():
+            async with events.greeted(orbit_scene, subscription):
+                return "connected"
+
+        await connect()
+        with orbit_scene.connection.transaction():
+            orbit_scene.run("lock table orbit.credentials")
+            burst = [asyncio.create_task(connect()) for _ in range(2)]
+            (refused,), (admitted,) = await asyncio.wait(burst, return_when=asyncio.FIRST_COMPLETED)
+        assert b"too many consumers are connecting" in refused.exception().response.body
+        assert (await admitted, await connect()) == ("connected", "connected")
 
 
 @pytest.mark.req("orbit:WSS-08")

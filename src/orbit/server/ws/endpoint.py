@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Collection
 from typing import Final
 
@@ -21,10 +22,14 @@ from orbit.server.ws.connection import SessionLimits
 from orbit.server.ws.handshake import OriginRule, allow_origins, check_request, refuse
 from orbit.server.ws.probe import Probe
 from orbit.server.ws.session import Session
-from orbit.store.calls import call
 from orbit.subscriptions.bounds import Bounds
 from orbit.wire.frames import PATH
 from seapost.telemetry.logging import get_logger
+
+HANDSHAKES_MAX: Final = 16
+"""Handshakes that use the database at once. A burst of them would time out the requests and sessions that follow it."""
+HANDSHAKE_SECONDS: Final = 5.0
+"""Well below the SDK's timeout, so that no turn goes to a client that has left."""
 
 _log: Final = get_logger("orbit.server", database_messages=False)
 
@@ -44,6 +49,7 @@ class EventEndpoint:
         self._origin_rule = origin_rule
         self._due = Probe(services.deliveries.due, limits.repeat)
         self._denied = Probe(services.deliveries.denied, limits.check)
+        self._handshakes = asyncio.Semaphore(HANDSHAKES_MAX)
         self.bounds = Bounds()
         self.limits = limits
         self.connections_max = EVENT_CONNECTIONS_MAX
@@ -72,10 +78,15 @@ class EventEndpoint:
         if await self._services.readiness.reasons():
             raise OrbitError(ErrorCode.SERVICE_NOT_READY)
         token = check_request(scope, self._origin_rule)
-        arguments = (token.sha256, "events:consume")
-        await self._services.database.run(
-            lambda connection: call(connection, "select orbit.access_check_v1(%s, %s)", arguments)
-        )
+        try:
+            async with asyncio.timeout(HANDSHAKE_SECONDS):
+                await self._handshakes.acquire()
+        except TimeoutError:
+            raise OrbitError(ErrorCode.SERVICE_BUSY, "too many consumers are connecting; try again") from None
+        try:
+            await self._services.database.call("select orbit.access_check_v1(%s, %s)", token.sha256, "events:consume")
+        finally:
+            self._handshakes.release()
         return token
 
     def _session(self, scope: Scope, receive: Receive, send: Send, token: TokenDigest) -> Session:
