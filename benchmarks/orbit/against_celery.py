@@ -14,6 +14,7 @@ import sys
 import tempfile
 from collections.abc import Callable
 from contextlib import ExitStack
+from functools import partial
 from importlib.metadata import version
 from importlib.util import find_spec
 from pathlib import Path
@@ -105,12 +106,12 @@ def _celery(stack: ExitStack) -> Processes:
 def report(*, rounds: int = ROUNDS, scale: float = 1.0) -> str:
     """Measure both workloads in paired rounds, and return the table in Markdown."""
     rows: list[list[str]] = []
-    budgets, load = dict.fromkeys((ORBIT, CELERY), Budget(rounds, 0, rounds, 0)), os.getloadavg()[0]
+    budget, load = Budget(rounds, 0, rounds, 0), os.getloadavg()[0]
     with bench_server(None) as server, bench_database(server) as dsn, ExitStack() as stack:
         systems = {ORBIT: _orbit(stack, dsn), CELERY: _celery(stack)}
         for name, (tasks, pause) in WORKLOADS.items():
             turns = {system: one.turns(round(tasks * scale), pause) for system, one in systems.items()}
-            found = alternate(Rounds(CELERY), turns, budgets, lambda text: print(text, file=sys.stderr))
+            found = alternate(Rounds(CELERY), turns, dict.fromkeys(turns, budget), partial(print, file=sys.stderr))
             if (ratio := found.ratio(ORBIT)) is None:
                 raise SystemFailed(f"{name}: {found.failures}")
             costs = [rough(found.median(system), "µs") for system in systems]

@@ -49,8 +49,12 @@ def _orbit(role: str) -> None:
 
     url, token, queue = (os.environ[f"BENCH_{name}"] for name in ("URL", "TOKEN", "QUEUE"))
     if role == "worker":
+
+        def work(task: sdk.TaskClaim) -> int:
+            return _work(task.input)
+
         runner = sdk.TaskRunner(url, token)
-        _ = runner.task(queue)(lambda task: _work(task.input))
+        _ = runner.task(queue)(work)
         _ = runner.run()
         return
     with sdk.ManagementClient(url, token) as management:

@@ -2,14 +2,18 @@
 
 import asyncio
 import gc
+import os
 import resource
 import select
 import socket
+from contextlib import ExitStack
 
 import pytest
 from starlette.responses import Response
 
 from seapost.runtime.http import HttpServer, listen
+from seapost.runtime.open_files import SparingListener
+from tests.kit.eventually import eventually_async
 
 
 @pytest.mark.parametrize("date_header", [True, False])
@@ -33,6 +37,26 @@ def test_a_server_raises_its_limit_of_open_files():
         assert resource.getrlimit(resource.RLIMIT_NOFILE) == (10_240 if hard == resource.RLIM_INFINITY else hard, hard)
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
+
+
+async def test_clients_do_not_get_the_last_open_files(monkeypatch):
+    """With 8 files left, a client waits. It is served when files are free."""
+    monkeypatch.setattr(SparingListener, "_warned_at", -1e9)
+    server, (soft, hard) = HttpServer(Response(), ws="none"), resource.getrlimit(resource.RLIMIT_NOFILE)
+    with listen() as listener:
+        async with server.running(listener):
+            with ExitStack() as stack:
+                resource.setrlimit(resource.RLIMIT_NOFILE, (1024, hard))
+                stack.callback(resource.setrlimit, resource.RLIMIT_NOFILE, (soft, hard))
+                while (taken := os.dup(listener.fileno())) < 1015:
+                    stack.callback(os.close, taken)
+                stack.callback(os.close, taken)
+                reader, writer = await asyncio.open_connection(*listener.getsockname())
+                await eventually_async(lambda: SparingListener._warned_at > 0)
+                assert not server.server_state.connections
+            writer.write(b"GET / HTTP/1.0\r\n\r\n")
+            assert (await reader.read()).startswith(b"HTTP/1.1 200")
+            writer.close()
 
 
 @pytest.mark.parametrize("turns", range(-5, 5))

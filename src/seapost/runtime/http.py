@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import resource
 import socket
 from collections.abc import AsyncGenerator, Generator, Iterable
 from contextlib import asynccontextmanager, contextmanager, suppress
@@ -12,14 +11,13 @@ from typing import Any, Final
 import uvicorn
 from starlette.types import ASGIApp
 
+from seapost.runtime.open_files import SparingListener, raise_limit
 from seapost.runtime.sockets import BACKLOG, listen, url_of
 
 __all__ = ["BACKLOG", "HttpServer", "listen", "url_of"]
 
 TICK_SECONDS: Final = 1.0
 """The resolution of the `Date` header."""
-OPEN_FILES_FALLBACK: Final = 10_240
-"""macOS reports no hard limit of open files, and may refuse a soft one above this."""
 
 
 async def stop_accepting(descriptors: Iterable[int]) -> None:
@@ -31,15 +29,6 @@ async def stop_accepting(descriptors: Iterable[int]) -> None:
                 loop.remove_reader(descriptor)
         for _ in range(2):  # one turn builds the transport, and the next connects the protocol
             await asyncio.sleep(0)
-
-
-def _allow_open_files() -> None:
-    """Each connection takes a file, and the soft limit is often 1,024."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = OPEN_FILES_FALLBACK if hard == resource.RLIM_INFINITY else hard
-    if 0 <= soft < wanted:
-        with suppress(OSError, ValueError):  # a sandbox may forbid it
-            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 
 
 class HttpServer(uvicorn.Server):
@@ -56,7 +45,7 @@ class HttpServer(uvicorn.Server):
     """
 
     def __init__(self, app: ASGIApp, *, drain_seconds: float = 20.0, **options: Any) -> None:
-        _allow_open_files()
+        raise_limit()
         defaults: dict[str, Any] = {
             "access_log": False,
             "backlog": BACKLOG,
@@ -77,6 +66,9 @@ class HttpServer(uvicorn.Server):
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         """Start accepting connections."""
+        for one in sockets or ():
+            if type(one) is socket.socket:
+                one.__class__ = SparingListener  # in place, because the caller still uses and closes this object
         await super().startup(sockets)
         self.listening.set()
 

@@ -1,0 +1,55 @@
+"""Keeps a server's clients from using up the open files of its process."""
+
+from __future__ import annotations
+
+import math
+import os
+import resource
+import socket
+import time
+from contextlib import suppress
+from typing import Any, ClassVar, Final
+
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
+
+LIMIT_FALLBACK: Final = 10_240
+"""macOS reports no hard limit, and may refuse a soft one above this."""
+RESERVE_MAX: Final = 256
+PAUSE_SECONDS: Final = 0.001
+WARN_EVERY_SECONDS: Final = 60.0
+
+_log: Final = get_logger("seapost.server")
+
+
+def raise_limit() -> None:
+    """Raise the soft limit, which is often 1,024, to the hard one."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = LIMIT_FALLBACK if hard == resource.RLIM_INFINITY else hard
+    if 0 <= soft < wanted:
+        with suppress(OSError, ValueError):  # a sandbox may forbid it
+            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+
+
+class SparingListener(socket.socket):
+    """Leaves clients in the backlog while only the last files are free, which the database's connections need.
+
+    Without a free file, asyncio also logs a traceback for each place in the backlog, and stops accepting for a second.
+    """
+
+    __slots__ = ()
+    _warned_at: ClassVar[float] = -math.inf
+
+    def accept(self) -> tuple[socket.socket, Any]:
+        """Raises BlockingIOError as if no client waited."""
+        files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+        lowest_free = files
+        with suppress(OSError):
+            os.close(lowest_free := os.dup(self.fileno()))
+        if files == resource.RLIM_INFINITY or lowest_free < files - min(files // 16, RESERVE_MAX):
+            return super().accept()
+        if time.monotonic() - self._warned_at >= WARN_EVERY_SECONDS:
+            SparingListener._warned_at = time.monotonic()
+            _log.warning(LogEvent.REQUEST_REFUSED, advice=f"clients wait for open files; raise the limit of {files}")
+        time.sleep(PAUSE_SECONDS)  # asyncio asks again on each turn, and would spin
+        raise BlockingIOError
