@@ -38,6 +38,11 @@ pytestmark = pytest.mark.req("DJG-05")
 ON_REDIS = pytest.mark.parametrize("broker", ["redis"], indirect=True)
 
 PLAIN = MODES["transport"][0]
+NAMED = """
+import os
+CELERY_BROKER_URL = "memory://"
+DATABASES["default"]["OPTIONS"] = {"application_name": f"site{os.getpid()}"}
+"""
 START_UP = """
 import ctypes, multiprocessing
 from django.core.signals import request_started
@@ -77,9 +82,9 @@ FORKS = """
 import os, psycopg
 from jobs import tasks
 outside = psycopg.connect(os.environ["DJANGO_SHOP_DSN"], autocommit=True)
-query = "select pid from pg_stat_activity where datname = current_database() and query ~ 'append_prepared' "
-query += "and pid <> pg_backend_pid()"
+query = f"select pid from pg_stat_activity where application_name = 'site{{os.getpid()}}'"
 before = set(outside.execute(query))
+assert len(before) == ("Relay" in str(tasks.app.amqp_cls))
 tasks.{0}(), tasks.{0}()
 tasks.note.delay("afterwards")
 assert before <= set(outside.execute(query)), "a child has closed its parent's session"
@@ -160,7 +165,7 @@ def test_forked_children_share_no_session_after_a_delay(site, server):
     site.manage("migrate")
     found = []
     for app in (PLAIN, APP):
-        site.write(SETTINGS + "CELERY_BROKER_URL = 'memory://'\n", __init__=app, tasks=TASKS + START_UP)
+        site.write(SETTINGS + NAMED, __init__=app, tasks=TASKS + START_UP)
         SERVERS[server](site)
         found.append([len({*column}) for column in zip(*map(str.split, lines(site, "sessions")), strict=True)])
         (site.folder / "sessions").unlink()
