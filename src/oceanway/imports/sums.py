@@ -20,7 +20,7 @@ from pydantic import ValidationError
 
 from oceanway.client import Client, NotFound
 from oceanway.client.base import send
-from oceanway.client.models import BATCH_MAX
+from oceanway.client.models.fields import BATCH_MAX, YEARS
 from oceanway.client.models.records import Import, PeriodRow, PeriodUsage
 from oceanway.client.operations import post
 from oceanway.contracts import money
@@ -66,7 +66,8 @@ def check(client: Client, export: Export, version: str | None) -> str | None:
     """Raise `UnreadableFile` if new sums evidently include billed usage. Return a warning if they only may."""
     if not export.columns.has_sums:
         return None
-    periods = _periods([(row, row.time) for row in export if isinstance(row, Row) and row.time], export.zone)
+    sums = [(row, row.time) for row in export if isinstance(row, Row) and row.time and row.time.year in YEARS]
+    periods = _periods(sums, export.zone)
     try:
         _read_billed(client, periods)
     except NotFound:
@@ -80,7 +81,8 @@ def check(client: Client, export: Export, version: str | None) -> str | None:
     for sign, same in _signs(overlaps, periods, imports):
         if same:
             raise UnreadableFile(_message(same, imports, f"It {sign}, so nothing was billed."))
-    return _message(overlaps, imports, "Unless it is of another API key or project, this file bills it again.")
+    verdict = "Unless it is of another API key or project, this file bills it again; --undo takes either import back."
+    return _message(overlaps, imports, verdict)
 
 
 def _periods(sums: Sequence[tuple[Row, datetime]], zone: tzinfo) -> list[_Period]:
@@ -179,15 +181,15 @@ def _signs(
 
 
 def _message(overlaps: Sequence[_Overlap], imports: Mapping[str, Import], verdict: str) -> str:
-    first, count = overlaps[0].periods[0], sum(len(one.periods) for one in overlaps)
+    first, *later = sorted((period for one in overlaps for period in one.periods), key=lambda one: one.start)
     names = dict.fromkeys(usage.import_id for one in overlaps for usage in one.others)
     earlier = [imports[name] for name in names if name and name in imports][:IMPORTS_SHOWN_MAX]
     sources = [f"import {one.id} ({one.name})" for one in earlier] + ["calls that were not imported"] * (None in names)
-    more = f" The same holds for {count - 1} more of the file's periods." if count > 1 else ""
+    more = f" So it is with {len(later)} more of the sums, up to that of {later[-1].start:%F %R}." if later else ""
     undo = " and ".join(f"`oceanway import --undo {one.id}`" for one in earlier)
     replace = f"To replace that usage, run {undo}, then import this file and any rows that only the earlier one has.\n"
     return (
-        f"Line {first.rows[0].line} is a sum for {first.start:%Y-%m-%d %H:%M} to {first.end:%Y-%m-%d %H:%M} UTC, and "
+        f"Line {first.rows[0].line} is a sum for {first.start:%F %R} to {first.end:%F %R} UTC, and "
         f"{first.account} already has usage of {first.book} in that time.{more}\n"
         f"That usage is from {', '.join(sources)}. {verdict}\n{replace if earlier else ''}"
         "To keep it, leave those periods out of this file. If this file has other usage, pass --allow-similar."

@@ -8,6 +8,7 @@ from decimal import Decimal
 from typing import NamedTuple
 
 import pytest
+from openpyxl import Workbook
 
 from oceanway.imports import sums
 from tests.kit.seeds import varied
@@ -79,6 +80,7 @@ CASES = {
 }
 
 
+@pytest.mark.scenario(cases=10)
 @pytest.mark.parametrize("case", CASES)
 def test_an_overlap_stops_or_warns_and_names_the_earlier_import(client, load, case):
     """A dry run says the same. Once a file is billed, it is quiet."""
@@ -152,6 +154,23 @@ def test_a_server_without_the_check_gets_a_warning(client, load, monkeypatch):
     monkeypatch.setattr(sums, "post", lambda path, *more, **body: post(f"{path}-unknown", *more, **body))
     assert "too old" in load(days((5, 1))).message
     assert client.account("acme").charged == 2
+
+
+def test_a_merged_tier_does_not_bill_again_what_was_billed_without_it(client, oceanway, tmp_path):
+    """Release 0.10.0 read such a cell as empty, and the tier is part of a row's ID."""
+    client.publish_prices("tiered", {"input_tokens": 2, "input_tokens__batch": 1}, per=10**6)
+    book, path = Workbook(), tmp_path / "usage.xlsx"
+    for row in ("service_tier", "date", "input_tokens"), ("batch", "2026-01-05", 1000), (None, "2026-01-06", 2000):
+        book.active.append(row)
+    book.create_sheet("Notes")
+    book.save(path)
+    command = "import", str(path), "--account=acme", "--price-book=tiered", "--json"
+    earlier = json.loads(oceanway(*command)[1])
+    book.active.merge_cells("A2:A3")
+    book.save(path)
+    code, *output = oceanway(*command)
+    assert (code, earlier["importId"] in str(output), "was read: 'Sheet'" in str(output)) == (1, True, True)
+    assert (client.account("acme").charged, earlier["unreadSheets"]) == (Decimal("0.005"), ["Notes"])
 
 
 class Call(NamedTuple):

@@ -96,6 +96,8 @@ def test_merged_cells_count_for_all_their_rows(read):
     rows = [["date", "input_tokens", "output_tokens"], [ROW[0], 1, 50], [ROW[0], 2]]
     export = read(workbook(Usage=rows, merged=["C2:C3"]), account="acme", price_book="large")
     assert [row.quantities.get("output_tokens", 0) for row in export] == [50, 0]
+    export = read(workbook(Usage=[HEADER, [*ROW, "a note beside the table"], ROW], merged=["G2:G3"]))
+    assert [isinstance(row, Row) for row in export] == [False, True]
 
 
 @pytest.mark.parametrize(
