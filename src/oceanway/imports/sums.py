@@ -187,10 +187,10 @@ def _message(overlaps: Sequence[_Overlap], imports: Mapping[str, Import], verdic
     sources = [f"import {one.id} ({one.name})" for one in earlier] + ["calls that were not imported"] * (None in names)
     more = f" So it is with {len(later)} more of the sums, up to that of {later[-1].start:%F %R}." if later else ""
     undo = " and ".join(f"`oceanway import --undo {one.id}`" for one in earlier)
-    replace = f"To replace that usage, run {undo}, then import this file and any rows that only the earlier one has.\n"
+    replace = f"To replace that usage, run {undo}, then import this file and any rows that only the earlier one has. "
     return (
         f"Line {first.rows[0].line} is a sum for {first.start:%F %R} to {first.end:%F %R} UTC, and "
-        f"{first.account} already has usage of {first.book} in that time.{more}\n"
-        f"That usage is from {', '.join(sources)}. {verdict}\n{replace if earlier else ''}"
+        f"{first.account} already has usage of {first.book} in that time.{more} "
+        f"That usage is from {', '.join(sources)}. {verdict} {replace if earlier else ''}"
         "To keep it, leave those periods out of this file. If this file has other usage, pass --allow-similar."
     )

@@ -51,7 +51,7 @@ def as_csv(content: bytes, size_max: int, columns: Columns) -> tuple[str, Sheet]
                 size, width = size + sum(map(len, rows[-1])), max(width, len(written))
                 if size + 8 * len(rows) * width > 8 * size_max or size > size_max:  # an empty cell takes memory too
                     raise too_large
-        merged = _merged(archive.read(sheet._worksheet_path), rows)  # noqa: SLF001 - a read-only sheet has no ranges
+        merged = _merged(archive.read(_path(content, sheet.title)), rows)
     except UnreadableFile:
         raise
     except ModuleNotFoundError:
@@ -89,6 +89,16 @@ def _known_headings(sheet: Any, columns: Columns) -> set[str]:  # noqa: ANN401
     rows = islice(sheet.iter_rows(values_only=True), TITLE_LINES_MAX + 1)
     filled = [cells for row in rows if (cells := [str(one) for one in row if one is not None])]
     return max((set(columns.known(row)) for row in filled[:-1]), key=len, default=set[str]())
+
+
+def _path(content: bytes, title: str) -> str:
+    """Of the sheet's XML, because a read-only sheet does not show its merged cells."""
+    from openpyxl.reader.excel import ExcelReader  # noqa: PLC0415
+
+    reader: Any = ExcelReader(io.BytesIO(content), read_only=True, keep_links=False)
+    reader.read_manifest()
+    reader.read_workbook()
+    return next(part.target for sheet, part in reader.parser.find_sheets() if sheet.name == title)
 
 
 def _merged(xml: bytes, rows: Sequence[Sequence[str]]) -> dict[int, dict[int, str]]:

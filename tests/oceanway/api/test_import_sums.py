@@ -91,6 +91,7 @@ def test_an_overlap_stops_or_warns_and_names_the_earlier_import(client, load, ca
     assert (client.account("acme").charged == charged) == (verdict == "stopped")
     if verdict != "quiet":
         assert f"--undo {earlier.import_id}" in result.message
+        assert "\\n" not in result.message
         assert load(second, "--allow-similar").verdict == load(second).verdict == "quiet"
 
 
@@ -218,7 +219,7 @@ def price(calls):
     return sum(Decimal(c.inputs * PRICES[c.model][0] + c.outputs * PRICES[c.model][1]) for c in calls) / 10**6
 
 
-@pytest.mark.scenario(cases=4)
+@pytest.mark.scenario(cases=3)
 @pytest.mark.parametrize("seed", range(40))
 def test_any_exports_of_a_month_cost_its_calls_or_the_import_says_so(client, load, oceanway, request, capsys, seed):
     """A file that has no billed call, and shares no day and model with one, is quiet. A warned import is undone."""

@@ -87,7 +87,7 @@ def import_file(
             export = _read(client, file, options)
             warning = None if allow_similar else _compare(client, export, price_version)
         if warning:
-            write_stderr("\n".join(map(inert, f"warning: {warning}".splitlines())))
+            write_stderr(inert(f"warning: {warning}"))
         import_id = None if dry_run else client.begin_import(inert(file.name)[:256], digest=export.digest).id
         with output.progress("importing rows", export.row_count) as bar:
             imported = importer.send(
