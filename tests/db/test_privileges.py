@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import LiteralString
 
 import psycopg
@@ -180,3 +181,14 @@ def test_each_role_does_its_whole_work_with_its_own_rights(kernel: Kernel) -> No
         assert kernel.count("outbox_events") == 4
         assert kernel.count("inbox_receipts") == 1
     kernel.connection.execute("reset role")
+
+
+def test_no_function_of_an_applications_transaction_invites_jit(shared_kernel: Kernel) -> None:
+    """Up to PostgreSQL 17, a disabled kind of plan adds a cost that makes the server compile each call."""
+    own_sessions = "^(archive|bootstrap|completeness|retention|redelivery|destination|delivery)_"
+    found = shared_kernel.rows(
+        "select p.proname::text, 'jit=off' = any(p.proconfig) from pg_proc as p"
+        " where p.pronamespace = 'seapost'::regnamespace and p.proconfig::text ~ 'enable_[a-z]+=off'"
+    )
+    assert ("inbox_record_v1", True) in found
+    assert [name for name, is_off in found if not is_off and not re.match(own_sessions, name)] == []

@@ -13,6 +13,7 @@ returns int
 language plpgsql
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
+set jit = off
 as $$
 declare
     v_step int := greatest(1, p_limit.watermark / 20);

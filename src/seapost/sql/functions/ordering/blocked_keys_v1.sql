@@ -13,6 +13,7 @@ security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 set enable_bitmapscan = off
+set jit = off
 as $$
 begin
     if p_limit is null or p_limit not between 1 and 1000 then

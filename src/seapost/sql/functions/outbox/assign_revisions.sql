@@ -10,6 +10,7 @@ returns bytea[]
 language plpgsql
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
+set jit = off
 as $$
 declare
     v_envelopes bytea[] := array(select unnest(p_envelopes));

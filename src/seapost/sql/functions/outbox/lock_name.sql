@@ -8,6 +8,7 @@ returns uuid
 language plpgsql
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
+set jit = off
 as $$
 declare
     v_new constant uuid := coalesce(p_event_id, gen_random_uuid());

@@ -14,6 +14,7 @@ language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
+set jit = off
 as $$
 declare
     v_has_gaps boolean := seapost.projection_open_gaps(p_name, p_version) > 0;

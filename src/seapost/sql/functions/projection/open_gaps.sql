@@ -8,6 +8,7 @@ language sql
 stable
 set search_path = pg_catalog, pg_temp
 set enable_sort = off
+set jit = off
 as $$
     select count(*) from (
         select from seapost.projection_gap as g

@@ -8,6 +8,7 @@ language plpgsql
 stable
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
+set jit = off
 as $$
 begin
     return p_turn.held_until > p_moment and exists (

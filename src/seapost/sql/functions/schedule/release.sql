@@ -7,6 +7,7 @@ returns timestamptz[]
 language plpgsql
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
+set jit = off
 as $$
 declare
     v_next constant uuid[] := seapost.schedule_next(p_destination, p_moment);

@@ -9,6 +9,7 @@ returns void
 language plpgsql
 set search_path = pg_catalog, pg_temp
 set enable_bitmapscan = off
+set jit = off
 as $$
 declare
     v_after timestamptz := p_link.previous_at;

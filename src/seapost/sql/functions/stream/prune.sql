@@ -7,6 +7,7 @@ returns void
 language plpgsql
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
+set jit = off
 as $$
 declare
     v_old constant timestamptz := seapost.clock_now() - interval '24 hours';

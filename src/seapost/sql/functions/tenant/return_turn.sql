@@ -7,6 +7,7 @@ returns void
 language plpgsql
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
+set jit = off
 as $$
 begin
     perform from seapost.tenant_turn as t where t.destination = p_destination and not t.suspect for update skip locked;
