@@ -63,19 +63,25 @@ from jobs.work import work
 
 @task
 def job(seconds=0):
+    with open("calls", "a") as file:
+        file.write("x")
     return work(seconds)
 """
 AS_TASKS = """
 import django, json, sys, time
 django.setup()
-from django.db import connection
+from django.db import Error, connection, transaction
 from jobs.tasks import job
 
 for queues, seconds in map(json.loads, sys.stdin):
-    results, deadline = [job.using(queue_name=one).enqueue(seconds) for one in queues], time.monotonic() + 90
+    with transaction.atomic():
+        results, deadline = [job.using(queue_name=one).enqueue(seconds) for one in queues], time.monotonic() + 90
     while (waiting := [one for one in results if not one.is_finished]) and time.monotonic() < deadline:
-        time.sleep(0.05)
-        waiting[0].refresh()
+        try:
+            waiting[0].refresh()
+        except Error:
+            connection.close()
+        time.sleep(0 if waiting[0].is_finished else 0.05)
     connection.close()
     print(json.dumps([one.return_value if one.status == "SUCCESSFUL" else None for one in results]), flush=True)
 """
@@ -122,6 +128,11 @@ class Shop:
     def configure(self, settings):
         """Add these lines to the settings."""
         self.site.write(SETTINGS + settings, base=BACKEND, work=WORK, tasks=TASKS)
+
+    @property
+    def calls(self):
+        """A character for each call of the task."""
+        return (self.site.folder / "calls").read_text()
 
     def sql(self, statement, database="shop"):
         """Execute a statement as the administrator."""

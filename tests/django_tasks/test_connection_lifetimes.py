@@ -2,6 +2,7 @@
 
 import math
 import time
+from concurrent.futures import ThreadPoolExecutor
 from itertools import product
 
 import pytest
@@ -90,11 +91,25 @@ def test_no_task_does_worse_than_a_request(tmp_path, age, has_checks):
                 eventually(lambda: not shop.sessions(OF_TASKS), what="the end of the tasks' sessions")
             happen(shop)
             for kind, earlier, request, task in zip(KINDS, earlier_tasks, requests(KINDS), tasks(KINDS), strict=True):
-                if age == "pool" and event == "password and renewal" and request is None:
-                    continue  # Django's pool never asks for the password again
                 if fault := _fault(age, earlier, task, is_request_kept=request is not None and request["pid"] in pids):
                     faults[event, kind] = fault
     assert faults == {}
+
+
+@pytest.mark.parametrize("queue", KINDS)
+def test_a_restart_fails_only_the_tasks_that_it_interrupts(tmp_path, queue):
+    """Each has one attempt. Four run at once, and a thread whose task has just succeeded may start one more."""
+    with new_shop(tmp_path) as shop, ThreadPoolExecutor(1) as thread:
+        tasks, worker = shop.tasks(), shop.worker(AS_THE_GUIDE)
+        assert all(tasks([queue] * 4))
+        backlog = thread.submit(tasks, [queue] * 60, 0.1)
+        eventually(lambda: len(shop.calls) >= 16, what="the backlog", deadline_seconds=60)
+        shop.server.stop()
+        eventually(lambda: any("unavailable" in line for line in [*worker.stderr]), deadline_seconds=60)
+        time.sleep(1)  # the outage
+        shop.server.start()
+        assert backlog.result().count(None) <= 8
+        assert len(shop.calls) == 64
 
 
 def test_the_workers_own_connections_follow_the_backends_login(tmp_path):
@@ -128,7 +143,8 @@ def test_a_password_file_is_read_for_each_connection_and_a_failing_source_is_a_f
 
 
 def _burst(tasks):
-    assert all(calls := tasks(["default", "mail", "images"] * 8, 0.5))
+    calls = tasks(["default", "mail", "images"] * 8, 0.5)
+    assert all(calls)
     return calls
 
 

@@ -28,7 +28,12 @@ def current_login(dsn: str) -> str:
         raise psycopg.OperationalError(
             f"the database backend's get_connection_params raised {type(error).__name__}"
         ) from error
-    return conninfo.make_conninfo(dsn, **{name: str(given[name]) for name in ("user", "password") if given.get(name)})
+    return conninfo.make_conninfo(dsn, **login_of(given))
+
+
+def login_of(parameters: Mapping[str, object]) -> dict[str, str]:
+    """The user name and password among these connection parameters."""
+    return {name: str(parameters[name]) for name in ("user", "password") if parameters.get(name)}
 
 
 async def current_login_async(dsn: str) -> str:

@@ -72,14 +72,16 @@ def error_of(sqlstate: str | None, message: str | None, detail: str | None) -> S
 
 def driver_error(error: BaseException) -> BaseException | None:
     """The innermost cause that has a SQLSTATE, possibly `error` itself: the driver error that a library wrapped."""
-    found: BaseException | None = None
+    return next((one for one in reversed(causes_of(error)) if sqlstate_of(one) is not None), None)
+
+
+def causes_of(error: BaseException) -> list[BaseException]:
+    """The error, and those that it was raised from; the innermost last."""
+    causes: dict[int, BaseException] = {}  # `raise error from error` makes a cycle
     cause: BaseException | None = error
-    seen: set[int] = set()  # `raise error from error` makes a cycle
-    while cause is not None and id(cause) not in seen:
-        seen.add(id(cause))
-        found = found if sqlstate_of(cause) is None else cause
-        cause = cause.__cause__
-    return found
+    while cause is not None and id(cause) not in causes:
+        causes[id(cause)], cause = cause, cause.__cause__
+    return [*causes.values()]
 
 
 def sqlstate_of(error: BaseException) -> str | None:

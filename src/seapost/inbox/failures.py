@@ -11,7 +11,6 @@ from typing import Final, cast
 import psycopg
 from psycopg_pool import PoolClosed, PoolTimeout, TooManyRequests
 
-from seapost.database.slots import is_limit_reached
 from seapost.database.sqlstates import DatabaseReadOnly, driver_error, sqlstate_of
 from seapost.model.causes import UNHANDLED
 from seapost.model.error_text import MESSAGE_LENGTH_MAX, bounded_message
@@ -123,7 +122,7 @@ def outcome_of(
 
 def _lacked_connection(error: BaseException) -> bool:
     """The function has not started, so its attempt does not count."""
-    return isinstance(error, PoolTimeout | TimeoutError) or (isinstance(error, NotOpened) and is_limit_reached(error))
+    return isinstance(error, PoolTimeout | TimeoutError | NotOpened)
 
 
 def stored_message(error: BaseException) -> str | None:

@@ -18,6 +18,8 @@ from typing import Any, Final
 
 from django.db import connections
 
+from seapost.database.logins import login_of
+
 _NO_POOL: Final = SimpleNamespace(putconn=operator.methodcaller("close"))
 _thread: Final = local()
 
@@ -39,7 +41,7 @@ def providing(wrapper: Any, provide: Callable[..., Any]) -> Generator[None]:  # 
     if pool := pool_of(wrapper):
         if not isinstance(pool.getconn, partial):
             pool.getconn = partial(_getconn, pool, pool.getconn)
-        _thread.pool, _thread.provide = pool, provide
+        _thread.pool, _thread.provide = pool, partial(provide, partial(_connect, pool, wrapper))
     module = wrapper.Database
     wrapper.Database = SimpleNamespace(**vars(module) | {"connect": partial(provide, module.connect)})
     try:
@@ -53,12 +55,19 @@ def pool_of(wrapper: Any) -> Any:  # noqa: ANN401 - psycopg's
     return wrapper.vendor == "postgresql" and getattr(wrapper, "pool", None)
 
 
+def _connect(pool: Any, wrapper: Any) -> object:  # noqa: ANN401 - as above
+    """The pool has asked for the login only once. Its own sessions outlast a change of password; ours may not."""
+    if isinstance(pool.kwargs, dict):
+        pool.kwargs = pool.kwargs | login_of(wrapper.get_connection_params())
+    return pool._connect()  # noqa: SLF001
+
+
 def _getconn(pool: Any, getconn: Callable[..., object], *args: Any, **kwargs: Any) -> object:  # noqa: ANN401 - as above
     """A connection of the pool's class and parameters. Django closes one by returning it to its `_pool`."""
     if getattr(_thread, "pool", None) is not pool:
         return getconn(*args, **kwargs)
     _thread.pool = None  # a receiver of `connection_created` may use the pool itself
-    driver = _thread.provide(pool._connect)  # noqa: SLF001
+    driver = _thread.provide()
     if driver._pool is _NO_POOL and pool._configure:  # noqa: SLF001 - it has been reset
         pool._configure(driver)  # noqa: SLF001
     driver._pool = _NO_POOL  # noqa: SLF001

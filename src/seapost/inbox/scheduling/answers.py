@@ -8,7 +8,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
-from seapost.database.sqlstates import is_unavailable
+from seapost.database.sqlstates import causes_of, is_unavailable
 from seapost.inbox.deciding import RevisionAwaited
 from seapost.inbox.examine import Accepted, Refused
 from seapost.inbox.failures import (
@@ -172,11 +172,15 @@ class Answers:
         return NonRetryable(outcome.code, reference, failure=outcome.failure, message=message)
 
     def unavailable(self, error: BaseException, *, label: str = "database") -> Outcome:
-        """The database cannot be asked; that says nothing about any of the events."""
+        """The database cannot be asked; that says nothing about any of the events, and an outage uses no attempt."""
         reference = new_reference(f"{label}-{type(error).__name__}", mark="" if label == NO_RESULTS else ROLLED_BACK)
         _log.error(LogEvent.INBOX_UNAVAILABLE, consumer=self.inbox.name, reference=reference, exc_info=error)
         failure = Failure(Blame.CONSUMER, may_have_applied=label == NO_RESULTS)
-        return outcome_of(error, reference, with_traceback=False, failure=failure)  # a traceback each would not help
+        outcome = outcome_of(error, reference, with_traceback=False, failure=failure)  # a traceback each would not help
+        is_untried = (
+            isinstance(outcome, Retryable) and label != NO_RESULTS and any(map(is_unavailable, causes_of(error)))
+        )
+        return replace(outcome, counted=False) if is_untried else outcome
 
     def count(self, outcomes: Iterable[Outcome]) -> None:
         """Count the failures of a call."""
