@@ -105,3 +105,14 @@ def test_a_new_task_needs_no_route_and_waits_for_a_worker_that_has_it(site):
     assert "jobs.tasks.mail" in site.manage("seapost", "delivery", "list")
     with site.worker():
         eventually_row(connection, ACKNOWLEDGED, [2], deadline_seconds=60)
+
+
+def test_status_prints_every_command_for_manage_py(site):
+    """Before the first `migrate` of the routes, and for a paused queue."""
+    site.write(SETTINGS, tasks=TASKS)
+    report = site.manage("shell", "-c", STATUS)
+    site.manage("migrate")
+    site.manage("seapost", "destination", "pause", "tasks-default")
+    report += site.manage("shell", "-c", STATUS)
+    assert {"migrate", "destination"} <= {*re.findall(r"`manage.py seapost (\w+)", report)}
+    assert "`seapost " not in report
