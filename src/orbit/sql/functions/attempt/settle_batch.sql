@@ -20,7 +20,8 @@ declare
     v_sequence bigint;
 begin
     update orbit.task_attempts as a
-    set state = upper(replace(p_outcomes[array_position(p_attempt_ids, a.attempt_id::text)], 'cancelled', 'abandoned')),
+    set state = case p_outcomes[array_position(p_attempt_ids, a.attempt_id::text)]
+            when 'succeeded' then 'SUCCEEDED' when 'failed' then 'FAILED' else 'ABANDONED' end,
         finished_at = v_now
     where a.attempt_id = any(p_attempt_ids);
     delete from orbit.permits as p where p.attempt_id = any(p_attempt_ids);
