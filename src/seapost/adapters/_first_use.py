@@ -116,7 +116,7 @@ def _ignore(*_arguments: object) -> None:
 
 def _restore_options_at_end(session: Session, connection: Any) -> None:  # noqa: ANN401 - no public call removes one
     """The connection of a rolled-back test outlives the Session."""
-    options = connection.get_execution_options()
+    options = connection._execution_options  # noqa: SLF001 - read first, so that a new name raises
 
     @events.listens_for(session, "after_transaction_end")
     def _(_session: Session, transaction: SessionTransaction) -> None:
