@@ -71,7 +71,7 @@ async def judge(
     members, notes = list(declared), list[str]()
     for target in (ProjectionTarget(name, one) for name in sorted(wanted.keys() - moved) for one in wanted[name]):
         if passed := await _passed(connection, readers, target, set(declared) - set(active)):
-            types = ", ".join(sorted({one.event_type for one in passed}))
+            types = sorted({one.event_type for one in passed})
             notes.append(f"{describe(target, {'passed': types})} This version does not get that route.")
             if not keep:
                 return Verdict(declared, notes, notes[-1])
