@@ -12,9 +12,11 @@ from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
 import seapost
 from seapost.adapters.sqlalchemy import SessionTransactions, append
+from seapost.model.causes import advice_for, cause_of
 from seapost.runtime import Worker
 from seapost.testing import Drained, run_until_idle
-from tests.kit.eventually import eventually_async
+from tests.kit.backends import backends
+from tests.kit.eventually import eventually, eventually_async
 
 db = SQLAlchemy()
 
@@ -232,3 +234,23 @@ async def test_the_log_says_what_to_do(database, inbox, capsys, advice):
     inbox.consumer(Paid)(lambda _session, _event: db.session.commit())
     async with Worker(inbox, dsn=database.dsn):
         await eventually_async(lambda: advice in capsys.readouterr().err, what="the advice")
+
+
+async def test_the_advice_names_the_timeout_that_ended_an_idle_transaction(database, inbox):
+    """SQLAlchemy reports it as `InternalError`, and no timeout of Seapost's would help."""
+    mail = seapost.Inbox("credits", transactions=inbox.transactions)
+
+    @mail.effect(Paid)
+    def _(event):
+        pid = db.session.scalar(text("select pg_backend_pid()"))
+        db.session.execute(text("set local idle_in_transaction_session_timeout = 10"))
+        with database.connect(autocommit=True) as other:
+            eventually(lambda: not backends(other, "pid = %s", pid))
+        db.session.add(Credit(n=event.n))
+        db.session.commit()
+
+    connection = database.connect(autocommit=True)
+    query = "select normalized_error_code, sanitized_error_ref from seapost.outbox_delivery_attempt_finishes"
+    async with Worker(mail, dsn=database.dsn):
+        code, reference = await eventually_async(lambda: connection.execute(query).fetchone())
+    assert "`idle_in_transaction_session_timeout`" in advice_for(code, cause_of(code, reference))

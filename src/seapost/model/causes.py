@@ -71,6 +71,8 @@ CONSUMER_CODES: Final = frozenset({ErrorCode.CAPACITY_PROTECTED, ErrorCode.ACK_I
 
 _UNTRIED: Final = Failure(Blame.NONE)
 _TIMED_OUT: Final = "handler-HandlerTimedOut"
+IDLE_TRANSACTION: Final = "IdleInTransactionSessionTimeout"
+_IDLE: Final = f"handler-{IDLE_TRANSACTION}"
 _CODES: Final = {
     "ack_invalid": "The consumer's answer had no valid receipt; check its latest deployment.",
     "bootstrap_unparsable": "A row of the imported outbox is not a valid event.",
@@ -109,6 +111,8 @@ _LABELS: Final = {
     "`SEAPOST_LOG_ERROR_DETAILS=true`, in the process that runs the handler.",
     _TIMED_OUT: "The function did not finish in time; find what it waits for, or raise its own timeout or the inbox's "
     "`handler_timeout_seconds`.",
+    _IDLE: "PostgreSQL ended the function's transaction, which was idle for `idle_in_transaction_session_timeout`. "
+    "Commit before slow work; in a handler, move that work to `prepare`.",
     CELERY_BROKER: "The tasks wait in PostgreSQL, and are published when Celery's broker takes them.",
     "handler-Retry": "The handler asked for a retry. `seapost delivery list` has its reason.",
     "handler-TaskExpired": "The task has expired, so a retry cannot run it. Call it again, or retire it.",
@@ -254,7 +258,7 @@ def advice_for(error_code: str | None, cause: str | None) -> str:
         return "The worker stopped during the attempt, as in a deployment. It may have been applied."
     general = _CODES.get(error_code or "", "")
     kind, _, name = (cause or "").partition("-")
-    is_raised = kind == "handler" and cause not in {_TIMED_OUT, CELERY_BROKER}
+    is_raised = kind == "handler" and cause not in {_TIMED_OUT, _IDLE, CELERY_BROKER}
     if is_raised and error_code == ErrorCode.HANDLER_REJECTED and name not in {"Reject", "Retire"}:
         return _LABELS.get(cause or "", f"No retry is left. {_LABELS[kind].format(name)}")
     if is_raised and error_code not in {"dependency_unavailable", "policy_max_attempts"}:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
-from seapost.database.sqlstates import causes_of, is_unavailable
+from seapost.database.sqlstates import causes_of, is_unavailable, sqlstate_of
 from seapost.inbox.deciding import RevisionAwaited
 from seapost.inbox.examine import Accepted, Refused
 from seapost.inbox.failures import (
@@ -24,7 +24,7 @@ from seapost.inbox.failures import (
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receipts import ConsumerReceiptWriter
 from seapost.inbox.scheduling.backlog import Call, Pending, State
-from seapost.model.causes import NO_RESULTS, ROLLED_BACK
+from seapost.model.causes import IDLE_TRANSACTION, NO_RESULTS, ROLLED_BACK
 from seapost.model.errors import Reject, Retry
 from seapost.model.failure import Blame, Failure, Want
 from seapost.model.outcome import RECEIPT_EXPIRED, Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
@@ -90,7 +90,9 @@ class Answers:
         may_remain = is_effect or label == NO_RESULTS or isinstance(cause, TransactionLost | HandlerTimedOut)
         may_remain |= isinstance(error, HandlerFailed) and error.has_left_transaction
         mark = "" if may_remain else ROLLED_BACK
-        reference = new_reference(f"{'handler' if by_handler else label}-{type(cause).__name__}", mark=mark)
+        was_idle = any(sqlstate_of(one) == "25P03" for one in causes_of(cause))  # libraries call that `InternalError`
+        name = IDLE_TRANSACTION if was_idle else type(cause).__name__
+        reference = new_reference(f"{'handler' if by_handler else label}-{name}", mark=mark)
         is_outage = not by_handler and is_unavailable(error)
         failure = Failure(Blame.CONSUMER if is_outage else Blame.EVENT, may_remain)
         if isinstance(cause, RevisionAwaited):
