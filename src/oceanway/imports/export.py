@@ -223,11 +223,13 @@ class Export:
         time = None
         if "time" in cells or "id" not in cells:
             time = _cell(cells, "time", self._instant)
-        quantities, content = self._content(cells, book)
-        row = Row(line, "", account, book, time, quantities, version, tags)
+        end = None
         if self.columns.has_sums and time:
-            source = list(source)
-            row.end = self._end(dict(source), time)
+            found = dict(source := list(source))
+            end, unix = self._end(found, time), {"endtime": found.get("endtime")}
+            survey.require_batch_flag(line, cells, None if self._end(unix, time) else unix["endtime"])
+        quantities, content = self._content(cells, book)
+        row = Row(line, "", account, book, time, quantities, version, tags, end=end)
         if "id" in cells:
             row.id = _cell(cells, "id", _given_id)
         else:

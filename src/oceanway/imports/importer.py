@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator
@@ -30,6 +31,8 @@ REQUESTS_MAX: Final = 2
 ROWS_SORTED_MAX: Final = 50_000
 _ID_REUSED: Final = "id: already used with different content"
 _UNDO: Final = "; to replace it, find its import with --list and --undo that first"
+_JOINED: Final = re.compile(r"add \S*(standard|default|global)\1\S* to the price book")
+_REGROUP: Final = "its name is joined from the cells of several rows; group by the tier's columns, and sum only counts"
 
 ResultT = TypeVar("ResultT")
 Progress = Callable[[int], None]
@@ -79,7 +82,7 @@ class Imported:
         if result.status == "duplicate" or result.metered == "billed":
             self.duplicates += 1
         elif result.problem is not None:
-            reason = result.problem.detail or result.problem.title
+            reason = _JOINED.sub(_REGROUP, result.problem.detail or result.problem.title)
             self.rejected.append(BadRow(line, reason + _UNDO if reason.startswith(_ID_REUSED) else reason))
         elif result.currency is not None and result.amount is not None:
             self.accepted += 1

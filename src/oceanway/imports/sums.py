@@ -7,13 +7,14 @@ may therefore be that of another key, and stops the import only if a further sig
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, time, timedelta, tzinfo
+from datetime import UTC, datetime, time, timedelta
 from decimal import Decimal
 from functools import partial
-from itertools import groupby
+from itertools import chain, groupby
+from pathlib import Path
 from typing import Final, NamedTuple
 
 from pydantic import ValidationError
@@ -62,33 +63,52 @@ class _Overlap(NamedTuple):
     others: list[PeriodUsage]
 
 
+def unfinished(export: Export, path: Path) -> str | None:
+    """A warning if the file was saved during the period of one of its sums."""
+    if not (periods := [one for one in _periods(export) if one.rows]):
+        return None
+    saved = min(datetime.now(UTC), datetime.fromtimestamp(path.stat().st_mtime, UTC))
+    if not (last := next((one for one in periods if one.start <= saved < one.end), None)):
+        return None
+    return (
+        f"The sums for {last.start:%F %R} to {last.end:%F %R} UTC are unfinished, because the file was saved in that "
+        "time. An export that starts after it leaves the rest unbilled. To complete them, undo this import once the "
+        f"period is over, and import a fresh export that starts on {min(one.start for one in periods):%F}. "
+        "To avoid that, export only days that have ended."
+    )
+
+
 def check(client: Client, export: Export, version: str | None) -> str | None:
     """Raise `UnreadableFile` if new sums evidently include billed usage. Return a warning if they only may."""
-    if not export.columns.has_sums:
-        return None
-    sums = [(row, row.time) for row in export if isinstance(row, Row) and row.time and row.time.year in YEARS]
-    periods = _periods(sums, export.zone)
+    periods = _periods(export)
     try:
         _read_billed(client, periods)
     except NotFound:
         return "The server is too old to show whether these sums overlap billed usage; upgrade it."
+    if not any(one.others for one in periods):
+        return None
+    _read_costs(client, periods, version)
     days = [list(day) for _, day in groupby(periods, key=lambda one: (one.account, one.book, one.start.date()))]
-    days = [day for day in days if any(one.others for one in day)]
-    _read_costs(client, [one for day in days for one in day], version)
     if not (overlaps := [found for day in days if (found := _overlap(day))]):
         return None
     imports = {one.id: one for one in client.imports()}
     for sign, same in _signs(overlaps, periods, imports):
-        if same:
-            raise UnreadableFile(_message(same, imports, f"It {sign}, so nothing was billed."))
-    verdict = "Unless it is of another API key or project, this file bills it again; --undo takes either import back."
-    return _message(overlaps, imports, verdict)
+        if names := {usage.import_id for usage in same}:
+            named = [one._replace(others=[it for it in one.others if it.import_id in names]) for one in overlaps]
+            facts, advice = _explain([one for one in named if one.others], periods, imports, "leave")
+            other = "If this file has other usage, pass --allow-similar."
+            raise UnreadableFile(f"{facts} That usage {sign}, so nothing was billed. To go on, {advice} {other}")
+    facts, advice = _explain(overlaps, periods, imports, "undo this import, and repeat it leaving")
+    other = "If they are of another API key or project, there is nothing to do."
+    return f"{facts} This import bills the new sums in addition. {other} Otherwise, {advice}"
 
 
-def _periods(sums: Sequence[tuple[Row, datetime]], zone: tzinfo) -> list[_Period]:
+def _periods(export: Export) -> list[_Period]:
     """In order. Without a stated end, a period is the longest of a day, an hour and a minute that fits every start."""
+    rows = export if export.columns.has_sums else ()
+    sums = [(row, row.time) for row in rows if isinstance(row, Row) and row.time and row.time.year in YEARS]
     starts = {start for _, start in sums}
-    zone = UTC if all(one.time() == time() for one in starts) else zone
+    zone = UTC if all(one.time() == time() for one in starts) else export.zone
     clocks = {one.astimezone(zone).time() for one in starts}
     width = _DAY if clocks == {time()} else _MINUTE if any(one.minute for one in clocks) else _HOUR
     found: dict[tuple[str, str, datetime], _Period] = {}
@@ -141,37 +161,37 @@ def _overlap(day: Sequence[_Period]) -> _Overlap | None:
     return _Overlap(shared, [usage for one in shared for usage in one.others]) if shared else None
 
 
-def _costs_the_same(overlap: _Overlap) -> _Overlap | None:
-    """The overlap with the one import, or else with all usage, that costs as much as the new sums."""
+def _costs_the_same(overlap: _Overlap) -> list[PeriodUsage]:
+    """The usage of the one import, or else all usage, that costs as much as the new sums."""
     sources: dict[str | None, list[PeriodUsage]] = defaultdict(list)
     for one in overlap.others:
         sources[one.import_id].append(one)
     cost = money.total(one.cost for one in overlap.periods)
-    for some in (*sources.values(), overlap.others):
-        if money.total(money.difference(one.amount, one.repeated) for one in some) == cost:
-            return overlap._replace(others=some)
-    return None
+    return next(
+        (some for some in (*sources.values(), overlap.others) if _unrepeated(some) == cost), list[PeriodUsage]()
+    )
+
+
+def _unrepeated(usages: Iterable[PeriodUsage]) -> Decimal:
+    return money.total(money.difference(one.amount, one.repeated) for one in usages)
 
 
 def _signs(
     overlaps: Sequence[_Overlap], periods: Iterable[_Period], imports: Mapping[str, Import]
-) -> Iterator[tuple[str, list[_Overlap]]]:
-    """Each sign of the same usage, with the overlaps that show it. Among many rows, one can agree by chance."""
+) -> Iterator[tuple[str, Iterable[PeriodUsage]]]:
+    """Each sign of the same usage, with the usage that shows it. Among many rows, one can agree by chance."""
     equal = [found for one in overlaps if (found := _costs_the_same(one))]
-    yield "costs exactly as much as the new sums", equal if 2 * len(equal) >= len(overlaps) else []
+    if 2 * len(equal) >= len(overlaps):
+        yield "costs exactly as much as the new sums on at least half of those days", chain(*equal)
     repeats = Counter[str | None]()
     for period in periods:
         repeats.update({name: one.repeats for name, one in period.billed.items() if name})
     changes = Counter(name for one in overlaps for name in {usage.import_id for usage in one.others})
-    changed = [
-        one._replace(others=same)
-        for one in overlaps
-        if (same := [usage for usage in one.others if 2 * repeats[usage.import_id] >= changes[usage.import_id]])
-    ]
+    changed = [it for one in overlaps for it in one.others if 2 * repeats[it.import_id] >= changes[it.import_id]]
     yield "came in one file with rows that this file repeats, and the sum has changed since", changed
     now = datetime.now(UTC)
     early = [
-        _Overlap([period], [usage])
+        usage
         for period in periods
         for usage in period.others
         if period.cost and usage.latest == period.start and (source := imports.get(usage.import_id or ""))
@@ -180,17 +200,33 @@ def _signs(
     yield "was imported before that period had ended, and the sum has changed since", early
 
 
-def _message(overlaps: Sequence[_Overlap], imports: Mapping[str, Import], verdict: str) -> str:
-    first, *later = sorted((period for one in overlaps for period in one.periods), key=lambda one: one.start)
-    names = dict.fromkeys(usage.import_id for one in overlaps for usage in one.others)
-    earlier = [imports[name] for name in names if name and name in imports][:IMPORTS_SHOWN_MAX]
-    sources = [f"import {one.id} ({one.name})" for one in earlier] + ["calls that were not imported"] * (None in names)
-    more = f" So it is with {len(later)} more of the sums, up to that of {later[-1].start:%F %R}." if later else ""
-    undo = " and ".join(f"`oceanway import --undo {one.id}`" for one in earlier)
-    replace = f"To replace that usage, run {undo}, then import this file and any rows that only the earlier one has. "
-    return (
-        f"Line {first.rows[0].line} is a sum for {first.start:%F %R} to {first.end:%F %R} UTC, and "
-        f"{first.account} already has usage of {first.book} in that time.{more} "
-        f"That usage is from {', '.join(sources)}. {verdict} {replace if earlier else ''}"
-        "To keep it, leave those periods out of this file. If this file has other usage, pass --allow-similar."
+def _explain(
+    overlaps: Sequence[_Overlap], periods: Collection[_Period], imports: Mapping[str, Import], leave: str
+) -> tuple[str, str]:
+    """What overlaps, and the advice that follows from the amounts. `leave` begins the advice to omit the periods."""
+    shared = sorted((period for one in overlaps for period in one.periods), key=lambda one: one.start)
+    first, end = shared[0], max(one.end for one in shared)
+    others = [usage for one in overlaps for usage in one.others]
+    billed, new = _unrepeated(others), money.total(one.cost for one in periods if first.start <= one.start < end)
+    spans = {one.import_id: (one.import_start or one.latest, one.import_end or one.latest) for one in others}
+    earlier = {name: span for name, span in spans.items() if name and name in imports}
+    sources = [f"import {name} ({imports[name].name}) of {a:%F} to {b:%F}" for name, (a, b) in earlier.items()]
+    sources = sources[:IMPORTS_SHOWN_MAX] + ["calls that were not imported"] * (None in spans)
+    facts = (
+        f"Sums from {first.start:%F %R} to {end:%F %R} UTC overlap billed usage, first in line {first.rows[0].line} "
+        f"({first.account}, {first.book}). The new sums of that time cost {money.text(new)}, and "
+        f"{money.text(billed)} is already billed by {', '.join(sources)}."
     )
+    keep = f"{leave} that time out of this file"
+    starts = [one.start for one in periods if one.rows]
+    times = [*starts, *chain(*earlier.values())]
+    if not earlier or (new < billed and max(times) > max(starts)):  # an older download
+        return facts, f"{keep}."
+    inside = (usage.amount for one in periods if one.rows for name, usage in one.billed.items() if name in earlier)
+    is_covered = money.total(inside) == money.total(one for name in earlier for one in imports[name].amounts.values())
+    fresh = (
+        f"one fresh export of all days from {min(times):%F} to {max(times):%F}, as this file covers only a part"
+    )
+    undo = " and ".join(f"`oceanway import --undo {name}`" for name in list(earlier)[:IMPORTS_SHOWN_MAX])
+    replace = f"run {undo}, then import {'this file again, which covers all that is undone' if is_covered else fresh}."
+    return facts, replace if new > billed else f"{keep}; or, if this file corrects the billed usage, {replace}"

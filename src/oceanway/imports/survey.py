@@ -10,22 +10,27 @@ from datetime import UTC, time, tzinfo
 from typing import Any, Final
 
 from oceanway.contracts.errors import InvalidValue
-from oceanway.imports import values
-from oceanway.imports.columns import REST, is_quantity
+from oceanway.imports import providers, values
+from oceanway.imports.columns import REST, SOURCE, is_quantity
 from oceanway.imports.files import BadRow, Cells
 from oceanway.imports.options import DateOrder, DecimalMark, Options, UnreadableFile
 
 _DATED_TOTALS: Final = re.compile(r"(grand |daily |day |sub-?)?totals?:?", re.IGNORECASE)
+_MARGIN: Final = "All"
+"""pandas' label for the totals of a pivot table."""
+_COUNT: Final = re.compile(r"([1-9]\d*)(\.0)?")
 
 
 def skipped_as(cells: Mapping[str, Any], zone: tzinfo) -> str | None:
     """`totals` or `idle` for a row that is no usage. An ID, or a model and a time of day, show a call."""
     name, when = (str(cells.get(field) or "").strip() for field in ("id", "time"))
-    if values.TOTALS.fullmatch(name) or values.SUBTOTALS.fullmatch(when):
+    if values.TOTALS.fullmatch(name) or values.SUBTOTALS.fullmatch(when) or when == _MARGIN:
         return "totals"
     if not name and not when:
-        labels = (cells.get("account"), cells.get("price_book"), *cells[REST].values())
-        return "totals" if any(values.SUBTOTALS.fullmatch(str(one)) for one in labels) else None
+        index = (one for heading, one in cells[SOURCE] if not heading)
+        labels = (cells.get("account"), cells.get("price_book"), *cells[REST].values(), *index)
+        is_total = _MARGIN in labels[:2] or any(values.SUBTOTALS.fullmatch(str(one)) for one in labels)
+        return "totals" if is_total else None
     if name or any(one not in (None, "") for field, one in cells.items() if is_quantity(field)):
         return None
     if not cells.get("price_book", True):
@@ -43,6 +48,16 @@ def require_no_total(source: Iterable[tuple[str, object]], labels: Mapping[str, 
         if is_label and str(value).casefold() != account.casefold():
             rule = f"{value!r} marks a row of totals, which is not billed; remove the row, or if it is usage, the label"
             raise InvalidValue(labels[key] or "a column without a heading", rule)
+
+
+def require_batch_flag(line: int, cells: Mapping[str, Any], odd_end: object) -> None:
+    """Refuse flags that were added up. A 1 is such a sum if the row has a Unix time that cannot end its period."""
+    count = _COUNT.fullmatch(str(cells.get(providers.BATCH)))
+    if count and (count[1] != "1" or _COUNT.fullmatch(str(odd_end))):
+        raise UnreadableFile(
+            f"Line {line}, batch: {count[0]} comes from adding up rows, so it does not show which tokens have the "
+            "batch price. Import the original export, or group it by batch and service_tier too, as true and false."
+        )
 
 
 def settle(rows: Iterable[Cells | BadRow], options: Options) -> Options:

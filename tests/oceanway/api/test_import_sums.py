@@ -1,6 +1,7 @@
 """A provider's sums are never billed twice in silence. The rows are made up."""
 
 import json
+import os
 import random
 from collections import Counter
 from datetime import UTC, datetime, timedelta
@@ -38,8 +39,10 @@ def load(client, oceanway, tmp_path):
     for model, (inputs, outputs) in PRICES.items():
         client.publish_prices(model, {"input_tokens": inputs, "output_tokens": outputs}, per=10**6)
 
-    def load(lines, *options, header=ANTHROPIC):
+    def load(lines, *options, header=ANTHROPIC, saved=None):
         (path := tmp_path / "usage.csv").write_text("\n".join([header, *lines]))
+        if saved:
+            os.utime(path, (saved.timestamp(),) * 2)
         time = f"--column=time={header.partition(',')[0]}"
         code, out, error = oceanway("import", str(path), "--account=acme", time, *options, "--json")
         assert code in {0, 1}, out + error
@@ -90,7 +93,7 @@ def test_an_overlap_stops_or_warns_and_names_the_earlier_import(client, load, ca
     assert (earlier.verdict, result.verdict, tried.message) == ("quiet", verdict, result.message)
     assert (client.account("acme").charged == charged) == (verdict == "stopped")
     if verdict != "quiet":
-        assert f"--undo {earlier.import_id}" in result.message
+        assert f"import {earlier.import_id} (usage.csv) of 2026-01-05 to " in result.message
         assert "\\n" not in result.message
         assert load(second, "--allow-similar").verdict == load(second).verdict == "quiet"
 
@@ -99,11 +102,95 @@ def test_an_overlap_stops_or_warns_and_names_the_earlier_import(client, load, ca
 def test_the_manuals_steps_replace_a_grown_day(api, client, load, oceanway, options):
     """The earlier file has a day that the new one lacks."""
     earlier = load(days((4, 1), (5, 1), (6, 2)), *options)
-    assert load(later := days((5, 1), (6, 3), (7, 1))).verdict == "stopped"
+    assert "fresh export of all days from 2026-01-04 to 2026-01-07" in load(days((5, 1), (6, 3), (7, 1))).message
     assert oceanway("import", "--undo", earlier.import_id, "--wait=0")[0] == 0
-    assert load(later).verdict == load(days((4, 1), (5, 1))).verdict == "quiet"
+    assert load(days((4, 1), (5, 1), (6, 3), (7, 1))).verdict == "quiet"
     api.settle()
     assert client.account("acme").charged == 12
+
+
+ADVICE = {
+    "grown": (days((5, 1), (6, 2)), days((5, 1), (6, 3)), "cost 6, and 4 is", {"undo", "again"}),
+    "grown, without a model": (
+        days((5, 1), (6, 2)) + days((5, 1), model="small"),
+        days((5, 1), (6, 3)),
+        "Sums from 2026-01-06 00:00 to 2026-01-07 00:00 UTC",
+        {"undo", "fresh"},
+    ),
+    "regrouped and grown": (
+        days((4, 1), (5, 3), (6, 1)),
+        days((5, 1), (5, 2), (6, 2), (7, 1)),
+        "Sums from 2026-01-05 00:00 to 2026-01-07 00:00 UTC",
+        {"undo", "fresh"},
+    ),
+    "regrouped, with a new model": (
+        days((5, 3)),
+        days((5, 1), (5, 2)) + days((5, 1), model="small"),
+        "cost 7, and 6 is",
+        {"undo", "again"},
+    ),
+    "older": (days((5, 1), (6, 3), (7, 1)), days((4, 1), (5, 1), (6, 2)), "2026-01-05 to 2026-01-07.", {"leave"}),
+    "older or corrected": (days((5, 1), (6, 3)), days((5, 1), (6, 2)), "cost 4, and 6 is", {"leave", "undo", "again"}),
+    "warned, larger": (days((5, 1)), days((5, 2)), "in addition", {"nothing", "undo", "again"}),
+    "warned, older": (days((5, 2), (6, 1)), days((5, 1)), "in addition", {"nothing", "take back"}),
+}
+
+
+@pytest.mark.scenario(cases=5)
+@pytest.mark.parametrize("case", ADVICE)
+def test_the_advice_follows_from_the_amounts_and_the_days(load, case):
+    """Only a stop mentions the option that overrides it."""
+    first, second, fact, advice = ADVICE[case]
+    earlier, result = load(first), load(second)
+    phrases = {
+        "undo": f"--undo {earlier.import_id}",
+        "again": "import this file again",
+        "fresh": "one fresh export",
+        "leave": "leave that time out",
+        "nothing": "nothing to do",
+        "take back": "undo this import",
+    }
+    assert fact in result.message
+    assert {name for name, phrase in phrases.items() if phrase in result.message} == advice
+    assert ("--allow-similar" in result.message) == (result.verdict == "stopped")
+
+
+def test_a_file_that_was_saved_before_its_last_day_ended_is_billed_with_a_warning(client, load):
+    """However much later it is imported, and whatever --allow-similar says about other files."""
+    lines = days((4, 1), (5, 1))
+    result = load(lines, "--allow-similar", saved=JANUARY + 4 * DAY + 10 * HOUR)
+    assert "2026-01-05 00:00 to 2026-01-06 00:00 UTC are unfinished" in result.message
+    assert "starts on 2026-01-04" in result.message
+    assert client.account("acme").charged == 4
+    assert load(lines, saved=JANUARY + 5 * DAY).verdict == "quiet"
+    now = int(datetime.now(UTC).timestamp())
+    assert "unfinished" in load([f"{now - 3600},{now + 3600},1,large,a,1,0,0"], header=OPENAI).message
+
+
+def test_batch_flags_that_were_added_up_stop_the_import(client, load):
+    """Rows that were grouped by the flag are billed, although their ends are added up too."""
+    client.publish_prices("tiered", {"input_tokens": 2, "output_tokens": 2, "input_tokens__batch": 1}, per=10**6)
+
+    def summed(*rows):
+        starts = (int((JANUARY + day * DAY).timestamp()) for day in range(len(rows)))
+        lines = [f"{a},{n * (a + 86400)},2,tiered,,1000000,0,0,{b}" for a, (n, b) in zip(starts, rows, strict=True)]
+        return load(lines, header=f"{OPENAI},batch")
+
+    for row in (2, 1), (7, 1), (1, 2):
+        assert f"Line 3, batch: {row[1]} comes from adding up rows" in summed((1, 0), row).message
+    assert client.account("acme").charged == 0
+    assert summed((2, True), (2, 0), (1, 1)).verdict == "quiet"
+    assert client.account("acme").charged == 4
+
+
+def test_pandas_totals_are_skipped_and_its_joined_text_is_explained(client, oceanway, tmp_path):
+    """As `loc["Total"]`, `pivot_table(margins=True)` and `sum()` write them."""
+    client.publish_prices("tiered", {"input_tokens": 2, "input_tokens__batch": 1}, per=10**6, rules=3)
+    rows = "0,2026-01-05,tiered,,1", "1,2026-01-06,tiered,standardstandard,1", "Total,,,,2", ",All,,,2", ",,All,,2"
+    (path := tmp_path / "usage.csv").write_text("\n".join([",date,model,speed,input_tokens", *rows]))
+    result = json.loads(oceanway("import", str(path), "--account=acme", "--json")[1])
+    assert (result["accepted"], result["skippedRows"]["totals"]) == (1, 3)
+    assert ["joined from the cells" in one["reason"] for one in result["rejected"]] == [True]
 
 
 def test_the_upgrade_notes_find_and_refund_a_doubled_day(api, client, load, oceanway):
@@ -134,7 +221,7 @@ def test_litellms_daily_export_meets_the_calls_that_are_billed(client, load):
 
     def day(tokens):
         row = f"{run.occurred_at.astimezone(UTC):%F},shop,t1,large,0.002,1,{tokens},{tokens},0"
-        return load([row], "--ignore=Requests", "--dry-run", header=header)
+        return load([row], "--ignore=Requests", "--dry-run", header=header, saved=JANUARY)
 
     assert (day(1000).verdict, day(1500).verdict) == ("stopped", "warned")
     assert "calls that were not imported" in day(1500).message

@@ -69,7 +69,7 @@ def import_file(
     Uses OCEANWAY_API_URL and OCEANWAY_API_KEY, or the server that `oceanway up` started in this directory.
     """
     from oceanway.client import Client
-    from oceanway.imports import importer
+    from oceanway.imports import importer, sums
 
     columns, tags = _pairs(column, "--column"), _pairs(tag, "--tag")
     options = Options(
@@ -86,8 +86,8 @@ def import_file(
         with output.progress("checking the file"):
             export = _read(client, file, options)
             warning = None if allow_similar else _compare(client, export, price_version)
-        if warning:
-            write_stderr(inert(f"warning: {warning}"))
+        for text in filter(None, (warning, sums.unfinished(export, file))):
+            write_stderr(inert(f"warning: {text}"))
         import_id = None if dry_run else client.begin_import(inert(file.name)[:256], digest=export.digest).id
         with output.progress("importing rows", export.row_count) as bar:
             imported = importer.send(

@@ -129,6 +129,8 @@ class PeriodUsage(ResponseBody):
     amount: Number
     repeats: int = Field(description="How many of the records have the ID of a row.")
     repeated: Number = Field(description="The part of the amount that is for those records.")
+    import_start: datetime | None = Field(description="The time of the import's first record, in any period.")
+    import_end: datetime | None = Field(description="The time of its last record.")
 
 
 class NewImport(RequestBody):

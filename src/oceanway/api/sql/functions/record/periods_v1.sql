@@ -1,13 +1,13 @@
 -- Purpose: what the given rows' accounts have used of their price books in their periods, by import. `row` is the
 --   position of a period's first row, from 0. `repeats` and `repeated` are the number and cost of the records that have
---   a given ID. An import `is_daily` if its records are at UTC midnight of several days.
---   Purged runs are left out.
+--   a given ID. An import `is_daily` if its records are at UTC midnight of several days. `import_start` and
+--   `import_end` are the times of its first and last record. Purged runs are left out.
 -- Locks: none.
 -- Errors: none.
 create or replace function api.record_periods_v1(p_tenant text, p_rows json)
 returns table (
     "row" bigint, import_id text, is_daily boolean, latest timestamptz, amount numeric, repeats numeric,
-    repeated numeric
+    repeated numeric, import_start timestamptz, import_end timestamptz
 )
 language sql
 stable
@@ -53,15 +53,16 @@ as $$
               and exists (select from runs)) as u
         window run as (partition by u.run_id)
     ), imports as materialized (
-        select i.ordinal, i.import_id, (
-            select min(r.occurred_at) < max(r.occurred_at)
-                and bool_and((r.occurred_at at time zone 'UTC')::time = '0:00')
-            from api.record as r where r.import = i.ordinal) as is_daily
+        select i.ordinal, i.import_id, t.*
         from api.import as i
+        cross join lateral (
+            select min(r.occurred_at) as earliest, max(r.occurred_at) as latest,
+                bool_and((r.occurred_at at time zone 'UTC')::time = '0:00') as is_midnight
+            from api.record as r where r.import = i.ordinal) as t
         where i.ordinal = any (array(select distinct s.import from sourced as s where s.place >= 0))
     )
-    select s.place, i.import_id, i.is_daily is true, max(s.occurred_at), sum(s.amount), sum(s.repeats),
-        coalesce(sum(s.repeated), 0)
+    select s.place, i.import_id, (i.is_midnight and i.earliest < i.latest) is true, max(s.occurred_at), sum(s.amount),
+        sum(s.repeats), coalesce(sum(s.repeated), 0), min(i.earliest), max(i.latest)
     from sourced as s left join imports as i on i.ordinal = s.import
     where s.place is not null group by 1, 2, 3 order by 1, 2
 $$;
