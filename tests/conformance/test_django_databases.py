@@ -182,7 +182,9 @@ async def test_callproc_copy_and_append_do_not_write_to_another_database(databas
         assert rig.kernel.value("select sum(total) from public.counter") == 1
 
 
-@pytest.mark.parametrize("options", [{}, {"pool": {"min_size": 0, "max_size": 2}}], ids=["plain", "pool"])
+@pytest.mark.parametrize(
+    "options", [{}, {"pool": {"min_size": 0, "max_size": 2, "max_idle": 1}}], ids=["plain", "pool"]
+)
 async def test_effects_share_a_few_connections_and_still_run_at_once(database, options):
     """All 24 calls are in the other service at the same time, after a query and a transaction each."""
     if options:

@@ -1,7 +1,6 @@
 """A task's call is written without a model, and gets the bytes and errors that `prepare` gives the model."""
 
 import json
-import re
 from datetime import UTC, datetime
 
 import pytest
@@ -29,6 +28,7 @@ VALUES = st.recursive(
 @given(VALUES)
 @example({"\N{SHIP}": 1, "\uff5e": 2})
 @example({"\0": "\0"})
+@example({"\ud800": None})
 @example(json.loads("[" * 100 + "]" * 100))
 @example("x" * (2**20 - 1_000))
 @example("x" * 2**20)
@@ -39,8 +39,10 @@ def test_any_argument_is_stored_or_refused_as_by_the_model(value):
     try:
         written = prepared_call("default", TASK, packed(args), {}, due=None, now=NOW)
     except ContractError as error:
-        with pytest.raises(type(error), match=re.escape(str(error))):
+        with pytest.raises(ContractError) as refusal:
             prepare(model, occurred_at=NOW, correlation=None)
+        if "UnicodeEncodeError" not in str(refusal.value):  # pydantic refuses a key with a surrogate in its own words
+            assert (type(refusal.value), str(refusal.value)) == (type(error), str(error))
     else:
         assert written == prepare(model, occurred_at=NOW, event_id=written.event_id)
 
