@@ -224,9 +224,7 @@ def _explain(
         return facts, f"{keep}."
     inside = (usage.amount for one in periods if one.rows for name, usage in one.billed.items() if name in earlier)
     is_covered = money.total(inside) == money.total(one for name in earlier for one in imports[name].amounts.values())
-    fresh = (
-        f"one fresh export of all days from {min(times):%F} to {max(times):%F}, as this file covers only a part"
-    )
+    fresh = f"one fresh export of all days from {min(times):%F} to {max(times):%F}, as this file covers only a part"
     undo = " and ".join(f"`oceanway import --undo {name}`" for name in list(earlier)[:IMPORTS_SHOWN_MAX])
     replace = f"run {undo}, then import {'this file again, which covers all that is undone' if is_covered else fresh}."
     return facts, replace if new > billed else f"{keep}; or, if this file corrects the billed usage, {replace}"

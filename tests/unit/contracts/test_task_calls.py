@@ -42,7 +42,7 @@ def test_any_argument_is_stored_or_refused_as_by_the_model(value):
         with pytest.raises(ContractError) as refusal:
             prepare(model, occurred_at=NOW, correlation=None)
         if "UnicodeEncodeError" not in str(refusal.value):  # pydantic refuses a key with a surrogate in its own words
-            assert (type(refusal.value), str(refusal.value)) == (type(error), str(error))
+            assert (type(refusal.value), str(refusal.value)) == (type(error), str(error))  # noqa: PT017
     else:
         assert written == prepare(model, occurred_at=NOW, event_id=written.event_id)
 
