@@ -15,7 +15,6 @@ security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 set jit = off
-set jit = off
 as $$
 declare
     v_now constant timestamptz := seapost.clock_now();

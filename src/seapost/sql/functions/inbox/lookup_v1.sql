@@ -14,7 +14,6 @@ security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 set jit = off
-set jit = off
 as $$
     select i.receipt_candidate, i.committed_at,
         exists (select from seapost.inbox_receipt as o where o.consumer = k.consumer offset 0)

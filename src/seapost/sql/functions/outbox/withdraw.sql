@@ -9,7 +9,6 @@ language plpgsql
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 set jit = off
-set jit = off
 as $$
 declare
     v_state text := seapost.outbox_cancel_state(p_event_id);

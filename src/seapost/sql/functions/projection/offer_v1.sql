@@ -12,7 +12,6 @@ security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 set jit = off
-set jit = off
 as $$
 declare
     v_key constant text := (select v.receipt_key from seapost.projection_version as v

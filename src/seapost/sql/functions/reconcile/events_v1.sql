@@ -10,7 +10,6 @@ security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 set jit = off
-set jit = off
 as $$
 begin
     if (cardinality(p_event_ids) <= 10000) is not true then

@@ -7,7 +7,6 @@ language sql
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 set jit = off
-set jit = off
 as $$
     delete from seapost.latest_receipt as d where d.ctid = any (array(
         select o.place

@@ -18,7 +18,6 @@ security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 set jit = off
-set jit = off
 as $$
 declare
     v_since constant timestamptz := coalesce(p_since, '-infinity');

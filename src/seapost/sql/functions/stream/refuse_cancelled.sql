@@ -8,7 +8,6 @@ language plpgsql
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 set jit = off
-set jit = off
 as $$
 declare
     v_ids constant uuid[] := array(

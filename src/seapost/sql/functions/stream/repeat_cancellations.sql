@@ -8,7 +8,6 @@ language sql
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 set jit = off
-set jit = off
 as $$
     with recursive chain as (
         select u.event_id, m.destination, k.order_key, k.revision, false as is_cancelled

@@ -14,7 +14,6 @@ set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 set enable_bitmapscan = off
 set jit = off
-set jit = off
 set plan_cache_mode = force_generic_plan
 as $$
 declare

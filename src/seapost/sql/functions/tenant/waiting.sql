@@ -14,7 +14,6 @@ set enable_seqscan = off
 set enable_bitmapscan = off
 set enable_sort = off
 set jit = off
-set jit = off
 set plan_cache_mode = force_generic_plan
 as $$
 begin
