@@ -10,8 +10,9 @@ from typing import Any, Final
 
 import uvicorn
 from starlette.types import ASGIApp
+from uvicorn.protocols.http.h11_impl import H11Protocol
 
-from seapost.runtime.open_files import SparingListener, raise_limit
+from seapost.runtime.open_files import admits_client, raise_limit
 from seapost.runtime.sockets import BACKLOG, listen, url_of
 
 __all__ = ["BACKLOG", "HttpServer", "listen", "url_of"]
@@ -29,6 +30,15 @@ async def stop_accepting(descriptors: Iterable[int]) -> None:
                 loop.remove_reader(descriptor)
         for _ in range(2):  # one turn builds the transport, and the next connects the protocol
             await asyncio.sleep(0)
+
+
+class _SparingProtocol(H11Protocol):
+    """Disconnects a client that has got one of the last files. uvloop accepts without asking the listening socket."""
+
+    def connection_made(self, transport: asyncio.Transport) -> None:
+        super().connection_made(transport)
+        if not admits_client(transport.get_extra_info("socket").fileno()):
+            transport.abort()
 
 
 class HttpServer(uvicorn.Server):
@@ -50,7 +60,7 @@ class HttpServer(uvicorn.Server):
             "access_log": False,
             "backlog": BACKLOG,
             # uvicorn prefers httptools if it is installed, but then limits neither the URL nor the headers.
-            "http": "h11",
+            "http": _SparingProtocol,
             "lifespan": "off",
             "log_config": None,
             "server_header": False,
@@ -66,9 +76,6 @@ class HttpServer(uvicorn.Server):
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         """Start accepting connections."""
-        for one in sockets or ():
-            if type(one) is socket.socket:
-                one.__class__ = SparingListener  # in place, because the caller still uses and closes this object
         await super().startup(sockets)
         self.listening.set()
 

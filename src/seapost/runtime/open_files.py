@@ -8,7 +8,7 @@ import resource
 import socket
 import time
 from contextlib import suppress
-from typing import Any, ClassVar, Final
+from typing import Any, Final
 
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -20,6 +20,7 @@ PAUSE_SECONDS: Final = 0.001
 WARN_EVERY_SECONDS: Final = 60.0
 
 _log: Final = get_logger("seapost.server")
+_warned_at = -math.inf
 
 
 def raise_limit() -> None:
@@ -31,25 +32,30 @@ def raise_limit() -> None:
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 
 
+def admits_client(descriptor: float) -> bool:
+    """Whether a client may have this file descriptor. The system gives out the lowest, so the highest are a reserve."""
+    global _warned_at  # noqa: PLW0603 - the limit concerns every server of the process
+    files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if files == resource.RLIM_INFINITY or descriptor < files - min(files // 16, RESERVE_MAX):
+        return True
+    if time.monotonic() - _warned_at >= WARN_EVERY_SECONDS:
+        _warned_at = time.monotonic()
+        _log.warning(LogEvent.REQUEST_REFUSED, advice=f"no open files are left for clients; raise the limit of {files}")
+    return False
+
+
 class SparingListener(socket.socket):
     """Leaves clients in the backlog while only the last files are free, which the database's connections need.
 
     Without a free file, asyncio also logs a traceback for each place in the backlog, and stops accepting for a second.
     """
 
-    __slots__ = ()
-    _warned_at: ClassVar[float] = -math.inf
-
     def accept(self) -> tuple[socket.socket, Any]:
         """Raises BlockingIOError as if no client waited."""
-        files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-        lowest_free = files
+        lowest_free = math.inf
         with suppress(OSError):
             os.close(lowest_free := os.dup(self.fileno()))
-        if files == resource.RLIM_INFINITY or lowest_free < files - min(files // 16, RESERVE_MAX):
+        if self.getblocking() or admits_client(lowest_free):
             return super().accept()
-        if time.monotonic() - self._warned_at >= WARN_EVERY_SECONDS:
-            SparingListener._warned_at = time.monotonic()
-            _log.warning(LogEvent.REQUEST_REFUSED, advice=f"clients wait for open files; raise the limit of {files}")
         time.sleep(PAUSE_SECONDS)  # asyncio asks again on each turn, and would spin
         raise BlockingIOError

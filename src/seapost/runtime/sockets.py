@@ -7,6 +7,7 @@ import socket
 from typing import Final
 
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.open_files import SparingListener
 
 BACKLOG: Final = 2048
 
@@ -28,7 +29,7 @@ def listen(host: str = "127.0.0.1", port: int = 0, *, setting: str = "port") -> 
         raise InvalidSetting(f"{refusal}: {os.strerror(error.errno or 0)}") from error
     # asyncio sets this only on sockets that name their protocol. Without it a small response can wait 40 ms.
     listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    return listener
+    return SparingListener(listener.family, listener.type, listener.proto, listener.detach())
 
 
 def url_of(listener: socket.socket) -> str:
