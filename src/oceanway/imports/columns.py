@@ -90,6 +90,7 @@ class Columns:
         ignored: the headings seen so far that have no meaning.
         labels: by key, those in which a row can call itself a total.
         has_sums: whether the rows are a provider's sums over periods.
+        unread_tiers: the service tiers with prices that these sums have no column for, unless the user ignores one.
         required: the fields with a default that only some JSON lines have. The other lines must not get the default.
         problems: what the user must decide about the headings seen so far.
     """
@@ -123,6 +124,7 @@ class Columns:
         self.ignored: set[str] = set()
         self.labels: dict[str, str] = {}
         self.has_sums = False
+        self.unread_tiers: list[str] = []
         self.required: set[str] = set()
         self.problems: dict[str, str] = {}
 
@@ -139,7 +141,6 @@ class Columns:
         self._refuse_spend_log(headings)
         export = self._export(keys)
         meanings = export or {}
-        self.has_sums |= any(sign.issubset(keys) for sign in providers.SUMMED)
         unread = ((key, one) for key, one in zip(keys, headings, strict=True) if key not in self._meanings)
         self.labels |= {key: heading for key, heading in unread if key not in self._ignore or key in _REPLACEABLE}
         for position, (heading, key) in enumerate(zip(headings, keys, strict=True)):
@@ -163,7 +164,13 @@ class Columns:
                 self.ignored |= set() if member in responses.MEMBERS - {responses.TOTAL} else {heading}
                 if key not in self._ignore and key not in meanings and "token" not in key:
                     unknown.append((position, self._samples.setdefault(heading, [])))
+        self._note_sums(keys, found, is_export=export is not None)
         return Layout(found, unknown, keys, rest, export is not None)
+
+    def _note_sums(self, keys: Collection[str], found: Collection[str], *, is_export: bool) -> None:
+        self.has_sums |= any(sign.issubset(keys) for sign in providers.SUMMED)
+        if self.has_sums and is_export and self._ignore.isdisjoint(providers.TIER_HEADINGS):
+            self.unread_tiers = providers.unread_tiers(found, self._units)
 
     def _export(self, keys: Collection[str]) -> dict[str, str] | None:
         """The meanings in a provider's export, if its own input column is billed. They yield to options and units."""

@@ -105,6 +105,7 @@ class Export:
     Attributes:
         digest: identifies the file together with the options that it is read with.
         ids: the first line and a hash of the content of each ID.
+        saved_at: when the file was last changed.
         sheet: None unless the file is a workbook.
         skipped: by line, why a row is no usage.
     """
@@ -129,6 +130,7 @@ class Export:
         self.columns = Columns(options, self._units, {unit for book in self._id_units.values() for unit in book})
         self._text = files.read_text(path, options.encoding, self.columns)
         self.sheet = self._text.sheet
+        self.saved_at = min(datetime.now(UTC), datetime.fromtimestamp(path.stat().st_mtime, UTC))
         self.digest = sha256(ascii(options).encode() + self._text.content.encode(errors="replace")).hexdigest()
         self.skipped: dict[int, str] = {}
         self.ids: dict[str, tuple[int, int]] = {}
@@ -227,6 +229,7 @@ class Export:
         if self.columns.has_sums and time:
             found = dict(source := list(source))
             end, unix = self._end(found, time), {"endtime": found.get("endtime")}
+            survey.require_true_start(line, time, found.get("starttimeiso"))
             survey.require_batch_flag(line, cells, None if self._end(unix, time) else unix["endtime"])
         quantities, content = self._content(cells, book)
         row = Row(line, "", account, book, time, quantities, version, tags, end=end)

@@ -31,7 +31,7 @@ REQUESTS_MAX: Final = 2
 ROWS_SORTED_MAX: Final = 50_000
 _ID_REUSED: Final = "id: already used with different content"
 _UNDO: Final = "; to replace it, find its import with --list and --undo that first"
-_JOINED: Final = re.compile(r"add \S*(standard|default|global)\1\S* to the price book")
+_JOINED: Final = re.compile(r"add \S*(standard|default|global|batch|flex|priority){2}\S* to the price book")
 _REGROUP: Final = "its name is joined from the cells of several rows; group by the tier's columns, and sum only counts"
 
 ResultT = TypeVar("ResultT")

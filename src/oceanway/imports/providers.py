@@ -17,6 +17,8 @@ _REASONING: Final = "output_tokens_details.reasoning_tokens"
 BATCH: Final = "row batch"
 REQUESTS: Final = "row requests"
 CONTEXT: Final = "row context"
+_TIERS: Final = ("batch", "flex", "priority")
+TIER_HEADINGS: Final = frozenset({"batch", "servicetier", "usagetype"})
 _MEDIA: Final = ("audio_tokens", "image_tokens")
 
 _OPENAI: Final = {
@@ -95,6 +97,12 @@ def tier(named: object, batch: object, units: Collection[str]) -> object:
     if is_batch and not any("__batch" in unit for unit in units):  # reading rules 1 would take the standard price
         raise InvalidValue("usage", f"is in a tier that has no price; add {INPUT}__batch to the price book")
     return "batch" if is_batch else named
+
+
+def unread_tiers(fields: Collection[str], units: Collection[str]) -> list[str]:
+    """The service tiers that have prices, but that no row with only these fields can have."""
+    unread = () if "service_tier" in fields else ("flex", "priority") if BATCH in fields else _TIERS
+    return [name for name in unread if any(f"__{name}" in unit for unit in units)]
 
 
 def as_sum(

@@ -14,7 +14,6 @@ from datetime import UTC, datetime, time, timedelta
 from decimal import Decimal
 from functools import partial
 from itertools import chain, groupby
-from pathlib import Path
 from typing import Final, NamedTuple
 
 from pydantic import ValidationError
@@ -40,6 +39,7 @@ class _Period:
     Attributes:
         billed: by import, what the account has used in that time.
         cost: of those rows that are new.
+        is_unfinished: whether the file was saved in that time.
     """
 
     account: str
@@ -49,6 +49,7 @@ class _Period:
     rows: list[Row] = field(default_factory=list[Row])
     billed: dict[str | None, PeriodUsage] = field(default_factory=dict[str | None, PeriodUsage])
     cost: Decimal = Decimal(0)
+    is_unfinished: bool = False
 
     @property
     def others(self) -> list[PeriodUsage]:
@@ -63,19 +64,22 @@ class _Overlap(NamedTuple):
     others: list[PeriodUsage]
 
 
-def unfinished(export: Export, path: Path) -> str | None:
-    """A warning if the file was saved during the period of one of its sums."""
-    if not (periods := [one for one in _periods(export) if one.rows]):
-        return None
-    saved = min(datetime.now(UTC), datetime.fromtimestamp(path.stat().st_mtime, UTC))
-    if not (last := next((one for one in periods if one.start <= saved < one.end), None)):
-        return None
-    return (
-        f"The sums for {last.start:%F %R} to {last.end:%F %R} UTC are unfinished, because the file was saved in that "
-        "time. An export that starts after it leaves the rest unbilled. To complete them, undo this import once the "
-        f"period is over, and import a fresh export that starts on {min(one.start for one in periods):%F}. "
-        "To avoid that, export only days that have ended."
-    )
+def warnings(export: Export) -> Iterator[str]:
+    """Why the bill for the file's sums may be wrong, whatever was billed before."""
+    if tiers := export.columns.unread_tiers:
+        yield (
+            f"No column that is read shows which sums are in the tier {' or '.join(tiers)}, so they cost the standard "
+            "price. If any is, undo this import. Then keep the tier's column when you group rows, or name it with "
+            "--column service_tier=HEADING."
+        )
+    periods = [one for one in _periods(export) if one.rows]
+    if last := next((one for one in periods if one.is_unfinished), None):
+        yield (
+            f"The sums for {last.start:%F %R} to {last.end:%F %R} UTC are unfinished, because the file was saved in "
+            "that time. An export that starts after it leaves the rest unbilled. To complete them, undo this import "
+            f"once the period is over, and import a fresh export that starts on {min(one.start for one in periods):%F}."
+            " To avoid that, export only days that have ended."
+        )
 
 
 def check(client: Client, export: Export, version: str | None) -> str | None:
@@ -95,10 +99,10 @@ def check(client: Client, export: Export, version: str | None) -> str | None:
     for sign, same in _signs(overlaps, periods, imports):
         if names := {usage.import_id for usage in same}:
             named = [one._replace(others=[it for it in one.others if it.import_id in names]) for one in overlaps]
-            facts, advice = _explain([one for one in named if one.others], periods, imports, "leave")
+            facts, advice = _explain([one for one in named if one.others], periods, imports, is_billed=False)
             other = "If this file has other usage, pass --allow-similar."
             raise UnreadableFile(f"{facts} That usage {sign}, so nothing was billed. To go on, {advice} {other}")
-    facts, advice = _explain(overlaps, periods, imports, "undo this import, and repeat it leaving")
+    facts, advice = _explain(overlaps, periods, imports, is_billed=True)
     other = "If they are of another API key or project, there is nothing to do."
     return f"{facts} This import bills the new sums in addition. {other} Otherwise, {advice}"
 
@@ -118,6 +122,7 @@ def _periods(export: Export) -> list[_Period]:
         period = found.setdefault(key, _Period(*key, end))
         period.rows.append(row)
         period.end = max(period.end, end)
+        period.is_unfinished = start <= export.saved_at < period.end
     for account, book, start in list(found):  # an earlier sum for the whole day would be at its start
         midnight = datetime.combine(start, time(), UTC)
         if found[account, book, start].end - start <= _HOUR:
@@ -201,9 +206,9 @@ def _signs(
 
 
 def _explain(
-    overlaps: Sequence[_Overlap], periods: Collection[_Period], imports: Mapping[str, Import], leave: str
+    overlaps: Sequence[_Overlap], periods: Collection[_Period], imports: Mapping[str, Import], *, is_billed: bool
 ) -> tuple[str, str]:
-    """What overlaps, and the advice that follows from the amounts. `leave` begins the advice to omit the periods."""
+    """What overlaps, and the advice that follows from the amounts. `is_billed` if this import goes ahead."""
     shared = sorted((period for one in overlaps for period in one.periods), key=lambda one: one.start)
     first, end = shared[0], max(one.end for one in shared)
     others = [usage for one in overlaps for usage in one.others]
@@ -217,14 +222,20 @@ def _explain(
         f"({first.account}, {first.book}). The new sums of that time cost {money.text(new)}, and "
         f"{money.text(billed)} is already billed by {', '.join(sources)}."
     )
-    keep = f"{leave} that time out of this file"
+    keep = f"{'undo this import, and repeat it leaving' if is_billed else 'leave'} that time out of this file"
     starts = [one.start for one in periods if one.rows]
     times = [*starts, *chain(*earlier.values())]
     if not earlier or (new < billed and max(times) > max(starts)):  # an older download
         return facts, f"{keep}."
     inside = (usage.amount for one in periods if one.rows for name, usage in one.billed.items() if name in earlier)
     is_covered = money.total(inside) == money.total(one for name in earlier for one in imports[name].amounts.values())
-    fresh = f"one fresh export of all days from {min(times):%F} to {max(times):%F}, as this file covers only a part"
     undo = " and ".join(f"`oceanway import --undo {name}`" for name in list(earlier)[:IMPORTS_SHOWN_MAX])
-    replace = f"run {undo}, then import {'this file again, which covers all that is undone' if is_covered else fresh}."
+    ended = [one.start for one in periods if one.rows and not one.is_unfinished]
+    if is_covered and ended == starts:
+        replace = f"run {undo}, then import this file again, which covers all that is undone."
+    else:  # with an unfinished day, the next download would have to undo all of it again
+        replace = (
+            f"{'undo this import, ' * is_billed}run {undo}, then import one fresh export of all days from "
+            f"{min(times):%F} to {max(chain(ended, *earlier.values())):%F}. Export only days that have ended."
+        )
     return facts, replace if new > billed else f"{keep}; or, if this file corrects the billed usage, {replace}"

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
-from datetime import UTC, time, tzinfo
+from datetime import UTC, datetime, time, tzinfo
 from typing import Any, Final
 
 from oceanway.contracts.errors import InvalidValue
@@ -48,6 +48,12 @@ def require_no_total(source: Iterable[tuple[str, object]], labels: Mapping[str, 
         if is_label and str(value).casefold() != account.casefold():
             rule = f"{value!r} marks a row of totals, which is not billed; remove the row, or if it is usage, the label"
             raise InvalidValue(labels[key] or "a column without a heading", rule)
+
+
+def require_true_start(line: int, start: datetime, iso_start: object) -> None:
+    """Refuse Unix times that were added up, which lie decades after the same row's ISO time."""
+    if (year := re.match(r"(\d{4})-", str(iso_start))) and start.year > int(year[1]) + 1:
+        raise UnreadableFile(f"Line {line}, time: comes from adding up rows; pass --column time=start_time_iso.")
 
 
 def require_batch_flag(line: int, cells: Mapping[str, Any], odd_end: object) -> None:

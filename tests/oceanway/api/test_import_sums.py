@@ -132,6 +132,7 @@ ADVICE = {
     "older": (days((5, 1), (6, 3), (7, 1)), days((4, 1), (5, 1), (6, 2)), "2026-01-05 to 2026-01-07.", {"leave"}),
     "older or corrected": (days((5, 1), (6, 3)), days((5, 1), (6, 2)), "cost 4, and 6 is", {"leave", "undo", "again"}),
     "warned, larger": (days((5, 1)), days((5, 2)), "in addition", {"nothing", "undo", "again"}),
+    "warned, a part": (days((4, 1), (5, 1)), days((5, 2)), "in addition", {"nothing", "take back", "undo", "fresh"}),
     "warned, older": (days((5, 2), (6, 1)), days((5, 1)), "in addition", {"nothing", "take back"}),
 }
 
@@ -167,6 +168,31 @@ def test_a_file_that_was_saved_before_its_last_day_ended_is_billed_with_a_warnin
     assert "unfinished" in load([f"{now - 3600},{now + 3600},1,large,a,1,0,0"], header=OPENAI).message
 
 
+def test_the_advised_export_ends_before_an_unfinished_day(client, load, oceanway):
+    """Otherwise each week's download would undo all earlier weeks."""
+    earlier = load(days((4, 1), (5, 1)), saved=JANUARY + 4.5 * DAY)
+    stop = load(days((4, 1), (5, 2), (6, 1), (7, 1)), saved=JANUARY + 6.5 * DAY)
+    assert "fresh export of all days from 2026-01-04 to 2026-01-06." in stop.message
+    assert oceanway("import", "--undo", earlier.import_id, "--wait=0")[0] == 0
+    assert load(days((4, 1), (5, 2), (6, 1))).verdict == load(days((6, 1), (7, 3))).verdict == "quiet"
+    assert client.account("acme").charged == 14
+
+
+def test_sums_that_have_lost_their_tier_or_time_are_named(client, load):
+    """A `groupby` drops the columns of text, and adds up the Unix times that it does not group by."""
+    prices = {"input_tokens": 2, "output_tokens": 2, "input_tokens__batch": 1, "input_tokens__flex": 1}
+    client.publish_prices("tiered", prices, per=10**6)
+
+    def tried(heading, cell, *options, start=1767225600):
+        return load([f"{start},,2,tiered,,1000,0,0,{cell}"], "--dry-run", *options, header=f"{OPENAI},{heading}")
+
+    assert "in the tier batch or flex, so" in tried("project_id", "shop").message
+    assert "in the tier flex, so" in tried("batch", "False").message
+    assert tried("service_tier", "default").verdict == tried("batch", "True", "--ignore=batch").verdict == "quiet"
+    assert "--column time=start_time_iso" in tried("start_time_iso", "2026-01-01T00:00Z", start=2 * 1767225600).message
+    assert tried("start_time_iso", "2025-12-31T16:00-08:00").verdict == "warned"
+
+
 def test_batch_flags_that_were_added_up_stop_the_import(client, load):
     """Rows that were grouped by the flag are billed, although their ends are added up too."""
     client.publish_prices("tiered", {"input_tokens": 2, "output_tokens": 2, "input_tokens__batch": 1}, per=10**6)
@@ -186,7 +212,7 @@ def test_batch_flags_that_were_added_up_stop_the_import(client, load):
 def test_pandas_totals_are_skipped_and_its_joined_text_is_explained(client, oceanway, tmp_path):
     """As `loc["Total"]`, `pivot_table(margins=True)` and `sum()` write them."""
     client.publish_prices("tiered", {"input_tokens": 2, "input_tokens__batch": 1}, per=10**6, rules=3)
-    rows = "0,2026-01-05,tiered,,1", "1,2026-01-06,tiered,standardstandard,1", "Total,,,,2", ",All,,,2", ",,All,,2"
+    rows = "0,2026-01-05,tiered,,1", "1,2026-01-06,tiered,standardflex,1", "Total,,,,2", ",All,,,2", ",,All,,2"
     (path := tmp_path / "usage.csv").write_text("\n".join([",date,model,speed,input_tokens", *rows]))
     result = json.loads(oceanway("import", str(path), "--account=acme", "--json")[1])
     assert (result["accepted"], result["skippedRows"]["totals"]) == (1, 3)

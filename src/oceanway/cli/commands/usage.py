@@ -86,7 +86,7 @@ def import_file(
         with output.progress("checking the file"):
             export = _read(client, file, options)
             warning = None if allow_similar else _compare(client, export, price_version)
-        for text in filter(None, (warning, sums.unfinished(export, file))):
+        for text in filter(None, (warning, *sums.warnings(export))):
             write_stderr(inert(f"warning: {text}"))
         import_id = None if dry_run else client.begin_import(inert(file.name)[:256], digest=export.digest).id
         with output.progress("importing rows", export.row_count) as bar:
