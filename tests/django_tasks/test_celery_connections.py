@@ -145,6 +145,16 @@ def test_a_connection_declares_again_what_the_broker_has_lost(broker, relayed):
     assert (len(drained(url, name)), proxy.connections) == (1, before)
 
 
+@pytest.mark.parametrize("broker", ["redis"], indirect=True)
+def test_an_old_client_is_not_called_an_outage(relayed, monkeypatch):
+    """Upgrading Celery leaves redis-py as it is."""
+    app, _, message = relayed
+    monkeypatch.setattr("redis.VERSION", (2, 0, 0))
+    monkeypatch.setattr(publish, "PATIENCE_SECONDS", 0)
+    with pytest.raises(publish.CeleryBrokerFailed, match=r"too old for Kombu .* requires redis-py"):
+        publish.publish(app, message)
+
+
 @pytest.mark.scenario
 @pytest.mark.parametrize("broker", ["amqp"], indirect=True)
 def test_an_idle_connection_sends_heartbeats(relayed, monkeypatch):

@@ -19,7 +19,7 @@ from typing import Any, Final
 from amqp.exceptions import ChannelError, FrameError, FrameSyntaxError, MessageNacked, PreconditionFailed
 from kombu import __version__ as kombu_version
 from kombu.entity import Exchange, Queue, binding
-from kombu.exceptions import OperationalError
+from kombu.exceptions import OperationalError, VersionMismatch
 from kombu.messaging import Producer
 from kombu.transport import virtual
 
@@ -279,6 +279,8 @@ def _failure(connection: BrokerConnection, message: Message, error: BaseExceptio
     reason, period = f"Celery's broker {connection.broker.as_uri()} {problem}", time.monotonic() // LOG_SECONDS
     if isinstance(error, AttributeError) and error.obj is not None:  # None is a closed connection or a missing client
         reason = f"Seapost's relay does not work with Kombu {kombu_version} ({error.name} is missing). Upgrade Seapost"
+    elif isinstance(error, VersionMismatch):
+        reason = f"The client for Celery's broker is too old for Kombu {kombu_version} ({error}). Upgrade it"
     if _logged.get(kind := (type(error), problem.startswith("is full"))) != period:
         _logged[kind] = period
         get_logger("seapost.celery").error(LogEvent.CELERY_BROKER_FAILED, advice=f"{reason}. Its tasks are kept.")
