@@ -28,8 +28,8 @@ async def diagnosis(database):
         ("depot", "stock", True, "Follow the note"),
         ("depot", "depot", True, "Follow the note"),
         ("depot", "depot", False, "Follow the note"),
-        ("depot", "stock", False, "Start `seapost dispatch`"),
-        ("stock", "stock", False, "Start `seapost dispatch`"),
+        ("depot", "stock", False, "Start your worker"),
+        ("stock", "stock", False, "Start your worker"),
         ("stock", "stock", True, "Deploy a handler"),
     ],
 )

@@ -38,10 +38,10 @@ _BROKER_CAUSES: Final = {
     "stream_full": "The broker's stream is full",
     "no_consumer": "No consumer is taking requests from the broker",
 }
-_FOLLOW: Final = "Follow the note on that backlog."
+_FOLLOW: Final = "Follow the note on that backlog, under routes."
 _OWN_ADVICE: Final[dict[DiagnosisCode, str]] = {  # for these, an earlier failure is not the cause
-    "no_dispatcher": "Start `seapost dispatch`, a `Worker` in the application, or in Django `manage.py "
-    "seapost_worker`. If one runs, check that it serves this destination and can write to the database; "
+    "no_dispatcher": "Start your worker: `manage.py seapost_worker` in Django, otherwise the application's `Worker` or "
+    "the command `dispatch`. If one runs, check that it serves this destination and can write to the database; "
     "`seapost doctor` shows whether that is read-only.",
     "dispatcher_stuck": "Check the dispatcher's log, its privileges and lock waits.",
     "endpoints_failing": "Their deliveries are retried until the destination's `retire_after_seconds`, if it is set. "
@@ -177,7 +177,7 @@ def _failures(seen: Evidence) -> Diagnosis | None:
         return Diagnosis("overdue", "warning", text, event_id, advice=OVERDUE_ADVICE)
     if seen.failure is None:
         return None
-    text = "Individual deliveries failed and are backing off before their next attempt"
+    text = "Individual deliveries failed, and are backing off or being tried again"
     skipping = f"`seapost destination retry-now {seen.queue.destination}` skips the wait."
     if seen.failure.error_code == ErrorCode.REVISION_GAP:
         text = "Deliveries are backing off until the consumer has an earlier revision of their key"
