@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from oceanway.contracts.providers import service_tier
@@ -89,8 +89,8 @@ class Columns:
     Attributes:
         ignored: the headings seen so far that have no meaning.
         labels: by key, those in which a row can call itself a total.
-        has_sums: whether the rows are a provider's sums over periods.
-        unread_tiers: the service tiers with prices that these sums have no column for, unless the user ignores one.
+        has_sums: whether the headings show a provider's sums over periods.
+        unread_tiers: the service tiers with prices that this export has no column for, unless the user ignores one.
         required: the fields with a default that only some JSON lines have. The other lines must not get the default.
         problems: what the user must decide about the headings seen so far.
     """
@@ -164,13 +164,13 @@ class Columns:
                 self.ignored |= set() if member in responses.MEMBERS - {responses.TOTAL} else {heading}
                 if key not in self._ignore and key not in meanings and "token" not in key:
                     unknown.append((position, self._samples.setdefault(heading, [])))
-        self._note_sums(keys, found, is_export=export is not None)
+        self._note_sums(keys, found, export)
         return Layout(found, unknown, keys, rest, export is not None)
 
-    def _note_sums(self, keys: Collection[str], found: Collection[str], *, is_export: bool) -> None:
+    def _note_sums(self, keys: Collection[str], found: Collection[str], export: Mapping[str, str] | None) -> None:
         self.has_sums |= any(sign.issubset(keys) for sign in providers.SUMMED)
-        if self.has_sums and is_export and self._ignore.isdisjoint(providers.TIER_HEADINGS):
-            self.unread_tiers = providers.unread_tiers(found, self._units)
+        if export is not None and self._ignore.isdisjoint(providers.TIER_HEADINGS):
+            self.unread_tiers = providers.unread_tiers(found, export, self._units)
 
     def _export(self, keys: Collection[str]) -> dict[str, str] | None:
         """The meanings in a provider's export, if its own input column is billed. They yield to options and units."""

@@ -99,10 +99,10 @@ def tier(named: object, batch: object, units: Collection[str]) -> object:
     return "batch" if is_batch else named
 
 
-def unread_tiers(fields: Collection[str], units: Collection[str]) -> list[str]:
-    """The service tiers that have prices, but that no row with only these fields can have."""
-    unread = () if "service_tier" in fields else ("flex", "priority") if BATCH in fields else _TIERS
-    return [name for name in unread if any(f"__{name}" in unit for unit in units)]
+def unread_tiers(fields: Collection[str], export: Mapping[str, str], units: Collection[str]) -> list[str]:
+    """The service tiers that have prices, but that no row of this export with only these fields can have."""
+    columns = {name: BATCH if export.get(name) == BATCH else "service_tier" for name in _TIERS}
+    return [name for name in _TIERS if columns[name] not in fields and any(f"__{name}" in unit for unit in units)]
 
 
 def as_sum(

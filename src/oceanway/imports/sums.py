@@ -10,7 +10,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, time, timedelta
+from datetime import UTC, datetime, time, timedelta, tzinfo
 from decimal import Decimal
 from functools import partial
 from itertools import chain, groupby
@@ -29,6 +29,8 @@ from oceanway.imports.export import Export, Row
 from oceanway.imports.options import UnreadableFile
 
 IMPORTS_SHOWN_MAX: Final = 10
+UNNAMED_SUMS_MAX: Final = 20_000
+"""A longer file without a provider's headings is taken for calls."""
 _MINUTE, _HOUR, _DAY = timedelta(minutes=1), timedelta(hours=1), timedelta(days=1)
 
 
@@ -66,13 +68,13 @@ class _Overlap(NamedTuple):
 
 def warnings(export: Export) -> Iterator[str]:
     """Why the bill for the file's sums may be wrong, whatever was billed before."""
-    if tiers := export.columns.unread_tiers:
+    periods = [one for one in _periods(export) if one.rows]
+    if periods and (tiers := export.columns.unread_tiers):
         yield (
             f"No column that is read shows which sums are in the tier {' or '.join(tiers)}, so they cost the standard "
             "price. If any is, undo this import. Then keep the tier's column when you group rows, or name it with "
             "--column service_tier=HEADING."
         )
-    periods = [one for one in _periods(export) if one.rows]
     if last := next((one for one in periods if one.is_unfinished), None):
         yield (
             f"The sums for {last.start:%F %R} to {last.end:%F %R} UTC are unfinished, because the file was saved in "
@@ -96,7 +98,7 @@ def check(client: Client, export: Export, version: str | None) -> str | None:
     if not (overlaps := [found for day in days if (found := _overlap(day))]):
         return None
     imports = {one.id: one for one in client.imports()}
-    for sign, same in _signs(overlaps, periods, imports):
+    for sign, same in _signs(overlaps, periods, imports) if export.columns.has_sums else ():
         if names := {usage.import_id for usage in same}:
             named = [one._replace(others=[it for it in one.others if it.import_id in names]) for one in overlaps]
             facts, advice = _explain([one for one in named if one.others], periods, imports, is_billed=False)
@@ -107,9 +109,21 @@ def check(client: Client, export: Export, version: str | None) -> str | None:
     return f"{facts} This import bills the new sums in addition. {other} Otherwise, {advice}"
 
 
+def _may_be_sums(export: Export) -> bool:
+    """Whether its rows have no IDs and are at full hours, as after a `groupby` that has dropped the telling columns."""
+    return export.row_count <= UNNAMED_SUMS_MAX and all(
+        row.content and row.time and _is_full_hour(row.time, export.zone) for row in export if isinstance(row, Row)
+    )
+
+
+def _is_full_hour(instant: datetime, zone: tzinfo) -> bool:
+    clocks = (instant, instant.astimezone(zone)) if instant.year in YEARS else ()
+    return any(one.time() == time(one.hour) for one in clocks)
+
+
 def _periods(export: Export) -> list[_Period]:
     """In order. Without a stated end, a period is the longest of a day, an hour and a minute that fits every start."""
-    rows = export if export.columns.has_sums else ()
+    rows = export if export.columns.has_sums or _may_be_sums(export) else ()
     sums = [(row, row.time) for row in rows if isinstance(row, Row) and row.time and row.time.year in YEARS]
     starts = {start for _, start in sums}
     zone = UTC if all(one.time() == time() for one in starts) else export.zone

@@ -98,6 +98,25 @@ def test_an_overlap_stops_or_warns_and_names_the_earlier_import(client, load, ca
         assert load(second, "--allow-similar").verdict == load(second).verdict == "quiet"
 
 
+UNNAMED = {
+    "days that pandas has trimmed": ("date,model,input_tokens,input_cached_tokens", ["2026-01-05"], (), "warned"),
+    "hours": ("time,model,input_tokens,output_tokens", ["2026-01-05 10:00"], (), "warned"),
+    "days in India": ("date,model,input_tokens,output_tokens", ["2026-01-05"], ("--timezone=Asia/Kolkata",), "warned"),
+    "the next day": ("date,model,input_tokens,output_tokens", ["2026-01-06"], (), "quiet"),
+    "calls": ("time,model,input_tokens,output_tokens", ["2026-01-05 10:00", "2026-01-05 10:00:07"], (), "quiet"),
+    "rows with IDs": ("date,model,input_tokens,id", ["2026-01-05"], (), "quiet"),
+}
+
+
+@pytest.mark.parametrize("case", UNNAMED)
+def test_rows_without_ids_at_full_hours_may_be_sums_and_only_warn(client, load, case):
+    """They cost exactly what is billed, which would stop a provider's export."""
+    header, times, options, verdict = UNNAMED[case]
+    load(hours((10, 1)) + hours((10, 2)))
+    assert load([f"{time},large,3000000,0" for time in times], *options, header=header).verdict == verdict
+    assert client.account("acme").charged == 6 + 6 * len(times)
+
+
 @pytest.mark.parametrize("options", [(), ("--run-per-row",), ("--own-run", "--wait=0")])
 def test_the_manuals_steps_replace_a_grown_day(api, client, load, oceanway, options):
     """The earlier file has a day that the new one lacks."""
@@ -188,7 +207,12 @@ def test_sums_that_have_lost_their_tier_or_time_are_named(client, load):
 
     assert "in the tier batch or flex, so" in tried("project_id", "shop").message
     assert "in the tier flex, so" in tried("batch", "False").message
-    assert tried("service_tier", "default").verdict == tried("batch", "True", "--ignore=batch").verdict == "quiet"
+    assert "in the tier batch, so" in tried("service_tier", "default").message
+    both = tried("service_tier,batch", "default,False")
+    assert both.verdict == tried("batch", "True", "--ignore=batch").verdict == "quiet"
+    trimmed = "date,model,input_tokens,input_cached_tokens"
+    assert "in the tier batch or flex, so" in load(["2026-01-05,tiered,1000,0"], "--dry-run", header=trimmed).message
+    assert load(["2026-01-05 10:17,tiered,1000,0"], "--dry-run", header=trimmed).verdict == "quiet"
     assert "--column time=start_time_iso" in tried("start_time_iso", "2026-01-01T00:00Z", start=2 * 1767225600).message
     assert tried("start_time_iso", "2025-12-31T16:00-08:00").verdict == "warned"
 
