@@ -135,9 +135,10 @@ class Shop:
         return (self.site.folder / "calls").read_text()
 
     def sql(self, statement, database="shop"):
-        """Execute a statement as the administrator."""
+        """Execute a statement as the administrator, and return its rows."""
         with psycopg.connect(self.server.dsn(database), autocommit=True) as connection:
-            connection.execute(statement)
+            cursor = connection.execute(statement)
+            return cursor.fetchall() if cursor.description else []
 
     def sessions(self, where):
         """The process IDs of the project's sessions."""

@@ -96,6 +96,12 @@ def test_no_task_does_worse_than_a_request(tmp_path, age, has_checks):
     assert faults == {}
 
 
+ERRORS_OF_SUCCESSES = """
+select a ->> 'reference' from seapost.event as e, seapost.task_read_v1(e.event_id) as r,
+    json_array_elements(r.attempts::json) as a
+where r.status = 'acknowledged' and a ->> 'code' <> 'lease_expired'"""
+
+
 @pytest.mark.parametrize("queue", KINDS)
 def test_a_restart_fails_only_the_tasks_that_it_interrupts(tmp_path, queue):
     """Each has one attempt. Four run at once, and a thread whose task has just succeeded may start one more."""
@@ -110,6 +116,7 @@ def test_a_restart_fails_only_the_tasks_that_it_interrupts(tmp_path, queue):
         shop.server.start()
         assert backlog.result().count(None) <= 8
         assert len(shop.calls) == 64
+        assert shop.sql(ERRORS_OF_SUCCESSES) == []
 
 
 def test_the_workers_own_connections_follow_the_backends_login(tmp_path):

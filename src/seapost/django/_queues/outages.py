@@ -31,7 +31,8 @@ def reconnecting(write: Callable[[], object], *, waits: bool) -> object:
             if is_open or (failures and not (waits and isinstance(error, OUTAGES))):
                 raise
             if failures.bit_count() == 1:  # ever less often
-                get_logger("seapost.inbox").warning(LogEvent.INBOX_UNAVAILABLE, exc_info=error)
+                reason = "a task's result or message waits for the database"
+                get_logger("seapost.inbox").warning(LogEvent.INBOX_UNAVAILABLE, reason=reason, exc_info=error)
         if not is_in_loop():  # async code has no connection
             connection.close()  # it may be broken, or stay read-only
         time.sleep(min(failures / 10, PAUSE_SECONDS_MAX))

@@ -1,5 +1,6 @@
 -- Purpose: returns a task of Django, and no other event, with its delivery's status and its return value. A receipt
 -- counts as the acknowledgement that will follow it. `attempts` is a JSON array of those that were tried, in order.
+-- A retryable failure of the consumer's database without a traceback came before the task started.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.task_read_v1(p_event_id uuid)
@@ -32,6 +33,8 @@ begin
         left join seapost.delivery_attempt_finish as f on f.event_id = p_event_id and f.attempt_id = s.attempt_id
         where s.event_id = p_event_id and s.destination = d.destination
           and (seapost.delivery_release_kind(f.error_code, f.error_ref, f.failure) in ('untried', 'skipped'))
-              is not true) as a
+              is not true
+          and (f.outcome = 2 and f.failure = 'consumer' and f.error_ref like 'database-%'
+              and f.error_traceback is null) is not true) as a
     where e.event_id = p_event_id and e.event_type like 'django.tasks.%' and d.destination like 'tasks-%';
 end $$;
