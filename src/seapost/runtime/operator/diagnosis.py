@@ -41,7 +41,7 @@ _BROKER_CAUSES: Final = {
 _FOLLOW: Final = "Follow the note on that backlog, under routes."
 _OWN_ADVICE: Final[dict[DiagnosisCode, str]] = {  # for these, an earlier failure is not the cause
     "no_dispatcher": "Start your worker: `manage.py seapost_worker` in Django, otherwise the application's `Worker` or "
-    "the command `dispatch`. If one runs, check that it serves this destination and can write to the database; "
+    "`seapost dispatch`. If one runs, check that it serves this destination and can write to the database; "
     "`seapost doctor` shows whether that is read-only.",
     "dispatcher_stuck": "Check the dispatcher's log, its privileges and lock waits.",
     "endpoints_failing": "Their deliveries are retried until the destination's `retire_after_seconds`, if it is set. "
