@@ -1,5 +1,6 @@
 """A new tick of a task's schedule retires those that have failed and wait."""
 
+import asyncio
 import signal
 from datetime import timedelta
 
@@ -17,6 +18,7 @@ from seapost.telemetry.relay import RELAY
 from tests.db.periodic.test_ticks import HOUR, Due
 from tests.db.periodic.test_turns import Hourly
 from tests.django_tasks.test_task_logs import lines
+from tests.kit.backends import backends
 from tests.kit.clock import Clock
 from tests.kit.eventually import eventually
 from tests.kit.kernel import Kernel
@@ -212,6 +214,23 @@ async def test_without_overlap_one_tick_waits_behind_a_slow_one(database):
     one.kernel.acknowledge(second)
     one.kernel.acknowledge(one.take())
     assert not await one.is_reported()
+
+
+async def test_a_claim_that_began_before_the_first_tick_still_takes_the_turn(database):
+    """That tick marks its route as one with ticks, after the claim has read the destination's setting."""
+    one, watcher = Ticks(database, overlap=False), database.connect(autocommit=True)
+    one.clock.advance(HOUR)
+    [schedule] = one.application.schedules
+    async with await psycopg.AsyncConnection.connect(database.dsn, autocommit=True) as connection:
+        stored = await schedule.declare(connection, "run")
+        async with connection.transaction():
+            await connection.execute("lock table seapost.delivery_ready")
+            claim = asyncio.get_running_loop().run_in_executor(None, one.claim)
+            eventually(lambda: backends(watcher, "wait_event = 'relation'"), what="the claim's wait")
+            await schedule.append(connection, stored, CALL)
+    assert await claim == [1]
+    await one.tick()
+    assert one.claim() == []
 
 
 async def test_the_released_function_keeps_waiting_ticks_and_the_new_one_clears_their_backlog(database, monkeypatch):

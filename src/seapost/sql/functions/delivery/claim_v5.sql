@@ -39,6 +39,7 @@ declare
     -- Random: a restored or promoted database must not reissue an old worker's token.
     v_token uuid := gen_random_uuid();
     v_setting constant seapost.destination_setting := seapost.destination_read_setting(p_destination);
+    v_latest seapost.destination_setting;
     v_lanes int := coalesce(v_setting.lanes_claimed, 1);
     v_low timestamptz;
     v_limit int := p_limit;
@@ -102,8 +103,10 @@ begin
     if cardinality(v_row_ids) > any (p_numbers || p_others) then
         v_row_ids := seapost.delivery_within_quota(v_row_ids, p_members, p_numbers, coalesce(p_others, p_limit));
     end if;
-    if v_setting.tick_members is not null then
-        v_row_ids := seapost.schedule_admit(v_setting, v_row_ids, v_now, p_in_order => p_unfailed is not true);
+    select s.* into v_latest from seapost.destination_setting as s  -- a route's first tick may have changed it
+    where s.destination = p_destination and cardinality(v_row_ids) > 0;
+    if v_latest.tick_members is not null then
+        v_row_ids := seapost.schedule_admit(v_latest, v_row_ids, v_now, p_in_order => p_unfailed is not true);
     end if;
     if cardinality(v_row_ids) = 0 then
         return;
