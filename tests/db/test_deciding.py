@@ -222,7 +222,7 @@ async def test_prepare_sees_a_batch_at_once_and_holds_no_transaction(shared: Tes
 
     def prepare(items: Sequence[Arrived]) -> Sequence[object]:
         with shared.connect(autocommit=True) as observer:
-            found = backends(observer, "application_name = 'seapost-inbox' and xact_start is not null")
+            found = backends(observer, "application_name = 'seapost-inbox' and state ~ '^idle in transaction'")
             open_transactions.append(len(found))
         return [item.received.event_id for item in items]
 

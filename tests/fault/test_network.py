@@ -19,9 +19,7 @@ SHARED = 6
 DELIVERIES = EVENTS + 2 * SHARED
 IMPATIENT = {"timeout_seconds": 0.3, "lease_seconds": 5.0}
 
-_OPEN = """
-application_name ~ '^seapost-' and xact_start is not null
-  and state_change < clock_timestamp() - interval '50 milliseconds'"""
+_BUSY = "application_name ~ '^seapost-' and state <> 'idle'"
 _FINISHES = (
     "select count(*) from seapost.delivery_attempt_finish where outcome = %s and error_code is not distinct from %s"
 )
@@ -60,15 +58,34 @@ def test_a_response_is_cut(scene: Scene, wire: Proxy, number: int) -> None:
 
 @pytest.mark.req("F81", "GEN-16")
 def test_no_transaction_is_open_while_an_answer_is_awaited(scene: Scene, wire: Proxy) -> None:
-    """An answer that does not come costs a timeout, and never an open transaction or a session that waits with it."""
+    """On each side every session is idle at some moment of the call, so no transaction or statement spans it."""
+    _append(scene)
+    scene.consumer()
+    wire.hold(Way.DOWN)
+    # The call times out before the server would end a session that is idle in its transaction.
+    scene.caller(
+        url=wire.url,
+        destination_settings={"lease_seconds": 20.0},
+        dispatcher_settings={"idle_in_transaction_timeout_seconds": 3_600.0},
+    )
+    scene.await_true(lambda: wire.is_holding(Way.DOWN), "an answer on the wire")
+    scene.await_true(lambda: not backends(scene.source.connection, _BUSY), "an idle dispatcher")
+    scene.await_true(lambda: not backends(scene.sink.connection, _BUSY), "an idle consumer")
+    assert scene.source.count("seapost.delivery_attempt_finish") == 0
+    wire.release()
+    scene.await_end()
+    scene.assert_kept()
+
+
+@pytest.mark.req("F81", "GEN-16")
+def test_an_answer_that_does_not_come_costs_a_timeout(scene: Scene, wire: Proxy) -> None:
+    """The attempt ends as a timeout, and a later one delivers without a second effect."""
     _append(scene)
     scene.consumer()
     wire.hold(Way.DOWN)
     scene.caller(url=wire.url, destination_settings=IMPATIENT)
     scene.await_true(lambda: wire.is_holding(Way.DOWN), "an answer on the wire")
-    while _finishes(scene, 2, "timeout") == 0:
-        assert backends(scene.source.connection, _OPEN) == []
-        assert backends(scene.sink.connection, _OPEN) == []
+    scene.await_true(lambda: _finishes(scene, 2, "timeout") > 0, "a timeout")
     wire.release()
     wire.cut()
     scene.await_end()
