@@ -20,7 +20,7 @@ from tests.kit import builders
 from tests.kit.builders import BILLING
 from tests.kit.database import DatabaseServer, TestDatabase
 from tests.kit.kernel import Kernel
-from tests.kit.planners import stop_autovacuum
+from tests.kit.planners import await_horizon, stop_autovacuum
 from tests.kit.plans import Ran, Watched
 
 ROWS: Final = int(os.environ.get("SEAPOST_PLAN_ROWS", "20000"))
@@ -102,6 +102,7 @@ def _check(ran: Ran, *indexes: str, rows: int = BATCH, big: frozenset[str] = BIG
 @pytest.mark.parametrize("planned_when", WHEN)
 def test_a_claim_reads_what_it_takes(backlog: Backlog, planned_when: str) -> None:
     """A claim of 100 finds them in the claim index, reads at most three entries for each, and one event for each."""
+    await_horizon(backlog.watched(planned_when).kernel)
     backlog.watched(planned_when).kernel.claim(limit=1, lease=HOUR)  # marks the dead entries of earlier tests
     ran, claims = backlog.watched(planned_when).run(
         "delivery_ready", lambda kernel: kernel.claim(limit=BATCH, lease=HOUR)

@@ -45,6 +45,13 @@ def stop_autovacuum(kernel: Kernel) -> None:
         kernel.connection.execute(sql.SQL("alter table {} set (autovacuum_enabled = off)").format(table))
 
 
+def await_horizon(kernel: Kernel) -> None:
+    """Wait for the writers of every database. Until they end, a scan cannot mark the entries that are dead by now."""
+    now = kernel.value("select pg_current_xact_id()::text")
+    passed = "select pg_snapshot_xmin(pg_current_snapshot()) > %s::xid8"
+    eventually(lambda: kernel.value(passed, now), what="the end of older transactions", deadline_seconds=90)
+
+
 def remove_dead_rows(kernel: Kernel, *tables: str) -> None:
     """Vacuum until no dead row or index entry is left. A session of any database may hold the horizon for a moment."""
     names = sql.SQL(", ").join(sql.Identifier("seapost", name) for name in tables)
