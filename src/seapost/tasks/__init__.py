@@ -1,0 +1,1 @@
+"""Tasks: `Queue`, and what its tasks share with those of Django and Celery."""
