@@ -11,6 +11,7 @@ RELEASES = {
     "0.8.0": "9e2f8866",
     "0.9.0": "501e5d0a",
     "0.10.0": "e2a9eb4e",
+    "0.11.0": "51150942",
 }
 """The commit of each release, oldest first."""
 
