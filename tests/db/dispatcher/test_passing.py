@@ -8,6 +8,7 @@ import pytest
 
 from seapost.dispatcher.claim import Claimer
 from seapost.model.delivery import Quota
+from seapost.store import delivery
 from tests.kit.dispatching import QUICK, open_context
 from tests.kit.eventually import eventually_async
 from tests.kit.monotonic import ManualClock
@@ -48,3 +49,28 @@ async def test_a_claim_that_its_size_in_bytes_has_ended_is_followed_at_once(data
         other_is_full = Quota({-1: 0}, 8)
         assert len((await claimer.run_once(8, other_is_full)).claims) == 1
         assert claimer.wait_seconds(other_is_full) <= 0
+
+
+@pytest.mark.req("CLM-01", "F20")
+async def test_a_suspect_is_claimed_at_the_first_free_place_of_its_type(database, lean_kernel):
+    """The timer fires while the type is full, as it may each time under a backlog. The clock stands still."""
+    lost, *_ = lean_kernel.append_new(count=4)
+    member_id = lean_kernel.claim(limit=1)[0].member.member_id
+    lean_kernel.run("update seapost.delivery_lease set expires_at = seapost.clock_now() - interval '1 s'")
+    lean_kernel.recover()
+    async with open_context(database, clock=ManualClock()) as context:
+        claimer = Claimer(context, QUICK)
+        assert await claimer.run_once(8, Quota({member_id: 0}, 8)) is None
+        batch = await claimer.run_once(8, Quota({member_id: 1}, 8))
+        assert (batch.suspects, [one.fence.event_id for one in batch.claims]) == (True, [lost])
+
+
+async def test_types_that_are_full_in_turn_cause_one_more_look_for_suspects(database, lean_kernel, monkeypatch):
+    """Once a sweep has covered every type, the next waits for the timer."""
+    looks, claim = [], delivery.claim
+    monkeypatch.setattr(delivery, "claim", lambda *a, **given: looks.append(given["suspects"]) or claim(*a, **given))
+    async with open_context(database, clock=ManualClock()) as context:
+        claimer = Claimer(context, QUICK)
+        for number in range(6):
+            await claimer.run_once(8, Quota({1: number % 2, 2: 1 - number % 2}, 8))
+    assert looks.count(True) == 2
