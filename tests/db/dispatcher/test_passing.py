@@ -65,7 +65,7 @@ async def test_a_suspect_is_claimed_at_the_first_free_place_of_its_type(database
         assert (batch.suspects, [one.fence.event_id for one in batch.claims]) == (True, [lost])
 
 
-async def test_types_that_are_full_in_turn_cause_one_more_look_for_suspects(database, lean_kernel, monkeypatch):
+async def test_types_that_are_full_in_turn_cause_one_more_look_for_suspects(database, monkeypatch):
     """Once a sweep has covered every type, the next waits for the timer."""
     looks, claim = [], delivery.claim
     monkeypatch.setattr(delivery, "claim", lambda *a, **given: looks.append(given["suspects"]) or claim(*a, **given))
