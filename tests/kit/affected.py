@@ -26,6 +26,7 @@ KERNEL = {
     "projections": "db/test_completeness.py db/test_cutover* db/test_pro[jo]* e2e/test_new_version.py operations race",
     "server": "contract db/inbox unit/server",
     "streams": "brokers db/streams",
+    "tasks": "django_tasks tasks unit/contracts",
     "testing": "db/testing e2e/test_django* e2e/test_examples.py",
     "transport": f"{DELIVERY} brokers db/streams nats unit/transport",
     "upkeep": "db/archive db/bootstrap db/redelivery db/retention e2e/test_cli* operations race unit/upkeep",

@@ -30,6 +30,7 @@ from seapost.database.pool import check_dsn
 from seapost.database.urls import to_url
 from seapost.outbox import routes
 from seapost.store import status
+from seapost.tasks.queue import Queue, application_of
 
 if TYPE_CHECKING:
     from seapost.outbox.application import Application
@@ -88,8 +89,9 @@ class TestDatabase:
                 await connection.commit()
         return connection
 
-    def route(self, application: Application) -> None:
+    def route(self, application: Application | Queue) -> None:
         """Register and activate the application's routes."""
+        application = application_of(application)
         with ThreadPoolExecutor(1) as thread:  # not in the caller's event loop, if there is one
             thread.submit(asyncio.run, self._route(application)).result()
         self.applications[application.name] = application

@@ -14,6 +14,7 @@ import pytest
 
 from seapost.database.installer import GuardLevel
 from seapost.outbox.application import Application
+from seapost.tasks.queue import Queue
 from seapost.testing.databases import DatabaseServer, TestDatabase, serve_databases
 from seapost.testing.isolation import environment_for
 
@@ -40,8 +41,8 @@ def seapost_server(pytestconfig: pytest.Config) -> Iterator[DatabaseServer]:
 
 
 @pytest.fixture
-def seapost_application() -> Application | None:
-    """Override this in your conftest to return the application whose routes `seapost_database` activates."""
+def seapost_application() -> Application | Queue | None:
+    """Override this in your conftest to return the application or queue whose routes `seapost_database` activates."""
     return None
 
 
@@ -50,7 +51,9 @@ def make_seapost_database(seapost_server: DatabaseServer) -> Iterator[MakeDataba
     """Provide a database factory: `make_seapost_database(application=None, guards=GuardLevel.LEAN)`."""
     with ExitStack() as stack:
 
-        def make(application: Application | None = None, *, guards: GuardLevel = GuardLevel.LEAN) -> TestDatabase:
+        def make(
+            application: Application | Queue | None = None, *, guards: GuardLevel = GuardLevel.LEAN
+        ) -> TestDatabase:
             database = seapost_server.create(guards)
             stack.callback(seapost_server.drop, database)
             if application is not None:
@@ -62,7 +65,9 @@ def make_seapost_database(seapost_server: DatabaseServer) -> Iterator[MakeDataba
 
 @pytest.fixture
 def seapost_database(
-    make_seapost_database: MakeDatabase, seapost_application: Application | None, monkeypatch: pytest.MonkeyPatch
+    make_seapost_database: MakeDatabase,
+    seapost_application: Application | Queue | None,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> TestDatabase:
     """Provide an isolated, migrated database with the routes of `seapost_application` active.
 

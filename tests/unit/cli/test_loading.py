@@ -53,7 +53,7 @@ def test_an_application_and_inboxes_are_found(module: str) -> None:
         ("mixed", "[1] must be an Inbox, not an int"),
         ("empty", "empty list"),
         ("Inbox", "the class Inbox"),
-        ("Place.inbox.name", "must be an Application, an Inbox or a list of inboxes, not a str"),
+        ("Place.inbox.name", "must be a Queue, an Application, an Inbox or a list of inboxes, not a str"),
     ],
 )
 def test_what_was_found_instead_is_said(module: str, attribute: str, words: str) -> None:

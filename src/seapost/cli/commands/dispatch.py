@@ -26,8 +26,8 @@ def dispatch(
         typer.Option(
             "--app",
             metavar="APP",
-            help="module:attribute of an Inbox, a Projection or a list, to run in this process on the \\[consumer] "
-            "database, or of an Application to load receipt types from. May be repeated.",
+            help="module:attribute of a Queue, an Inbox, a Projection or a list, to run in this process on the "
+            "\\[consumer] database, or of an Application to load receipt types from. May be repeated.",
         ),
     ] = None,
     monitor_port: Annotated[
@@ -87,7 +87,7 @@ def _run(job: Job) -> dict[str, object]:
         from seapost.runtime.processes.supervisor import Supervisor  # noqa: PLC0415 - `--help` loads this module
 
         return Supervisor(job).run()
-    apps = [one.application or one.inboxes for one in map(load, job.apps)]
+    apps = [part for one in map(load, job.apps) for part in (one.application, one.inboxes) if part]
     return runtime.Worker(
         *apps,
         settings=job.settings,
