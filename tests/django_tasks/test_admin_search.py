@@ -1,0 +1,102 @@
+"""The admin's list tells tasks apart by their masked arguments, and searches these."""
+
+import pytest
+
+from tests.django_tasks import test_admin_pages as admin
+from tests.django_tasks import test_celery_tasks as celery
+
+pytestmark = pytest.mark.req("SEC-18")
+
+SETTINGS = "SEAPOST = {'SETTINGS': {'display': {'masked_fields': ['password']}}}"
+TASKS = """
+import seapost
+from celery import shared_task
+from django.tasks import task
+
+@task
+def mail(order, password="", details=None, *more):
+    raise seapost.Reject("refused")
+
+@shared_task
+def charge(order, password):
+    pass
+"""
+TESTS = r"""
+import html, re
+from unittest.mock import patch
+from django.contrib.auth.models import Permission, User
+from django.test import TransactionTestCase
+from jobs.tasks import *
+from seapost.django.admin import _search
+from seapost.django.testing import run_until_idle
+
+LIST = "/admin/seapost_admin/delivery/"
+
+def ids(page):
+    return re.findall(r'href="tasks-default/([^/]+)/"', page.text)
+
+class Search(TransactionTestCase):
+    def allow(self, *names):
+        self.user.user_permissions.set(Permission.objects.filter(codename__in=["view_delivery", *names]))
+
+    def search(self, text, **more):
+        return self.client.get(LIST, {"q": text, **more})
+
+    def test_search(self):
+        self.user = User.objects.create(username="ada", is_staff=True)
+        self.client.force_login(self.user)
+        first = mail.enqueue("G-17", "hunter2").id
+        details = {"body": "x" * 100_000 + " the end", "password": "hunter2", "to": "Zoë"}
+        nested = mail.enqueue("B-17", details=details).id
+        odd = mail.enqueue('<b>C:\\new "desk" &', "", None, "hunter2").id
+        run_until_idle()
+        child = mail.enqueue(order=first).id
+        celerys = charge.delay("K-4", "hunter2").id
+        self.allow("view_payload", "retry_delivery", "retire_delivery")
+        listed = self.client.get(LIST)
+        *_, paid = everything = ids(listed)
+        for row in ('"G-17", "***"<', '…", "password": "***", "to": "Zoë"}<', 'null, …<', '"K-4", "***"<'):
+            self.assertIn(row, html.unescape(listed.text))
+        for hidden in ("hunter2", "<b>", "x" * 100):
+            self.assertNotContains(listed, hidden)
+        for text, expected in {
+            "g-17": [first], "-17 ZOË": [nested], '"the end"': [nested], '"end the"': [], "C:\\new": [odd],
+            "C:\\\\new": [odd], "<b>": [odd], "K-4": [paid], celerys: [paid], celerys[:8] + "-": [],
+            f" {nested.upper()} ": [nested], first: [first], "order=": [child], " ": everything,
+            "hunter2": [], "%": [], "\0": [], "'": [],
+        }.items():
+            self.assertEqual(ids(self.search(text)), expected, text)
+        self.assertEqual(ids(self.search(first, state="waiting")), [child])
+        self.assertNotContains(self.search('"><b>'), "<b>")
+
+        # Out of time, it offers to go on, and misses nothing.
+        with patch.multiple(_search, SECONDS=0, PAGE_SIZE=1):
+            pages = [self.search("&")]
+            self.assertContains(pages[0], "No match so far")
+            while link := re.search(r'href="([^"]*)">Continue the search', pages[-1].text):
+                pages.append(self.client.get(LIST + html.unescape(link[1])))
+            self.assertEqual([ids(one) for one in pages], [[], [], [odd], [], []])
+            self.assertEqual(ids(self.search(paid)), [paid])
+
+        self.assertContains(listed, "all that match", 2)
+        self.assertNotContains(self.search("g-17"), "all that match")
+        ticked = {"delivery": f"tasks-default/{first}", "reason": "x"}
+        for action in ("retry_all", "retire_all"):
+            self.assertContains(self.client.post(f"{LIST}?q=g-17", {action: 1, **ticked}), "select", status_code=400)
+        self.assertEqual(ids(self.client.post(f"{LIST}?q=g-17", {"retry": 1, **ticked}, follow=True)), [first])
+        self.assertEqual(ids(self.search("", state="quarantined")), [nested, odd])
+
+        self.allow()
+        self.assertEqual([ids(self.search(one)) for one in ("G-17", celerys, nested)], [[], [], [nested]])
+        for page in (self.client.get(LIST), self.search(nested)):
+            self.assertNotContains(page, "B-17")
+"""
+
+
+def test_staff_find_one_task_and_retry_only_that(site):
+    """By ID or by text, also in Celery's tasks; never by a masked value, nor without the permission to read it."""
+    modules = {"__init__": celery.APP, "urls": admin.URLS, "tasks": TASKS, "tests": TESTS}
+    site.write(admin.SETTINGS + celery.SETTINGS + SETTINGS, **modules)
+    output = site.manage("test", "jobs")
+    assert "Ran 1 test" in output
+    assert '"console.payload_viewed", "logger": "seapost.console", "actor": "ada", "event_ids"' in output
