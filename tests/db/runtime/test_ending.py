@@ -2,14 +2,19 @@
 
 import io
 import logging as python_logging
+from unittest.mock import AsyncMock, Mock
 
 import psycopg
 import pytest
+from psycopg_pool import AsyncConnectionPool
 
 import seapost
 from seapost import runtime
 from seapost.runtime.operator.endpoints import read_endpoints
-from seapost.telemetry import logging
+from seapost.runtime.outbox_metrics import _Reader
+from seapost.store import health
+from seapost.telemetry import catalog, logging
+from seapost.telemetry.metrics import Metrics
 from seapost.testing import run_until_idle
 from tests.db.runtime.test_endpoints import LOOKUPS, declare, shop
 from tests.kit.clock import Clock
@@ -148,6 +153,37 @@ async def test_a_postponed_delivery_is_late_only_once_it_is_due(database, delays
         age = max(0, (await read_endpoints(connection, queue)).queue.oldest_seconds)
     assert queue.oldest_seconds == elapsed
     assert late - 60 <= age <= late
+
+
+@pytest.mark.req("WHK-07")
+async def test_the_gauges_search_behind_postponed_deliveries_once_a_minute(database, monkeypatch):
+    """Each search reads the attempts of them all. The failure behind them is late in every sample."""
+    admin, inbox, application = database.connect(autocommit=True), seapost.Inbox("billing"), seapost.Application("shop")
+    clock, search = Clock(admin), AsyncMock(wraps=health.waiting_since)
+
+    @inbox.consumer(Billed)
+    def handle(_transaction, event):
+        raise seapost.Retry("not yet", after_seconds=event.number)
+
+    application.route(Billed, "billing")
+    await runtime.apply_routes_async(application, database.dsn)
+    for seconds in (86_400, 300):
+        clock.advance(10)
+        with admin.transaction():
+            seapost.append(admin, Billed(number=seconds))
+    failed = "select count(*) from seapost.outbox_deliveries where status = 'pending' and failure_count = 1"
+    async with runtime.Worker(inbox, dsn=database.dsn):
+        await eventually_async(lambda: admin.execute(failed).fetchone() == (2,))
+    monkeypatch.setattr(health, "waiting_since", search)
+    async with AsyncConnectionPool(database.dsn, min_size=1, kwargs={"autocommit": True}) as pool:
+        reader, seen = _Reader(pool, ["billing"], None, Metrics()), []
+        for seconds in (100, 5, 54, 1):
+            clock.advance(seconds)
+            await reader.backlog(gauges := Mock())
+            await reader.diagnoses(gauges)
+            [late] = [one.args[1] for one in gauges.set.call_args_list if one.args[0] is catalog.LATE]
+            seen.append((late, search.await_count))
+    assert seen == [(100, 1), (105, 1), (159, 1), (160, 2)]
 
 
 @pytest.mark.req("WHK-02")
