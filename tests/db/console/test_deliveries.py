@@ -63,6 +63,27 @@ async def listed(operator, **filters):
             return found
 
 
+async def test_groups_find_the_failures_behind_older_delayed_deliveries(database, lean_kernel, monkeypatch):
+    """Without time to search, the group is only known to be capped."""
+    route(database, "billing")
+    later = Clock(lean_kernel.connection).now + HOUR
+    for key in range(11):
+        delay(database, f"later-{key}", later)
+    for key in range(3):
+        place(database, str(key))
+    lean_kernel.retry(*lean_kernel.claim("billing"), **DENIED)
+    for name in ("GROUPS_SCAN", "GROUP_SCAN_MIN", "PAGE_SCAN"):
+        monkeypatch.setattr(f"seapost.runtime.operator.deliveries.{name}", 2)
+    scheduled = ("scheduled", None, 2, True)
+    for seconds, expected in {
+        600: [("retrying", "http-401", 2, True), scheduled],
+        0: [scheduled, ("retrying", None, 0, True)],
+    }.items():
+        monkeypatch.setattr("seapost.runtime.operator.deliveries.GROUPS_SEARCH_SECONDS", seconds)
+        groups = await Operator(database.dsn).delivery_groups(DeliveryFilter(states=["retrying", "scheduled"]))
+        assert [(one.state, one.cause, one.count, one.is_capped) for one in groups] == expected
+
+
 async def test_the_list_filters_pages_and_groups(database, lean_kernel, monkeypatch, tmp_path):
     """The result is the same whether a queue is read whole or in windows, and in the CLI."""
     staged = await stage(database, lean_kernel)
@@ -92,11 +113,11 @@ async def test_the_list_filters_pages_and_groups(database, lean_kernel, monkeypa
                 assert [one.event_id for one in found] == expected, (scan, filters)
         for name in ("GROUPS_SCAN", "GROUP_SCAN_MIN"):
             monkeypatch.setattr(f"seapost.runtime.operator.deliveries.{name}", 1)
+        monkeypatch.setattr("seapost.runtime.operator.deliveries.GROUPS_SEARCH_SECONDS", 600)
         capped = await operator.delivery_groups(DeliveryFilter(destination="crm"))
         assert [(one.state, one.count, one.is_capped) for one in capped] == [
             ("pending", 1, True),
             ("scheduled", 1, False),
-            ("retrying", 0, True),
         ]
         with pytest.raises(InvalidSetting, match=r"^states"):
             await operator.deliveries(DeliveryFilter(states="pending"))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import time
 from dataclasses import replace
+from functools import partial
 from typing import Final
 from uuid import UUID
 
@@ -20,6 +21,7 @@ PAGE_SCAN: Final = 2_000
 GROUPS_SCAN: Final = 12_000
 """Shared between the destinations and states of one call, but each gets 1,000 to 10,000."""
 GROUP_SCAN_MIN: Final = 1_000
+GROUPS_SEARCH_SECONDS: Final = 1.0
 
 _FIRST: Final = UUID(int=0)
 
@@ -55,7 +57,20 @@ async def group_deliveries(connection: Session, where: DeliveryFilter, *, messag
     names = await _destinations(connection, where)
     share = GROUPS_SCAN // (len(names) * len(where.states) or 1)
     scan = min(max(share, GROUP_SCAN_MIN), SELECTION_MAX)
-    return await delivery_list.groups(connection, names, where, scan=scan, messages=messages)
+    count = partial(delivery_list.groups, connection, scan=scan, messages=messages)
+    found, deadline = list[DeliveryGroup](), time.monotonic() + GROUPS_SEARCH_SECONDS
+    for group in await count(names, where, after=_FIRST):
+        if group.count or (seconds := deadline - time.monotonic()) <= 0:
+            found.append(group)
+            continue
+        # Older deliveries of other states have filled the scan, so count from the first match.
+        own = replace(where, destination=group.destination, states=[group.state])
+        first = await list_deliveries(connection, own, limit=1, cursor=None, seconds=seconds, messages=False)
+        if first.items:
+            found += await count([group.destination], own, after=_before(first.items[0].event_id))
+        elif first.next:
+            found.append(group)
+    return sorted(found, key=lambda one: (not one.count, ALL_STATES.index(one.state), -one.count))
 
 
 def _checked(where: DeliveryFilter) -> DeliveryFilter:
@@ -82,7 +97,11 @@ async def _destinations(connection: Session, where: DeliveryFilter) -> list[str]
 
 def cursor_before(event_id: UUID, destination: str) -> str:
     """The cursor of a page that starts with this delivery."""
-    return f"{UUID(int=max(event_id.int - 1, 0))}/{destination}"
+    return f"{_before(event_id)}/{destination}"
+
+
+def _before(event_id: UUID) -> UUID:
+    return UUID(int=max(event_id.int - 1, 0))
 
 
 def _parse_cursor(cursor: str | None) -> tuple[UUID, str]:
