@@ -5,6 +5,7 @@ import re
 import signal
 from collections import Counter
 
+import django
 import pytest
 
 from tests.kit.eventually import eventually_row
@@ -87,6 +88,7 @@ def rejects():
 def retires():
     raise seapost.Retire
 """
+IS_BUILT_IN = django.VERSION >= (6,)
 THREE = ["error", "warning", "error"]
 LEVELS = {
     "raises": THREE,
@@ -135,20 +137,52 @@ def by_task(texts):
     ("settings", "messages", "mails"),
     [
         pytest.param("LOGGING = on_root(CONSOLE)", 6, ERRORS, id="root-console"),
-        pytest.param("", None, ERRORS, id="default"),  # Python itself prints the backport's records
+        pytest.param("", 2 if IS_BUILT_IN else 6, ERRORS, id="default"),  # Python itself prints the backport's records
         pytest.param("DEBUG = True", 6, {}, id="debug"),
         pytest.param(DETAILS + "LOGGING = on_root(CONSOLE)", 6, ERRORS, id="details"),
         pytest.param(DISABLED, 0, {}, id="disabled"),
         pytest.param(DISABLED + DETAILS, 6, {}, id="disabled-details"),
-        pytest.param("LOGGING = on_root(MAIL, django={'handlers': []})", 0, ERRORS, id="root-mail"),
+        pytest.param("LOGGING = on_root(MAIL, django={'handlers': []})", 2, ERRORS, id="root-mail"),
     ],
 )
 def test_the_first_and_last_failure_are_errors_and_nothing_comes_twice(site, settings, messages, mails):
     """Two tasks raise three times each. Their message is printed once for each attempt, by Django or by Seapost."""
     output = run(site, settings)
     assert printed_levels(output) == LEVELS
-    assert messages in (None, output.count("PRIVATE"))
+    assert output.count("PRIVATE") == messages
     assert by_task(one for one in lines(site, "mails") if "delivery_quarantined" not in one) == mails
+
+
+UNHEARD = """
+from copy import deepcopy
+from django.utils.log import DEFAULT_LOGGING
+ADMINS, LOGGING = [], deepcopy(DEFAULT_LOGGING)
+LOGGING["loggers"]["django_tasks"] = LOGGING["loggers"]["django"]  # the backport gets Django 6's default handlers
+LOGGING["handlers"]["null"] = {"class": "logging.NullHandler"}
+LOGGING["handlers"]["file"] = {"class": "logging.FileHandler", "filename": "own"}
+"""
+SILENCED = """
+for name in ("django.tasks", "django_tasks"):
+    LOGGING["loggers"][name] = {"handlers": ["null"], "propagate": False}
+"""
+
+
+@pytest.mark.scenario(cases=1)
+@pytest.mark.parametrize(
+    ("settings", "calls", "messages"),
+    [
+        pytest.param("", 1, 3, id="default"),
+        pytest.param("LOGGING['root'] = {'handlers': ['file']}", 1, 0, id="file"),
+        pytest.param(SILENCED, 1, 0, id="silenced"),
+        pytest.param("ADMINS, OPTIONS['MAX_ATTEMPTS'] = ADDRESSES, 1", 12, 2, id="beyond-ten-mails"),
+    ],
+)
+def test_a_message_that_no_handler_gets_is_printed_and_not_stored(site, settings, calls, messages):
+    """Django's default handlers write nothing without `DEBUG` and `ADMINS`."""
+    serial = "ADDRESSES, OPTIONS['CONCURRENCY'] = ADMINS, 1"
+    assert run(site, serial + UNHEARD + settings, names=["raises"] * calls).count("PRIVATE") == messages
+    stored = site.database.connect(autocommit=True).execute("select * from seapost.outbox_delivery_errors")
+    assert "PRIVATE" not in str(stored.fetchall())
 
 
 @pytest.mark.scenario

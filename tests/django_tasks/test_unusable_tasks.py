@@ -4,6 +4,8 @@ import signal
 
 import pytest
 
+from tests.django_tasks import test_celery_tasks as celery
+from tests.django_tasks.test_task_logs import MIGRATE
 from tests.kit.eventually import eventually_row
 
 pytestmark = pytest.mark.req("SET-39", "DJG-01")
@@ -62,7 +64,7 @@ def fail_twice(site, names):
     """Enqueue with sound modules, and let a worker with the faulty ones try. Return `status` and the worker's log."""
     site.write(SETTINGS, **dict.fromkeys(names, MODULE.format("")))
     calls = "".join(f"import jobs.{name}; jobs.{name}.run.enqueue()\n" for name in names)
-    site.manage("shell", "-c", "from django.core.management import call_command; call_command('migrate')\n" + calls)
+    site.manage("shell", "-c", MIGRATE + calls)
     for name in names:
         (site.folder / "jobs" / f"{name}.py").unlink()
     site.write(SETTINGS, **{name: FAULTS[name][0] for name in names if FAULTS[name][0] is not None})
@@ -83,6 +85,7 @@ def test_each_fault_has_its_own_cause_and_uses_no_attempt(site):
         records = [one for one in log.splitlines() if f'"task": "jobs.{name}.run"' in one]
         assert {'"level": "error"' in one for one in records} == {cause != "no_handler"}
     assert "|builtins.ModuleNotFoundError|ModuleNotFoundError at jobs/library.py:4\n" in shown
+    assert "pdf_library" not in shown
 
 
 @pytest.mark.scenario
@@ -99,3 +102,19 @@ def test_status_names_the_fault(site, name, error, advice):
     assert f"(last error: {error})" in status
     assert advice in status
     assert "Deploy a handler" not in status
+
+
+@pytest.mark.scenario
+def test_celerys_task_names_the_fault_at_each_attempt(site):
+    """A worker with the transport refuses to start. One with the relay imports a task only if one is left over."""
+    module = "import celery\n{}\n@celery.shared_task\ndef run(): pass"
+    site.write(celery.SETTINGS, __init__=celery.APP, tasks=module.format(""))
+    site.manage("shell", "-c", MIGRATE + "from jobs.tasks import run; run.delay()")
+    site.write(celery.SETTINGS, __init__=celery.APP, tasks=module.format("import pdf_library"))
+    assert "No module named 'pdf_library'" in site.manage("seapost_worker", code=1)
+    relay = celery.APP.replace('"jobs"', '"jobs", amqp="seapost.django.celery:Relay"')
+    site.write(SETTINGS + "TASKS['default']['QUEUES'] = ['default', 'celery']", __init__=relay)
+    with site.worker():
+        eventually_row(admin := site.database.connect(autocommit=True), TRIED_TWICE.format(1), deadline_seconds=60)
+    stored = admin.execute("select distinct error_message from seapost.outbox_delivery_errors").fetchall()
+    assert stored == [("ModuleNotFoundError at jobs/tasks.py:2",)]
