@@ -85,6 +85,7 @@ def test_each_fault_has_its_own_cause_and_uses_no_attempt(site):
         records = [one for one in log.splitlines() if f'"task": "jobs.{name}.run"' in one]
         assert {'"level": "error"' in one for one in records} == {cause != "no_handler"}
     assert "|builtins.ModuleNotFoundError|ModuleNotFoundError at jobs/library.py:4\n" in shown
+    assert "No module named 'pdf_library'" in log
     assert "pdf_library" not in shown
 
 
