@@ -10,6 +10,8 @@ from typing import Final
 DIGITS_MAX: Final = 18
 
 _SECONDS: Final = re.compile(r"[0-9]+", re.ASCII)
+_ASCTIME: Final = re.compile(r"[A-Za-z]{3} [A-Za-z]{3} +[0-9]{1,2} [0-9:]{8} [0-9]{4}")
+"""The only form of an HTTP date that does not end in GMT."""
 
 
 def parse_retry_after(text: str | None, now: datetime) -> float | None:
@@ -23,7 +25,7 @@ def parse_retry_after(text: str | None, now: datetime) -> float | None:
     text = text.strip()
     if _SECONDS.fullmatch(text):
         return float(text[:DIGITS_MAX]) if len(text) <= DIGITS_MAX else float(10**DIGITS_MAX)
-    if not text.endswith("GMT"):
+    if not (text.endswith("GMT") or _ASCTIME.fullmatch(text)):
         return None
     try:
         date = parsedate_to_datetime(text)
