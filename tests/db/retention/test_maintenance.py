@@ -7,8 +7,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from seapost.cli.main import run
 from seapost.database.installer import GuardLevel
 from seapost.model.errors import InvalidSetting, RedeliveryRefused, UnknownEvent
+from seapost.model.redelivery import Problem
 from seapost.runtime import Operator, load_settings, maintain
 from seapost.runtime.cli.exit_codes import ExitCode
 from tests.kit import archives, builders, old_events
@@ -112,7 +114,7 @@ async def test_beyond_the_horizon_events_are_found_but_not_replayed(database, le
     assert found.archive.startswith(str(tmp_path))
     with pytest.raises(UnknownEvent):
         await operator.event(builders.new_event_id())
-    for selection in ({}, {"event_ids": [event_id]}):
+    for selection in ({"since": clock.start}, {"until": clock.start}, {"event_ids": [event_id]}):
         with pytest.raises(RedeliveryRefused, match="horizon; select since 2026-03-01T12:00:01"):
             await jobs.preview("replay", destination=BILLING, **selection)
     with refused("SP002", "horizon"):
@@ -120,6 +122,27 @@ async def test_beyond_the_horizon_events_are_found_but_not_replayed(database, le
     assert (kernel.append(sent[2]), await jobs.run()) == (0, 1)
     old_events.delivered(kernel, clock, 1)
     assert await jobs.run("replay", destination=BILLING, since=clock.start + timedelta(seconds=1)) == 1
+
+
+@pytest.mark.req("RET-12")
+async def test_a_replay_without_a_time_sends_what_is_left(database, lean_kernel, tmp_path, capsys):
+    """It reports the horizon. A job whose preview has not reported it stops."""
+    kernel, jobs, clock = lean_kernel, await Jobs.open(database), Clock(lean_kernel.connection)
+    old_events.delivered(kernel, clock, 2)
+    horizon = kernel.value("select event_id from seapost.event order by 1 desc limit 1")
+    earlier = await jobs.preview("replay", destination=BILLING)
+    archive_all(database, kernel, clock, tmp_path)
+    assert maintain(settings=policy(database, tmp_path))["database"].forgotten == 2
+    old_events.delivered(kernel, clock, 1)
+    for selection in ({}, {"until": clock.now + timedelta(days=1)}):
+        preview = await jobs.preview("replay", destination=BILLING, **selection)
+        assert (preview.total, preview.problems) == (1, {"beyond_horizon": Problem(1, [horizon])})
+    assert (await jobs.preview("replay", destination=BILLING, since=clock.now - timedelta(days=1))).problems == {}
+    replay = ["destination", "replay", BILLING, "--case=C", "--yes", "--dsn", database.dsn]
+    assert (await asyncio.to_thread(run, replay), len(kernel.claim())) == (8, 1)
+    assert "beyond_horizon" in capsys.readouterr().out
+    with pytest.raises(RedeliveryRefused, match="horizon has moved"):
+        await jobs.start(earlier)
 
 
 def test_an_expired_receipt_never_makes_an_event_new(database, lean_kernel):

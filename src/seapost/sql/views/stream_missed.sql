@@ -26,7 +26,8 @@ select r.stream, t.kind, r.destination, t.definition_id,
           and (j.case_id = 'routes-skip'
                or coalesce(j.selection ->> 'since', '-infinity')::timestamptz <= t.first_at
               and coalesce(j.selection ->> 'until', 'infinity')::timestamptz >= t.last_at + interval '1 millisecond'
-              and not coalesce(j.preview -> 'problems' ?| '{expired,unreadable}', false))) as is_replayed,
+              and not coalesce(j.preview -> 'problems' ?| '{expired,unreadable,beyond_horizon}', false)))
+        as is_replayed,
     array(
         select distinct o.destination from seapost.delivery_set_member as o
         join seapost.delivery_set_version as v on v.definition_id = o.definition_id

@@ -24,8 +24,11 @@ begin
         raise exception using errcode = 'SP013', message = 'the batch size must be 1 to 10000, and p_after not null';
     end if;
     v_low := seapost.archive_border(greatest((p_selection ->> 'since')::timestamptz, 'epoch'));
-    -- An event that was delivered late is still known below the horizon. Reconciliation reports what it cannot compare.
-    if p_kind = 'replay' and v_low <= v_horizon and p_after < v_horizon and (not p_selection ? 'eventIds' or exists (
+    v_high := seapost.archive_border(greatest(coalesce(p_selection ->> 'until', '9999-12-31')::timestamptz, 'epoch'));
+    -- Only a replay that names a forgotten time or event is refused; the preview of any other job reports the horizon.
+    -- An event that was delivered late is still known below the horizon.
+    if p_kind = 'replay' and v_low <= v_horizon and p_after < v_horizon and (
+        not p_selection ? 'eventIds' and (p_selection ? 'since' or v_high <= v_horizon) or exists (
             select from jsonb_array_elements_text(p_selection -> 'eventIds') as u (id)
             where u.id::uuid between v_low and v_horizon
               and not exists (select from seapost.ordering_key_of(u.id::uuid)))) then
@@ -49,7 +52,6 @@ begin
              order by 1 limit p_limit)
             order by 1 limit p_limit);
     end if;
-    v_high := seapost.archive_border(greatest(coalesce(p_selection ->> 'until', '9999-12-31')::timestamptz, 'epoch'));
     return array(
         (select e.event_id from seapost.event as e
          where e.event_id > p_after and e.event_id >= v_low and e.event_id < v_high and e.created_at <= p_as_of
