@@ -139,6 +139,8 @@ def _settings_file(file: Path, dsn: str | None, consumer_dsn: str | None, embedd
 
 def _database_lines(dsn: str | None, variable: str, embedded: Path, name: str, folder: Path) -> str:
     """The settings lines that locate a database. A password is never written to the file."""
+    if dsn is None and os.environ.get(variable) and embedded == Path(DATA_FOLDER):
+        return f"# The connection string comes from {variable}, or from Django's DATABASES.\n"
     if dsn is None:
         path = embedded.absolute()
         shown = path.relative_to(folder) if path.is_relative_to(folder) else path
