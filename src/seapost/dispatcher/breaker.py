@@ -91,6 +91,11 @@ class Breaker:
         """Allow no call for `seconds`, in any state; neither a success nor a shorter hold ends it early."""
         self._held_until = max(self._held_until, self._clock() + seconds)
 
+    def end_pause(self) -> None:
+        """Allow a probe now. A hold goes on, because the endpoint has asked for it."""
+        if self._open_until is not None:
+            self._open_until = -math.inf
+
     def allowance(self) -> int:
         """The maximum deliveries of the next call; 0 while it is held, or open with no probe due."""
         if self.held:

@@ -17,6 +17,7 @@ Kind = Literal["limit", "gateway", "gone"]
 _NEEDED: Final[dict[Kind, int]] = {"limit": 2, "gateway": 3, "gone": 3}
 STRIKES_MIN: Final = 3
 REMEMBERED_MAX: Final = 10_000
+DOUBLINGS_MAX: Final = 32
 
 
 class Refusals:
@@ -25,7 +26,7 @@ class Refusals:
     def __init__(self, remembered_max: int | None = None) -> None:
         self._remembered_max = remembered_max or REMEMBERED_MAX
         self._streaks: dict[Kind, set[object]] = {kind: set() for kind in _NEEDED}
-        self._refused: dict[UUID, None] = {}  # oldest first
+        self._refused: dict[UUID, int] = {}  # how often, oldest first
         self._limited: UUID | None = None
         self._has_accepted = False
         self._strikes = 0
@@ -39,13 +40,21 @@ class Refusals:
         event_id = claim.fence.event_id
         has_failed = {"limit": False, "gateway": claim.failure_count > 0, "gone": claim.attempt_number > 1}[kind]
         is_new = event_id not in self._refused and not has_failed
-        self._refused[event_id] = None
+        self._refused[event_id] = self._refused.get(event_id, 0) + 1
         if len(self._refused) > self._remembered_max:
             del self._refused[next(iter(self._refused))]
         if is_new and not self.is_general(kind):
             aggregate = orjson.loads(claim.envelope)["aggregate"]
             self._streaks[kind].add(event_id if kind == "limit" else (aggregate["kind"], aggregate["id"]))
         return is_new
+
+    def backoff_seconds(self, claim: Claim) -> float:
+        """The wait of an event at a rate limit: none at first, then doubling, since the limit may be its own."""
+        return 2.0 ** min(self._refused.get(claim.fence.event_id, 0), DOUBLINGS_MAX) - 1
+
+    def forget(self) -> None:
+        """Treat the next refusal of each event as its first."""
+        self._refused.clear()
 
     def is_at_fault(self, claim: Claim) -> bool:
         """Record a rate limit; return whether this event alone keeps meeting it while others are accepted."""

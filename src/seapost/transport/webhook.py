@@ -97,6 +97,11 @@ class WebhookTransport:
         """Close the connections."""
         await self._client.aclose()
 
+    def note_resend(self) -> None:
+        """Stop relying on earlier failures, because an operator has asked for deliveries to be sent again."""
+        self._hung.clear()
+        self._peer.note_resend()
+
     async def deliver(
         self, claims: Sequence[Claim], *, timeout_seconds: float, on_progress: OnProgress | None = None
     ) -> Sequence[Outcome]:
@@ -130,7 +135,8 @@ class WebhookTransport:
                 for _ in range(min(self._concurrency, len(claims))):
                     _ = group.create_task(work())
         peer.revise(call)
-        return [call.outcomes.get(position, NOT_SENT) for position in range(len(claims))]
+        unsent = replace(NOT_SENT, backoff_seconds=0.0)  # the destination's hold or circuit breaker keeps it back
+        return [call.outcomes.get(position, unsent) for position in range(len(claims))]
 
     async def _send(self, claim: Claim, call: WebhookCall, position: int) -> None:
         has_hung = claim.attempt_number > 1 and claim.fence.event_id in self._hung

@@ -1,6 +1,7 @@
 """The window, queue and memory of per-endpoint gates."""
 
 import asyncio
+from types import SimpleNamespace
 
 import pytest
 
@@ -82,3 +83,73 @@ async def test_hanging_gates_leave_shared_capacity_and_idle_ones_are_forgotten()
     assert len(known._gates) <= 20
     assert [known.get(number, object)[0] for number in range(7)] == busy
     await _cancel(tasks)
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    """The time of the gates, apart from that of the event loop."""
+    time = SimpleNamespace(now=1e6, monotonic=lambda: time.now)
+    monkeypatch.setattr(gates, "time", time)
+    return time
+
+
+async def _answer(gate, clock, how, seconds=0.0):
+    async with gate.turn() as turn:
+        turn.began_at, turn.succeeded, turn.is_limited = clock.now, how != "fail", how == "limit"
+        clock.now += seconds
+
+
+@pytest.mark.parametrize(
+    ("history", "age", "seconds"),
+    [
+        (["fail"], 1e6, 1),
+        (["fail", 100, "fail"], 1e6, 100),
+        (["limit", 100, "limit"], 1e6, 100),
+        (["fail", 1_000, "fail"], 1e6, 300),
+        (["fail", 1_000, "fail"], 60, 60),
+        (["fail", 1_000, "fail"], 0, 30),
+        (["fail", 100, "fail", "ok"], 1e6, 1),
+        (["limit", 100, "ok", "limit"], 1e6, 1),
+        (["fail", 100, "fail", "resend"], 1e6, 1),
+        (["fail", 100, "fail", "resend", 1, "fail"], 1e6, 101),
+    ],
+)
+async def test_work_waits_as_long_as_the_outage_has_lasted(clock, history, age, seconds):
+    """At most `backoff_max_seconds`, or its event's age. A success ends the outage, and a resend suspends it."""
+    gate = Gate(_capacity())
+    for step in history:
+        if step == "resend":
+            gate.note_resend()
+        elif isinstance(step, str):
+            await _answer(gate, clock, step)
+        else:
+            clock.now += step
+    assert gate.return_seconds(age) == pytest.approx(seconds, abs=0.1)
+
+
+async def test_a_probe_is_given_time_to_answer(clock):
+    """One that hangs continues the outage. After a resend, it says nothing, because it began before the repair."""
+    gate = Gate(_capacity())
+    for _ in range(2):
+        await _answer(gate, clock, "fail", 100)
+    async with gate.turn() as turn:
+        turn.began_at, turn.succeeded = clock.now, False
+        assert gate.return_seconds() < 2
+        clock.now += 20
+        assert gate.return_seconds() == 100
+        gate.note_resend()
+        assert gate.return_seconds() == pytest.approx(20, abs=0.1)
+    assert gate.return_seconds() < 21
+
+
+async def test_a_line_has_the_pace_of_its_endpoint(clock):
+    """Here one answer a second, and 25 in advance. A resend calls the line back."""
+    gate = Gate(_capacity())
+    for _ in range(2_500):
+        gate.return_seconds()
+    for _ in range(100):
+        await _answer(gate, clock, "ok", 1)
+    first, second = gate.return_seconds(), gate.return_seconds()
+    assert second - first == pytest.approx(100 / 125)
+    gate.note_resend()
+    assert gate.return_seconds() == pytest.approx(1, abs=0.1)
