@@ -68,7 +68,7 @@ def test_a_receiver_without_its_lifespan_says_so_once(tmp_path):
 
 
 def test_a_worker_that_gevent_breaks_names_it(monkeypatch):
-    """As gevent is not a dependency, uvloop's error stands in. Without that error, the worker runs."""
+    """As gevent would patch this process, uvloop's error stands in. Without that error, the worker runs."""
 
     async def work(error=None):
         if error:

@@ -85,7 +85,7 @@ def test_the_monitor_does_not_keep_a_process_alive(routed, tmp_path):
 
 @pytest.mark.parametrize("kind", [Worker, Consumer])
 def test_a_thread_under_gevent_is_refused(monkeypatch, kind):
-    """Before anything connects. gevent is not a dependency, so a module with its one function stands in."""
+    """Before anything connects. gevent would patch this process, so a module with its one function stands in."""
     monkeypatch.setitem(sys.modules, "gevent.monkey", SimpleNamespace(is_module_patched="threading".__eq__))
 
     async def in_thread():

@@ -146,9 +146,10 @@ class Proxy:
         self.release()
 
     def forget(self) -> None:
-        """End `vanish` for new connections; the old ones are never answered again."""
+        """End `vanish` or `hold` for new connections; the old ones are never answered again."""
         with self._lock:
-            self._listening.setsockopt(socket.SOL_SOCKET, DETACH_FILTER, 0)
+            with contextlib.suppress(OSError):  # only `vanish` attaches a filter
+                self._listening.setsockopt(socket.SOL_SOCKET, DETACH_FILTER, 0)
             self._forgotten.extend(self._gates.values())
             self._gates = _open_gates()
 
