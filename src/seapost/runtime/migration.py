@@ -16,6 +16,7 @@ from seapost.runtime.settings import Settings, resolve_settings
 
 if TYPE_CHECKING:
     from seapost.outbox.application import Application
+    from seapost.tasks.queue import Queue
 
 
 def migrate(
@@ -29,7 +30,7 @@ def migrate(
     roles: str | None = None,
     on_dirty: OnDirty | str = OnDirty.REFUSE,
     lock_timeout_seconds: float = LOCK_TIMEOUT_SECONDS,
-    applications: Sequence[Application] = (),
+    applications: Sequence[Application | Queue] = (),
     grant: Sequence[str] = (),
 ) -> MigrationReport:
     """Create or upgrade Seapost's schema. Idempotent, and safe to call from several processes at once.
@@ -67,10 +68,11 @@ def migrate(
         grant_worker(address, grant, report.plan)
     if applications and not dry_run:
         from seapost.runtime.deploy import apply_after_migration  # noqa: PLC0415 - slow to import
+        from seapost.tasks.queue import application_of  # noqa: PLC0415
         from seapost.telemetry.catalog import LogEvent  # noqa: PLC0415
         from seapost.telemetry.logging import get_logger  # noqa: PLC0415
 
-        for application in applications:
+        for application in map(application_of, applications):
             for note in apply_after_migration(application, address, lock_timeout_seconds).in_use.notes:
                 get_logger(__name__).warning(LogEvent.ROUTES_DIFFER, reason=note)
     return report
