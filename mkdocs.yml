@@ -122,6 +122,7 @@ nav:
       - operations/retention.md
   - Reference:
       - Python API: reference/python.md
+      - reference/tasks.md
       - reference/events.md
       - Django: reference/django.md
       - Celery: reference/celery.md

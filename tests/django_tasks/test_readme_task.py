@@ -14,9 +14,3 @@ def test_the_readmes_task_sends_its_mail(site):
     site.manage("shell", "-c", "from jobs.tasks import *\n" + re.search(r"`(welcome.enqueue.*?)`", page)[1])
     with site.worker() as worker:
         assert worker.printed(lambda line: line.startswith("To:")).strip() == "To: ada@example.com"
-
-
-def test_the_readmes_line_for_the_relay_is_the_guides():
-    """The relay's tests execute the guide's."""
-    [line] = re.findall(r"app = Celery.*\n", (ROOT / "README.md").read_text())
-    assert line in (ROOT / "docs/guides/celery.md").read_text()

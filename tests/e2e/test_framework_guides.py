@@ -135,13 +135,18 @@ with engine.connect() as connection:
     context.configure(connection=connection)
 """
 MORE_TESTS = """
+from seapost.adapters.sqlalchemy import append
+from seapost.runtime import migrate
 from app import db, receiving
+from app.events import SignedUp, application
 from app.inbox import credits
 from app.models import Credit
 
 
-def test_the_handler(session):
-    client.post("/users", json={"email": "ada@example.com"})
+def test_the_handler(engine, session):
+    migrate(engine.url, applications=[application])
+    append(session, SignedUp(user_id=17), key=17, revision="next")
+    session.commit()
     run_until_idle(session, credits)
     assert session.query(Credit).one().cents == 500
 
@@ -149,9 +154,9 @@ def test_the_handler(session):
 def test_that_commits(engine):
     db.sessions.configure(bind=engine)
     client.post("/users", json={"email": "ada@example.com"})
-    with db.sessions() as session, patch("app.inbox.send_mail") as send_mail:
+    with db.sessions() as session, patch("app.jobs.send_mail") as send_mail:
         for _ in range(2):
-            run_until_idle(session, mail)
+            run_until_idle(session, jobs)
             session.commit()
     send_mail.assert_called_once()
 """
@@ -240,10 +245,10 @@ def _repair(project, seapost, smtp, database):
         what="the quarantine",
     )
     assert event_id in project.run(f"{seapost} delivery list")
-    assert "refused the address" in project.run(f"{seapost} delivery show EVENT_ID mail", event_id=event_id)
-    project.run(
-        f"{seapost} destination retire mail --event EVENT_ID --case no-such-address", "--dry-run", event_id=event_id
-    )
+    assert "refused the address" in project.run(f"{seapost} delivery show EVENT_ID queue-default", event_id=event_id)
+    project.run(f"{seapost} destination retry-now queue-default")
+    retire = f"{seapost} destination retire queue-default --event EVENT_ID --case no-such-address"
+    project.run(retire, "--dry-run", event_id=event_id)
     project.run(f"{seapost} quarantine redeliver --event EVENT_ID --case address-corrected", "--yes", event_id=event_id)
     eventually(lambda: smtp.accepted == ["ada", "unknown"], what="the redelivered mail")
 
@@ -284,7 +289,7 @@ def fastapi(tmp_path, empty_database, database_server, smtp):
 
 
 def _serve(project, smtp, database):
-    project.run("seapost migrate --app app.events")
+    project.run("seapost migrate --app app.jobs")
     port = free_port()
     with project.start("-m", "uvicorn", "app.main:app", "--port", str(port)) as server:
         eventually(lambda: "Uvicorn running" in "".join(server.stderr), what="the server")
@@ -323,13 +328,13 @@ def test_the_rest_of_the_fastapi_page_runs(fastapi, smtp):
     fastapi.python("-c", "from test_sign_up import client; client.post('/users', json={'email': 'ada@example.com'})")
     with fastapi.start("-m", "app.worker"):
         eventually(lambda: smtp.accepted == ["ada"], what="the mail")
-    fastapi.add(fastapi.blocks("continued") | {"test_sign_up.py": MORE_TESTS})
+    fastapi.add({"test_sign_up.py": MORE_TESTS})
     assert "4 passed" in fastapi.run("python -m pytest")
 
 
 @pytest.mark.slow
 def test_the_flask_page_grants_a_credit_and_sends_a_mail(tmp_path, empty_database, database_server, smtp):
-    """Its test passes, and its worker commits the handler's write through `db.session`."""
+    """Its test passes, and its worker commits the atomic task's write through `db.session`."""
     pytest.importorskip("flask_sqlalchemy")
     env = {"DATABASE_URL": empty_database.url(), "SEAPOST_TEST_DSN": database_server.dsn()}
     project, mailer = _project("flask", tmp_path, smtp, **env), _project("fastapi", tmp_path, smtp).blocks()

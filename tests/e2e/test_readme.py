@@ -11,7 +11,7 @@ import pytest
 import seapost
 from seapost.runtime import Worker, apply_routes, load_settings
 from tests.kit.database import DatabaseServer, TestDatabase
-from tests.kit.documents import ROOT, PageRun
+from tests.kit.documents import ROOT, PageRun, blocks_of
 from tests.kit.eventually import eventually_async
 
 README: Final = ROOT / "README.md"
@@ -22,7 +22,7 @@ def _example() -> str:
     blocks = re.findall(
         r"^```python\n(# app\.py.*?)^```$", README.read_text(encoding="utf-8"), re.MULTILINE | re.DOTALL
     )
-    assert len(blocks) == 1, "the README has one example"
+    assert len(blocks) == 1, "the README has one example of an event"
     return str(blocks[0])
 
 
@@ -49,11 +49,28 @@ def test_the_example_is_short() -> None:
 
 @pytest.mark.slow
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("page", ["README.md", "PACKAGE.md"])
-def test_the_example_runs_as_printed(folder: Path, page: str) -> None:
+def test_the_task_runs_as_printed(folder: Path) -> None:
     """In an empty folder, its two commands end with the line that the page announces."""
-    with PageRun(ROOT / page, folder) as run:
+    with PageRun(README, folder) as run:
         run.run()
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(300)
+def test_the_event_runs_the_same_way(folder: Path) -> None:
+    """With the task's two commands, for the event's file."""
+    page = folder / "README.md"
+    text = f"<!-- file: app.py -->\n```python\n{_example()}```\n" + README.read_text(encoding="utf-8")
+    text = re.sub(r"(dev|python) jobs\.py", r"\1 app.py", text)
+    page.write_text(re.sub(r"prints: .* -->", "prints: billing: delivered -->", text), encoding="utf-8")
+    with PageRun(page, folder) as run:
+        run.run()
+
+
+def test_the_package_description_has_the_readmes_task() -> None:
+    """So one run covers both."""
+    ours, theirs = ([(one.order, one.text) for one in blocks_of(page)] for page in (README, ROOT / "PACKAGE.md"))
+    assert ours == theirs != []
 
 
 @pytest.mark.req("GEN-16", "APP-04")

@@ -20,19 +20,24 @@ application, billing, mail = seapost.Application("shop"), seapost.Inbox("billing
 application.route(Placed, billing, mail)
 billing.consumer(Placed)(lambda transaction, event: None)
 
-@mail.effect(Placed)
-def job(event):
+jobs = seapost.Queue()
+
+def work():
     with ProcessPoolExecutor(1, mp_context=multiprocessing.get_context("spawn")) as pool:
         print(pool.submit(str, "working").result())
     while not os.path.exists("finish"):
         time.sleep(0.01)
     print("finished")
+
+mail.effect(Placed)(lambda event: work())
+task = jobs.task(work)
 """
 PLACE = """
 import os, seapost, seapost.runtime, shop
-seapost.runtime.migrate(os.environ["DATABASE_URL"], applications=[shop.application])
+seapost.runtime.migrate(os.environ["DATABASE_URL"], applications=[shop.application, shop.jobs])
 with seapost.runtime.connect() as connection:
     seapost.append(connection, shop.Placed())
+    shop.task.enqueue(connection)
 """
 WATCHED = """
 from sqlalchemy import event
@@ -43,15 +48,15 @@ event.listen(engine, "engine_disposed", lambda *_: print("closed"))
 
 @pytest.fixture
 def project(tmp_path, database):
-    """Give a project with one waiting job, which starts a child process and then waits for the file `finish`."""
+    """Give a project with a waiting event and task. Each starts a child process, and waits for the file `finish`."""
     found = Project("", tmp_path, {"DATABASE_URL": database.url()})
     found.add({"shop.py": SHOP, "app/__init__.py": ""})
-    found.add(dict.fromkeys(["handlers.py", "app/events.py", "app/inbox.py"], "from shop import *"))
+    found.add(dict.fromkeys(["handlers.py", "app/jobs.py"], "from shop import *"))
     found.python("-c", PLACE)
     return found
 
 
-def stopped(project, database, *arguments, finishes):
+def stopped(project, database, *arguments, finishes, destination="mail"):
     """What the worker printed, and the status of the job's delivery."""
     with project.start(*arguments) as worker:
         worker.printed(lambda line: "working" in line)
@@ -61,7 +66,8 @@ def stopped(project, database, *arguments, finishes):
             (project.folder / "finish").touch()
         done = worker.finish()
     assert done.code == 0, done.stderr
-    [(status,)] = database.connect().execute("select status from seapost.outbox_deliveries where destination = 'mail'")
+    query = "select status from seapost.outbox_deliveries where destination = %s"
+    [(status,)] = database.connect().execute(query, [destination])
     return done.stdout.split(), status
 
 
@@ -80,9 +86,10 @@ def test_the_deployment_page_hands_a_job_over_or_finishes_it(project, database, 
 @pytest.mark.scenario
 def test_the_fastapi_worker_shuts_down_after_its_job(project, database):
     """Its start-up code runs first, and not again in the job's child."""
-    project.page = (ROOT / "docs/guides/fastapi.md").read_text(encoding="utf-8")
+    for page in ("guides/fastapi.md", "reference/runtime.md"):
+        project.page += (ROOT / "docs" / page).read_text(encoding="utf-8")
     project.add(
         project.blocks("with start-up and shutdown code") | {"app/db.py": project.blocks()["app/db.py"] + WATCHED}
     )
     expected = ["opened", "working", "finished", "closed"], "acknowledged"
-    assert stopped(project, database, "-m", "app.worker", finishes=True) == expected
+    assert stopped(project, database, "-m", "app.worker", finishes=True, destination="queue-default") == expected

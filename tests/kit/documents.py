@@ -127,7 +127,7 @@ class PageRun:
             try:
                 self._run(block)
             except Exception as error:
-                error.add_note(f"{self.page.relative_to(ROOT)}, line {block.line}")
+                error.add_note(f"{os.path.relpath(self.page, ROOT)}, line {block.line}")
                 raise
 
     def command(self, text: str) -> None:
