@@ -8,6 +8,8 @@ from sqlalchemy import NullPool, text
 from sqlalchemy.ext.asyncio import AsyncSession, async_sessionmaker
 from sqlalchemy.orm import scoped_session
 
+from seapost.adapters import _first_use
+from seapost.adapters.session_watch import watched
 from seapost.adapters.sqlalchemy import AsyncSessionTransactions, SessionTransactions
 from tests.conformance.inbox_rig import rig_of
 from tests.conformance.test_session_tenants import (
@@ -207,3 +209,39 @@ async def test_asking_a_factory_for_its_engine_holds_no_connection(database):
             assert service.transactions.database_names() == {database.name}
             assert service.engine.pool.checkedout() == 0
         await service.aclose()
+
+
+@pytest.mark.scenario(cases=2)
+@pytest.mark.parametrize("kind", KINDS)
+async def test_a_listener_that_misses_the_handlers_tenant_is_named_once(kind, database, capfd):
+    """Neither a used session nor a listener causes the warning alone."""
+    warnings = {
+        "SET LOCAL": 0,
+        "a transaction without a connection": 0,
+        "SET LOCAL after a listener": 1,
+        "SET LOCAL after a listener of the engine": 1,
+    }
+    async with rig_of(kind, database) as rig:
+        rig.kernel.connection.execute(TABLES)
+        for name, expected in warnings.items():
+            _first_use._warn_once.cache_clear()
+            service = Choosing(kind, database.dsn, WAYS[name], **ONE_CONNECTION)
+            rig.transactions, rig.acts = service.transactions, {word: service.act(word) for word in WORDS}
+            async with rig.started(concurrency=1):
+                await rig.warm_up()
+                service.waiting += WORDS
+                service.add_listeners()
+                assert await rig.deliver([rig.claim(word) for word in WORDS]) == ["applied"] * len(WORDS)
+            await service.aclose()
+            found = [one for one in capfd.readouterr().err.splitlines() if "inbox.listener_ran_early" in one]
+            assert len(found) == expected, name
+            assert all("tests.conformance." in one and "SET LOCAL" in one for one in found)
+
+
+@pytest.mark.parametrize("given", [(), (["app.bypass"],)], ids=["default", "names"])
+async def test_watched_accepts_its_earlier_arguments(database, given):
+    """Up to 0.10.0, its third argument was optional, and named parameters."""
+    service = Service("sqlalchemy", database.dsn, nothing)
+    with service.sessions() as session, watched(session, session.connection(), *given) as watch:
+        assert watch.link.monitor.starts_with_local_values == bool(given)
+    await service.aclose()
