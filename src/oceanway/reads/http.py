@@ -15,6 +15,7 @@ import certifi
 import httpx2
 
 from oceanway.contracts.base import Contract
+from oceanway.contracts.pools import PerProcess
 from oceanway.contracts.reads import ReadOperation
 from oceanway.reads.call import ITEMS_MAX, MEDIA_TYPE, PATH, RESPONSE_BYTES_MAX, encode_request
 from oceanway.reads.client import answers_of, parts_of
@@ -70,12 +71,9 @@ class HttpReader:
         if any(url.lower().startswith("https:") for url in owners.values()):
             tls = ssl.create_default_context(cafile=certifi.where())
         # The transport is used without a client, so redirects, proxies and environment settings do not apply.
-        self._transport = httpx2.HTTPTransport(
-            limits=httpx2.Limits(
-                max_connections=self._limits.connections_max, max_keepalive_connections=self._limits.connections_max
-            ),
-            verify=tls,
-        )
+        most = self._limits.connections_max
+        size = httpx2.Limits(max_connections=most, max_keepalive_connections=most)
+        self._pools = PerProcess(lambda: httpx2.HTTPTransport(limits=size, verify=tls))
 
     def __enter__(self) -> Self:
         return self
@@ -85,7 +83,7 @@ class HttpReader:
 
     def close(self) -> None:
         """Close every connection."""
-        self._transport.close()
+        self._pools.get().close()
 
     def call(self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
         """See `Reader`."""
@@ -109,7 +107,7 @@ class HttpReader:
             extensions={"timeout": httpx2.Timeout(self._limits.seconds_max).as_dict()},
         )
         try:
-            with closing(self._transport.handle_request(request)) as response:
+            with closing(self._pools.get().handle_request(request)) as response:
                 status = response.status_code
                 bytes_max = self._limits.response_bytes_max if status == HTTPStatus.OK else PROBLEM_BYTES_MAX
                 content = bytearray()

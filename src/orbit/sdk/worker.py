@@ -42,7 +42,7 @@ class AsyncTaskClient(AsyncHttpClient):
         allow_http: bool = False,
     ) -> None:
         super().__init__(base_url, token, timeout=timeout, max_retries=max_retries, ca=ca, allow_http=allow_http)
-        self._worker_id = worker_name(worker_id)
+        self._worker_id = worker_id
 
     submit = async_operation(tasks.submit)
     heartbeat = async_operation(tasks.heartbeat)
@@ -50,7 +50,7 @@ class AsyncTaskClient(AsyncHttpClient):
 
     async def claim(self, queue: str, *, max: int = 1) -> list[TaskClaim]:  # noqa: A002 - part of the interface
         """Claim up to `max` (1 to 64) ready tasks from a queue. Each claim includes the secret needed to confirm it."""
-        return await self.send(tasks.claim_tasks(queue, self._worker_id, max))
+        return await self.send(tasks.claim_tasks(queue, worker_name(self._worker_id), max))
 
     async def submit_many(self, items: Iterable[NewTask]) -> list[Task | OrbitApiError]:
         """Submit tasks in batches. Returns the task or the error for each item, in order.
@@ -79,7 +79,7 @@ class TaskClient(HttpClient):
         allow_http: bool = False,
     ) -> None:
         super().__init__(base_url, token, timeout=timeout, max_retries=max_retries, ca=ca, allow_http=allow_http)
-        self._worker_id = worker_name(worker_id)
+        self._worker_id = worker_id
 
     submit = operation(tasks.submit)
     heartbeat = operation(tasks.heartbeat)
@@ -87,7 +87,7 @@ class TaskClient(HttpClient):
 
     def claim(self, queue: str, *, max: int = 1) -> list[TaskClaim]:  # noqa: A002 - part of the interface
         """Claim up to `max` (1 to 64) ready tasks from a queue. Each claim includes the secret needed to confirm it."""
-        return self.send(tasks.claim_tasks(queue, self._worker_id, max))
+        return self.send(tasks.claim_tasks(queue, worker_name(self._worker_id), max))
 
     def submit_many(self, items: Iterable[NewTask]) -> list[Task | OrbitApiError]:
         """As `AsyncTaskClient.submit_many`."""

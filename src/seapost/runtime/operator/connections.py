@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import time
 from collections.abc import AsyncGenerator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from pathlib import Path
 from typing import Final
 
 import psycopg
@@ -20,11 +22,15 @@ UNREADABLE: Final = (psycopg.Error, SeapostError)
 
 
 class Readers:
-    """Opens a connection for each read or, if `shared`, keeps one per database until `aclose`."""
+    """Opens a connection for each read or, if `shared`, keeps one per database until `aclose`.
+
+    Only the process and event loop that created it share those connections.
+    """
 
     def __init__(self, settings: Settings, *, shared: bool = False) -> None:
         self._settings = settings
-        self._shared = shared
+        self._process = os.getpid()
+        self._loop = asyncio.get_running_loop() if shared else None
         self._open: dict[str, tuple[Session, AsyncExitStack, float]] = {}
         self._lock = asyncio.Lock()
 
@@ -34,7 +40,7 @@ class Readers:
         if self._settings.is_one_database:
             section = "database"  # `consumer.role` lacks the operator's privileges
         database = self._settings.consumer if section == "consumer" else self._settings.database
-        if not self._shared:
+        if self._process != os.getpid() or self._loop is not asyncio.get_running_loop():
             async with looking(database, section) as connection:
                 yield connection
             return
@@ -50,11 +56,21 @@ class Readers:
 
     async def aclose(self) -> None:
         """Close the shared connections. Later reads open their own."""
-        self._shared = False
+        self._loop = None
+        if self._process != os.getpid():
+            self._disown()
+            return
         async with AsyncExitStack() as closing, self._lock:
             for _, stack, _ in self._open.values():
                 closing.push_async_callback(stack.aclose)
             self._open.clear()
+
+    def _disown(self) -> None:
+        """Replace a child's descriptors, or a finalizer that closes a connection would end the parent's session."""
+        with Path(os.devnull).open("wb") as nowhere:
+            for connection, _, _ in self._open.values():
+                if not connection.closed:
+                    _ = os.dup2(nowhere.fileno(), connection.fileno(), inheritable=False)
 
     async def _discard_if_lost(self, section: str) -> None:
         if section not in self._open:
