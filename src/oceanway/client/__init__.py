@@ -1,6 +1,7 @@
 """The Python client of OceanWay's HTTP API."""
 
-from oceanway.client.async_client import AsyncClient, AsyncMeteredCall
+from oceanway.client.async_calls import AsyncMeteredCall
+from oceanway.client.async_client import AsyncClient
 from oceanway.client.client import Client, MeteredCall
 from oceanway.client.errors import (
     ApiError,
