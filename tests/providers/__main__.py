@@ -1,12 +1,12 @@
-"""Runs both checks, and exits with 1 if either finds a wrong amount."""
+"""Runs the checks, and exits with 1 if one finds a wrong amount."""
 
 import os
 import sys
 
 os.environ["LITELLM_LOCAL_MODEL_COST_MAP"] = "True"  # before the import, which otherwise downloads the prices
 
-from tests.providers import calculator, sdks
+from tests.providers import calculator, recipes, sdks
 
-faults = [*sdks.check(), *calculator.check()]
+faults = [*sdks.check(), *recipes.check(), *calculator.check()]
 sys.stdout.writelines(f"WRONG {fault}\n" for fault in faults)
 sys.exit(bool(faults))
