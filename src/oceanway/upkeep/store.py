@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from psycopg.errors import QueryCanceled
 from psycopg.rows import dict_row
 
 from oceanway.installation.layout import Database, Kind, process_of
@@ -153,6 +154,23 @@ def overdue(billing: Connection[Any], age: timedelta, after: Overdue | None, lim
     position = (after.admitted_at, after.run_id) if after else (None, None)
     rows = billing.execute("select * from billing.admission_overdue_v1(%s, %s, %s, %s)", (age, *position, limit))
     return [Overdue(*row) for row in rows]
+
+
+def expired_last_day(billing: Connection[Any]) -> int | None:
+    """How many calls expired in the last day and are still unbilled, or None if counting them times out."""
+    # A call expires within seven days of its admission, which has an index.
+    query = """select count(*) from (
+            select call_id, outcome, occurred_at, closed_at from api.call
+            union all
+            select run_id, outcome, occurred_at, closed_at from api.run as r
+            where charges is null and tenant = any (array(select distinct tenant from api.price_book))
+              and not exists (select from api.call where call_id = r.run_id)) as c
+        where outcome = 'expired' and occurred_at > now() - interval '8 days' and closed_at > now() - interval '1 day'
+          and not exists (select from api.record where record_id = c.call_id || '/expired')"""
+    try:
+        return billing.execute(query).fetchall()[0][0]
+    except QueryCanceled:
+        return None
 
 
 def attempts(execution: Connection[Any], run_id: str) -> list[tuple[bytes, bool, str | None]]:

@@ -13,7 +13,7 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import Database, Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
-from oceanway.upkeep.store import session
+from oceanway.upkeep.store import expired_last_day, session
 from oceanway.upkeep.stuck import stuck_runs
 from seapost.database import RoleTimeouts, SessionOptions, connect_async, part_dsn
 from seapost.runtime.cli import Output, Table
@@ -51,7 +51,7 @@ def status(
     with session(settings, Kind.AUDIT, Database.BILLING) as billing:
         kept, kept_count = unbooked(billing, None, 0, limit)
         calls, call_count = undecided(billing, 0, limit)
-        most = most_unanswered(billing)
+        most, expired = most_unanswered(billing), expired_last_day(billing)
     served = calls[0]["served"] if calls else 0
     document = {
         "destinations": [
@@ -68,6 +68,7 @@ def status(
         "reviewCount": call_count,
         "unansweredCount": call_count - served,
         "mostUnanswered": most,
+        "expiredLastDayCount": expired,
     }
     listed = [Table(STUCK_COLUMNS, runs), f"{len(runs)} of {stuck.total} stuck runs, oldest first"] if runs else []
     if kept:
@@ -79,7 +80,11 @@ def status(
     if most:
         tenant = "" if most["tenant"] == "default" else f" of tenant {most['tenant']}"
         free += f"\nAccount {most['account']}{tenant} has the most: {most['count']}"
-    output.emit(document, Table(COLUMNS, rows), *listed, *([free] if call_count > served else []))
+    notes = [free] if call_count > served else []
+    if expired != 0:
+        count = expired or "not counted in time"
+        notes.append(f"Calls that expired without usage in the last day: {count}; see `oceanway runs --state expired`")
+    output.emit(document, Table(COLUMNS, rows), *listed, *notes)
     return ExitCode.CHECK_FAILED if listed or any(row[4] for row in rows) else ExitCode.DONE
 
 
