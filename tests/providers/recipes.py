@@ -59,7 +59,8 @@ async def _streams(url):
         for stop, right in ((None, whole), (len(events), whole), (1, 1010)):
             UPCOMING.append(events)
             with _billed(AsyncClient) as (client, bills):
-                response = await recipes()["respond"](client, "acme", start(), 1000)
+                guess = 5000 if name == "messages" else 1000  # Anthropic's own input count must win
+                response = await recipes()["respond"](client, "acme", start(), guess)
                 await _read(response, stop)
             found.append((f"{name}, hang-up after event {stop}", sum(bills), right))
     return found
