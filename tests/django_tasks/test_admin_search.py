@@ -76,6 +76,7 @@ class Search(TransactionTestCase):
             while link := re.search(r'href="([^"]*)">Continue the search', pages[-1].text):
                 pages.append(self.client.get(LIST + html.unescape(link[1])))
             self.assertEqual([ids(one) for one in pages], [[], [], [odd], [], []])
+            self.assertContains(pages[-1], "No further match")
             self.assertEqual(ids(self.search(paid)), [paid])
 
         self.assertContains(listed, "all that match", 2)
