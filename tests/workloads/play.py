@@ -4,6 +4,7 @@ The workers are forked, which saves their imports.
 """
 
 import json
+import math
 import multiprocessing
 import os
 import socket
@@ -21,7 +22,7 @@ from seapost.runtime import Worker, apply_routes, load_settings
 from seapost.runtime.keys import ensure_pair
 from tests.kit.proxy import Proxy, Way
 from tests.workloads.app import build
-from tests.workloads.rows import ROWS
+from tests.workloads.rows import LEASE_SECONDS, ROWS
 
 SECONDS_MAX = 90
 UNTRIED = "select count(*) from seapost.outbox_delivery_attempt_finishes where normalized_error_code = 'deferred'"
@@ -34,13 +35,24 @@ def _serve(inbox, values, listener) -> None:
     uvicorn.Server(uvicorn.Config(receiver, access_log=False)).run([listener])
 
 
-def _start(stack, row, inbox, dsn, folder) -> None:
-    """Start the row's processes, which the stack kills."""
+def _start(stack, row, inbox, dsn, folder):
+    """Start the row's processes, which the stack kills. Returns a function that replaces a worker, and says when."""
 
     def fork(function, *arguments: object):
         process = multiprocessing.get_context("fork").Process(target=function, args=arguments)
         process.start()
         stack.callback(process.kill)
+        return process
+
+    def work():
+        Worker(*inboxes, settings=load_settings(values)).run()
+
+    def replace():
+        workers[0].kill()
+        workers[0].join()
+        killed_at = time.time()
+        is_killed.set()
+        return killed_at
 
     proxy, inboxes = Proxy.before_database(dsn), [inbox]
     values = {"database": {"dsn": proxy.dsn(dsn) if row.latency else dsn}, "consumer": {"pool_size": row.connections}}
@@ -50,13 +62,16 @@ def _start(stack, row, inbox, dsn, folder) -> None:
         fork(_serve, inboxes.pop(), values | {"receiver": {"public_key_files": [folder / "key.pub"]}}, listener)
         address = {"url": f"http://127.0.0.1:{listener.getsockname()[1]}", "allow_networks": ["127.0.0.1"]}
         values |= {"workload": {"private_key_file": folder / "key.pem"}, "destinations": {"jobs": address}}
-    for _ in range(row.workers):
-        fork(lambda: Worker(*inboxes, settings=load_settings(values)).run())
+    if row.kill_at:
+        values["destinations"], is_killed = {"jobs": {"lease_seconds": LEASE_SECONDS}}, multiprocessing.Event()
+        fork(lambda: is_killed.wait() and work())
+    workers = [fork(work) for _ in range(row.workers)]
     stack.enter_context(proxy).delay(Way.UP, row.latency)
     deadline, signs = time.time() + SECONDS_MAX, {"dispatcher.started": row.workers, "startup complete": row.http}
     while any((folder / "log").read_text().count(text) < number for text, number in signs.items()):
         assert time.time() < deadline, "the workers did not start"
         time.sleep(0.5)
+    return replace
 
 
 def _read(path):
@@ -84,13 +99,22 @@ def figures(row, jobs, sent, journal, now):
     }
 
 
+def after_a_kill(journal, killed_at):
+    """The journal without the calls that the kill has made run again, and the longest wait until they did."""
+    starts = [(at, numbers[0]) for at, what, numbers in journal if what == "start"]
+    before = {number for at, number in starts if at < killed_at}
+    again = {number: at for at, number in reversed(starts) if at >= killed_at and number in before}
+    kept = [(at, what, numbers) for at, what, numbers in journal if at >= killed_at or numbers[0] not in again]
+    return kept, {"wait": max(again.values()) - killed_at} if again else {}
+
+
 def play(row, seed, dsn, folder):
     """Append each job at its time, and wait for those that can finish."""
     jobs, path, sent = row.jobs(seed), folder / "journal", []
     application, inbox, kinds = build(row, jobs, os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT))
     apply_routes(application, dsn)
     with ExitStack() as stack:
-        _start(stack, row, inbox, dsn, folder)
+        replace_worker = _start(stack, row, inbox, dsn, folder)
         connection, zero = stack.enter_context(psycopg.connect(dsn, autocommit=True)), time.time()
         for at, due in groupby(enumerate(jobs), lambda pair: pair[1].at):
             events = [seapost.prepare(kinds[job.work](number=number, zero_ms=int(1_000 * zero))) for number, job in due]
@@ -99,12 +123,15 @@ def play(row, seed, dsn, folder):
                 seapost.append_many(connection, events)
             sent += [time.time()] * len(events)
             zero = sent[0] - jobs[0].at
+        killed_at = math.inf
+        if row.kill_at:
+            time.sleep(max(0, zero + row.kill_at - time.time()))
+            killed_at = replace_worker()
         deadline = zero + row.ideal_seconds(seed) + SECONDS_MAX
         while len(_count(_read(path), "end")) < sum(job.can_finish for job in jobs) and time.time() < deadline:
             time.sleep(1)
-        return figures(row, jobs, sent, _read(path), time.time()) | {
-            "untried": connection.execute(UNTRIED).fetchone()[0]
-        }
+        (journal, waited), untried = after_a_kill(_read(path), killed_at), connection.execute(UNTRIED).fetchone()[0]
+        return figures(row, jobs, sent, journal, time.time()) | waited | {"untried": untried}
 
 
 if __name__ == "__main__":

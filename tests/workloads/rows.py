@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 HANG_SECONDS = 500.0
 CEILING = 1_000
+LEASE_SECONDS = 3
 
 
 def constant(seconds):
@@ -80,9 +81,13 @@ class Job(NamedTuple):
 
 
 class Row:
-    """Work of one inbox. `latency` is the round trip to the database, in seconds."""
+    """Work of one inbox. `latency` is the round trip to the database, in seconds.
 
-    def __init__(self, *works, workers=1, connections=16, http=False, latency=0.0) -> None:
+    At `kill_at`, after the last arrival, a worker is killed and another starts. Leases then last `LEASE_SECONDS`.
+    """
+
+    def __init__(self, *works, workers=1, connections=16, http=False, latency=0.0, kill_at=None) -> None:
+        self.kill_at = kill_at
         self.works, self.workers, self.connections, self.http, self.latency = works, workers, connections, http, latency
 
     def jobs(self, seed):
@@ -142,6 +147,7 @@ ROWS = {
     "limit-16-hanging": Row(Work("effect", 250, hanging(1, 0.015), concurrency=16)),
     "limit-2-3-workers": Row(Work("effect", 42, constant(3), concurrency=2), workers=3),
     "limit-1-steady-3-workers": Row(Work("effect", 20, log_normal(2), concurrency=1, per_second=0.8), workers=3),
+    "limit-1-killed": Row(Work("effect", 125, constant(0.2), concurrency=1), kill_at=3.1),
     "limit-4-distant": Row(Work("effect", 600, constant(0.1), concurrency=4), latency=0.02),
     "limit-16-http": Row(Work("effect", 250, log_normal(1), concurrency=16), quick("effect"), http=True),
     "handlers": Row(Work("handler", 250, log_normal(1))),

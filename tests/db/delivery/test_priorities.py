@@ -14,8 +14,9 @@ from tests.kit.builders import BILLING
 from tests.kit.clock import Clock
 from tests.kit.planners import await_horizon
 from tests.kit.plans import Watched
+from tests.kit.redelivery import Jobs
 
-pytestmark = pytest.mark.req("CLM-01")
+pytestmark = pytest.mark.req("CLM-01", "CLM-02")
 
 TYPES = [f"{prefix}default" for prefix in TYPE_PREFIXES]
 STATUS = "select due, starved_since from seapost.destination_status where destination = 'billing'"
@@ -108,6 +109,16 @@ def test_suspects_keep_their_priority_and_the_first_decides_how_many_go_together
     assert others == []
     queue.acknowledge(urgent)
     assert priorities(queue.claim(suspects=True, limit=64)) == [0, -9]
+
+
+async def test_a_task_from_quarantine_keeps_its_priority(database, queue):
+    """It overtakes an older task."""
+    jobs = await Jobs.open(database)
+    queue.append(task(9), task(-9))
+    queue.quarantine(*queue.claim())
+    queue.append(task(0))
+    assert await jobs.run() == 2
+    assert priorities(queue.claim()) == [9, 0, -9]
 
 
 def test_a_probe_of_the_breaker_finds_a_task_with_a_priority(queue):
