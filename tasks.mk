@@ -246,7 +246,7 @@ orbit-week: venv ##verify Run 200 slow Orbit tasks through deployments, an outag
 
 # Benchmarks ------------------------------------------------------------------------------------------
 
-bench-all: ##bench Benchmark Seapost and other PostgreSQL queues; 35 min (SECTIONS="handlers large", BENCH_PYTHON=..., BENCH_DSN=...)
+bench-all: ##bench Benchmark Seapost and other PostgreSQL queues; 40 min (SECTIONS="handlers large", BENCH_PYTHON=..., BENCH_DSN=...)
 	@benchmarks/run benchmarks $(SECTIONS)
 
 bench-quick: ##bench Run shorter, less precise benchmarks

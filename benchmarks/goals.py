@@ -8,7 +8,8 @@ from typing import Final
 from benchmarks.decay import HELD
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, ASYNCPG, DRAIN, LATENCY, SEAPOST
 from benchmarks.formatting import paired, quantity, table
-from benchmarks.handlers.workloads import LONE, STORAGE
+from benchmarks.handlers.queue_tasks import BACKLOG, RANKED
+from benchmarks.handlers.workloads import ATOMIC, LONE, PLAIN, PRIORITIES, STORAGE
 from benchmarks.results import ORBIT_SNAPSHOT, SEAPOST_SNAPSHOT, Results
 
 STORED_BYTES_MAX: Final = 1_700
@@ -50,6 +51,9 @@ GOALS: Final = (
     Goal("Drain, batch handler, against PgQueuer", 6, "insert", "batch"),
     Goal("Drain, empty handler, against PgQueuer", 1.5, DRAIN, SEAPOST.name),
     Goal("Drain, empty handler over HTTP, against PgQueuer", 1.2, "no-op", "http"),
+    Goal("Drain, plain tasks, against Procrastinate", 3, BACKLOG, PLAIN.name),
+    Goal("Drain, atomic tasks, against Procrastinate", 3, BACKLOG, ATOMIC.name),
+    Goal("Rate kept with three priorities", 0.9, RANKED, PRIORITIES.name),
     Goal("Rate kept under an old snapshot, Seapost", 0.9, SEAPOST_SNAPSHOT, HELD),
     Goal("Rate kept under an old snapshot, Orbit", 0.9, ORBIT_SNAPSHOT, HELD),
 )

@@ -10,8 +10,8 @@ from typing import Final
 
 from benchmarks import contest, decay, report
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, APPENDS, ASYNCPG, DRAIN, LATENCY, PGQUEUER, SEAPOST
-from benchmarks.handlers import measure
-from benchmarks.handlers.workloads import COMPARED, MEMORY, STORAGE
+from benchmarks.handlers import measure, queue_tasks
+from benchmarks.handlers.workloads import COMPARED, KEPT, MEMORY, STORAGE
 from benchmarks.orbit import compared
 from benchmarks.results import ORBIT_SNAPSHOT, SEAPOST_SNAPSHOT
 from benchmarks.rounds import Budget, Rounds
@@ -27,6 +27,7 @@ CONTESTS: Final = {
     "drain": (DRAIN,),
 }
 SEPARATE: Final = {
+    **queue_tasks.COMPARISONS,
     "orbit-submit": (compared.SUBMITS, compared.submits),
     "snapshot": (SEAPOST_SNAPSHOT, decay.old_snapshot),
     "orbit-snapshot": (ORBIT_SNAPSHOT, compared.old_snapshot),
@@ -36,7 +37,7 @@ SCALE_MAX: Final = 10
 
 def main(arguments: list[str] | None = None) -> int:
     """Measure and print. Returns 1 when a contestant failed or could not run; speed never decides."""
-    names = [*CONTESTS, *(one.name for one in (*COMPARED, STORAGE, *MEMORY)), *SEPARATE]
+    names = [*CONTESTS, *(one.name for one in (*COMPARED, STORAGE, KEPT, *MEMORY)), *SEPARATE]
     parser = argparse.ArgumentParser(prog="python -m benchmarks.pair")
     _ = parser.add_argument("rows", nargs="+", choices=names, metavar="ROW", help=", ".join(names).replace("%", "%%"))
     _ = parser.add_argument("--scale", type=float, default=1.0, help="multiplies every turn and the churn (default 1)")
@@ -75,6 +76,8 @@ def _measure(settings: Settings, dsn: str, rows: list[str]) -> list[Rounds]:
     }
     if STORAGE.name in rows:
         sizes |= measure.stored_bytes(dsn, STORAGE, settings.scaled(STORAGE.events))
+    if KEPT.name in rows:
+        sizes |= queue_tasks.kept(settings, dsn)
     if sizes:
         show(report.sizes_table(sizes))
     return [*found.values(), *handlers.values()]

@@ -10,6 +10,7 @@ from benchmarks import burst
 from benchmarks.counters import COUNTERS
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, DRAIN_TWO, LATENCY, PGQUEUER, PROCRASTINATE, TASKS_DB
 from benchmarks.formatting import UNCONVERGED, paired, quantity, rough, table
+from benchmarks.handlers import queue_tasks
 from benchmarks.handlers.against_celery import CPU
 from benchmarks.handlers.against_outbox import BACKLOG, BACKLOG_CPU, CALLER, CALLER_IN_TRANSACTION
 from benchmarks.handlers.measure import REUSED
@@ -47,6 +48,8 @@ HANDLERS: Final = (
     "compared with django-tasks-db. Both sides have persistent connections and one worker at its defaults: Seapost "
     "runs four tasks at a time, and django-tasks-db runs one."
 )
+TASKS_HEADING: Final = "## Tasks of a `Queue`"
+TASKS: Final = "The goals are three times Procrastinate's rate, and 0.9 of the plain rate with three priorities."
 CELERY_HEADING: Final = "## Celery's tasks"
 CELERY: Final = (
     "The same Celery task, which calls `update_or_create`, runs in three setups: under Celery's prefork worker on "
@@ -93,6 +96,9 @@ def page(results: Results) -> str:
         "## Handlers",
         HANDLERS,
         handlers_table(results.handlers),
+        TASKS_HEADING,
+        TASKS,
+        tables(results.tasks),
         celery_section(results),
         AFTER_CELERY,
         BURST,
@@ -129,7 +135,7 @@ def celery_section(results: Results, *, is_separate: bool = False) -> str:
 
 def tables(workloads: Mapping[str, Rounds]) -> str:
     """One table for each workload, best first; a contestant without figures has its reason instead."""
-    kinds = {TITLES[LATENCY]: _latency_table, **dict.fromkeys(COSTS, _cost_table)}
+    kinds = {TITLES[LATENCY]: _latency_table, queue_tasks.WAIT: _latency_table, **dict.fromkeys(COSTS, _cost_table)}
     return "\n\n".join(kinds.get(title, _rate_table)(title, rounds) for title, rounds in workloads.items())
 
 
@@ -190,10 +196,11 @@ def handlers_table(handlers: Mapping[str, Rounds]) -> str:
 
 
 def sizes_table(sizes: Mapping[str, float | None]) -> str:
-    """Storage per event and peak memory."""
+    """Storage per event and per task, and peak memory."""
     labels = {
         STORAGE.name: (STORAGE.description, "B"),
         REUSED: ("of that, emptied pages of the queue tables, which later events reuse", "B"),
+        **{name: (name, "B") for name in queue_tasks.KEEPERS},
         **{one.name: (one.description, "MiB") for one in MEMORY},
     }
     rows = [(text, quantity(sizes[name], unit)) for name, (text, unit) in labels.items() if name in sizes]

@@ -29,6 +29,7 @@ class Results:
     Attributes:
         pending: the sections that have not run yet.
         handlers: by baseline workload.
+        tasks: by title, the comparisons of `seapost.Queue`.
         bursts: by system.
         sizes: by workload, bytes stored per event or peak memory in MiB.
         components: by scenario, what a delivery costs each component.
@@ -42,6 +43,7 @@ class Results:
     pending: list[str] = field(default_factory=list[str])
     systems: Contest = field(default_factory=Contest)
     handlers: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
+    tasks: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
     celery: Comparison | None = None
     bursts: dict[str, Burst] = field(default_factory=dict[str, Burst])
     decay: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
@@ -70,7 +72,7 @@ class Results:
     def compared(self) -> dict[str, Rounds]:
         """Every workload that was measured in rounds."""
         celery = self.celery.workloads if self.celery else {}
-        return self.systems.workloads | self.handlers | celery | self.decay | self.orbit
+        return self.systems.workloads | self.handlers | self.tasks | celery | self.decay | self.orbit
 
     def rounds(self, workload: str) -> Rounds:
         """Empty if the workload was not measured."""

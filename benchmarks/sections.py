@@ -9,7 +9,7 @@ from typing import Final
 
 from benchmarks import burst, components, contest, counters, decay, machine
 from benchmarks.entrants import ENTRANTS
-from benchmarks.handlers import against_celery, measure
+from benchmarks.handlers import against_celery, measure, queue_tasks
 from benchmarks.handlers.workloads import COMPARED, MEMORY, STORAGE
 from benchmarks.orbit import compared, plan
 from benchmarks.results import LARGE_TABLES, ORBIT_SNAPSHOT, SEAPOST_SNAPSHOT, Results
@@ -38,6 +38,12 @@ def _handlers(settings: Settings, results: Results, say: Say) -> None:
     results.handlers = {}
     with _server(settings, results) as dsn:
         results.handlers = measure.compare(settings, dsn, COMPARED, say)
+
+
+def _tasks(settings: Settings, results: Results, say: Say) -> None:
+    results.tasks = {}
+    with _server(settings, results) as dsn:
+        results.tasks = queue_tasks.compare(settings, dsn, say)
 
 
 def _celery(settings: Settings, results: Results, say: Say) -> None:
@@ -80,6 +86,7 @@ def _sizes(settings: Settings, results: Results, _: Say) -> None:
         results.sizes |= measure.stored_bytes(dsn, STORAGE, settings.scaled(STORAGE.events))
         for workload in MEMORY:
             results.sizes[workload.name] = measure.peak_mib(dsn, workload, settings.scaled(workload.events, 4))
+        results.sizes |= queue_tasks.kept(settings, dsn)
 
 
 def _scaling(settings: Settings, results: Results, say: Say) -> None:
@@ -99,6 +106,7 @@ SECTIONS: Final[dict[str, Section]] = {
     "systems": _systems,
     "orbit": _orbit,
     "handlers": _handlers,
+    "tasks": _tasks,
     "celery": _celery,
     "burst": _burst,
     "snapshot": _decay(SEAPOST_SNAPSHOT, decay.old_snapshot),

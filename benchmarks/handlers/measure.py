@@ -6,6 +6,7 @@ the last row is committed. The lone event has no backlog and no clock: its figur
 
 from __future__ import annotations
 
+import statistics
 import time
 from collections.abc import Sequence
 from contextlib import ExitStack
@@ -18,7 +19,7 @@ from benchmarks import entrants, meters
 from benchmarks.handlers.workers import Workers, missing_broker
 from benchmarks.handlers.workloads import DJANGO_COLUMNS, INCREMENT, RESET, SCHEMA, WORKLOADS, Workload
 from benchmarks.hosting import SystemFailed
-from benchmarks.rounds import NotRun, Rounds, Sample, Say, Turns, alternate
+from benchmarks.rounds import Budget, NotRun, Rounds, Sample, Say, Turns, alternate
 from benchmarks.server import fresh_database
 from benchmarks.settings import Settings
 from benchmarks.systems.seapost import LEFT
@@ -31,6 +32,8 @@ REST_SECONDS: Final = 0.03
 DRAIN_SECONDS_MAX: Final = 40.0
 WARM_UP_SHARE: Final = 0.1
 REUSED: Final = "storage, reused"
+URGENT_TASKS: Final = 9
+KEPT_BACKLOGS: Final = 16
 
 ANALYZE: Final[dict[str, LiteralString]] = {
     SEAPOST: "analyze seapost.delivery_ready",
@@ -53,38 +56,51 @@ SUCCEEDED: Final = {
 WRITTEN: Final = "select count(*) from effect"
 LOST_UPDATES: Final = "select (select count(*) from effect) - sum(total) from counter"
 STORED: Final = (
-    "select sum(pg_total_relation_size(oid))::bigint from pg_class"
-    " where relnamespace = 'seapost'::regnamespace and relkind = 'r'"
+    "select sum(pg_total_relation_size(relid))::bigint from pg_stat_user_tables"
+    " where relid not in ('effect'::regclass, 'counter'::regclass)"
 )
+DROP_WAITING: Final[dict[str, LiteralString]] = {
+    SEAPOST: "delete from seapost.delivery_ready",
+    PROCRASTINATE: "delete from procrastinate_jobs where status = 'todo'",
+}
 
 
 def compare(settings: Settings, dsn: str, workloads: Sequence[Workload], say: Say) -> dict[str, Rounds]:
     """By baseline, the rounds of the other queue's worker and of the workloads that share it."""
     found: dict[str, Rounds] = {}
-    budgets = {
-        one.name: replace(budget, seconds_max=min(budget.seconds_max, one.seconds_max))
-        for one in workloads
-        for budget in [settings.goal if one.has_goal else settings.survey]
-    }
+    budgets = {one.name: budget_of(settings, one) for one in workloads}
     for baseline in dict.fromkeys(one.baseline for one in workloads):
         say(baseline)
-        turns = {one.name: _turns(settings, dsn, one, SEAPOST) for one in workloads if one.baseline == baseline}
+        turns = {one.name: turns_of(settings, dsn, one, SEAPOST) for one in workloads if one.baseline == baseline}
         rival = (
             TASKS_DB if WORKLOADS[baseline].is_task else PROCRASTINATE if WORKLOADS[baseline].is_django else PGQUEUER
         )
-        turns[rival] = _turns(settings, dsn, WORKLOADS[baseline], rival)
+        turns[rival] = turns_of(settings, dsn, WORKLOADS[baseline], rival)
         found[baseline] = alternate(Rounds(rival), turns, budgets, say)
     return found
 
 
-def _turns(settings: Settings, dsn: str, workload: Workload, system: str) -> Turns:
-    if reason := next((one.missing() for one in (*entrants.RIVALS, entrants.TASKS_DB) if one.name == system), None):
+def budget_of(settings: Settings, workload: Workload) -> Budget:
+    """How long the workload may run."""
+    budget = settings.goal if workload.has_goal else settings.survey
+    return replace(budget, seconds_max=min(budget.seconds_max, workload.seconds_max))
+
+
+def missing(system: str) -> str | None:
+    """Why the system cannot run here; None when it can."""
+    return next((one.missing() for one in (*entrants.RIVALS, entrants.TASKS_DB) if one.name == system), None)
+
+
+def turns_of(settings: Settings, dsn: str, workload: Workload, system: str) -> Turns:
+    """One system's worker as a contestant."""
+    if reason := missing(system):
         raise NotRun(reason)
     if workload.transport == "NATS" and (reason := missing_broker()):
         raise NotRun(reason)
     with ExitStack() as stack:
         worker = Drainer(stack, dsn, workload, system)
         turn, warm_up = (worker.trickle, 2) if workload.is_lone else (worker.drain, WARM_UP_SHARE)
+        turn = worker.overtake if workload.is_overtaken else turn
         yield turn(settings.scaled(round(workload.events * warm_up)))
         while True:
             yield turn(settings.scaled(workload.events))
@@ -112,6 +128,18 @@ def stored_bytes(dsn: str, workload: Workload, events: int) -> dict[str, float]:
         delivered = size_after("vacuum")
         compacted = size_after("vacuum full seapost.delivery_ready, seapost.delivery_lease")
         return {workload.name: delivered - empty, REUSED: delivered - compacted}
+
+
+def kept_bytes(dsn: str, workload: Workload, system: str, tasks: int) -> float:
+    """What a finished task adds to the system's tables and indexes, once vacuum lets later tasks reuse dead space."""
+    with ExitStack() as stack:
+        worker = Drainer(stack, dsn, workload, system)
+        sizes: list[int] = []
+        for _ in range(1 + KEPT_BACKLOGS):
+            _ = worker.drain(tasks)
+            _ = worker.queue.execute("vacuum (index_cleanup on)")
+            sizes.append(meters.scalar(worker.queue, STORED))
+        return (sizes[-1] - sizes[0]) / (KEPT_BACKLOGS * tasks)
 
 
 class Drainer:
@@ -161,6 +189,31 @@ class Drainer:
         sample = self._meter.sample(expected, time.monotonic() - progress.started_at)
         self._finish(expected)
         return sample
+
+    def overtake(self, events: int) -> Sample:
+        """Urgent tasks, each behind a backlog of this size. The value is their median wait in milliseconds."""
+        workers, progress = self._workers, self._workers.progress
+        _ = self._effects.execute(RESET.encode())
+        progress.reset()
+        with self.queue.transaction():
+            self._append(self.queue, backlog := range(events))
+            _ = self.queue.execute(ANALYZE[self._system])
+        workers.wait_for_start(lambda: progress.returns >= events * WARM_UP_SHARE / 2)
+        waits: list[float] = []
+        for number in range(-URGENT_TASKS, 0):
+            time.sleep(-number * REST_SECONDS)  # or each would arrive just after a claim
+            with self.queue.transaction():
+                self._append(self.queue, backlog := range(backlog.stop, events + progress.returns))
+                self._append(self.queue, range(number, number + 1))
+                committed_at = time.monotonic()
+            if not workers.wait(lambda since=committed_at: progress.urgent_at > since, DRAIN_SECONDS_MAX):
+                raise workers.failure(f"did not start an urgent task within {DRAIN_SECONDS_MAX:g} s")
+            waits.append((progress.urgent_at - committed_at) * 1e3)
+        _ = self.queue.execute(DROP_WAITING[self._system])
+        self._wait_for(QUEUED[self._system], 0)
+        verify(self._effects, self._workload, progress.returns)
+        _ = self.queue.execute("vacuum")  # or autovacuum would clean up during the other system's turn
+        return Sample(statistics.median(waits), times_ms=tuple(waits))
 
     def trickle(self, events: int, rest_seconds: float = REST_SECONDS) -> Sample:
         """Lone events. The value is the CPU time of the worker and its sessions, in microseconds per event."""

@@ -25,6 +25,9 @@ insert into counter (id) select generate_series(0, {COUNTERS - 1});
 DJANGO_COLUMNS: Final = "alter table effect add primary key (number), add filler text not null"
 PROCRASTINATE_CONCURRENCY: Final = 16
 CELERY_CONCURRENCY: Final = 4
+QUEUE_CONCURRENCY: Final = 4
+"""The default of `seapost.Queue`."""
+URGENT_PRIORITY: Final = 100
 HELD_QUEUE: Final = "held"
 RESET: Final = "truncate effect; update counter set total = 0 where total <> 0"
 INSERT: Final = "insert into effect (number) values (%s)"
@@ -50,6 +53,10 @@ class Workload:
         is_lone: each event is appended after the one before has come to rest, and the figure is its CPU time.
         is_django: a Django model writes the row, and the other system is Procrastinate.
         is_task: with `is_django`, the handler is a `@task`, and the other system is django-tasks-db.
+        is_queue: the handler is a task of a `seapost.Queue`, and the other system is Procrastinate without Django.
+        is_atomic: with `is_queue`, the task writes in its receipt's transaction.
+        priorities: with `is_queue`, those that the tasks have in turn.
+        is_overtaken: with `is_queue`, urgent tasks arrive during the backlog, and the figure is their wait.
         baseline: the workload whose PgQueuer measurement applies, because PgQueuer would do the same in both.
         has_goal: it gets the longer budget.
         seconds_max: a lower cap than that of its budget.
@@ -70,6 +77,10 @@ class Workload:
     is_lone: bool = False
     is_django: bool = False
     is_task: bool = False
+    is_queue: bool = False
+    is_atomic: bool = False
+    priorities: tuple[int, ...] = (0,)
+    is_overtaken: bool = False
     transport: Literal["in process", "HTTP", "NATS"] = "in process"
     baseline: str = ""
     has_goal: bool = False
@@ -79,6 +90,10 @@ class Workload:
     def fails(self, number: int) -> bool:
         """Whether the handler raises for this event."""
         return bool(self.fails_every) and number % self.fails_every == 0
+
+    def priority(self, number: int) -> int:
+        """That of this task. Urgent tasks have negative numbers."""
+        return URGENT_PRIORITY if number < 0 else self.priorities[number % len(self.priorities)]
 
 
 _INSERT: Final = Workload("insert", "inserts a row", 5_000, INSERT, baseline="insert")
@@ -112,6 +127,10 @@ COMPARED: Final = (
     replace(_EMPTY, name="http", description="does nothing, over HTTP", transport="HTTP", is_separate=True),
     replace(_EMPTY, name="nats", description="does nothing, over NATS", transport="NATS", is_separate=True),
 )
+PLAIN: Final = Workload("plain", "", 1_000, INSERT, is_queue=True, has_goal=True, seconds_max=60)
+ATOMIC: Final = replace(PLAIN, name="atomic", is_atomic=True)
+PRIORITIES: Final = replace(PLAIN, name="three priorities", priorities=(-10, 0, 10))
+URGENT: Final = replace(PLAIN, name="urgent", events=10_000, is_overtaken=True, has_goal=False)
 _PEAK: Final = "dispatcher's peak memory on 400 events of 900 kB"
 MEMORY: Final = (
     Workload("memory", f"{_PEAK}, in process", 400, filler_bytes=900_000),
@@ -123,7 +142,12 @@ STORAGE: Final = Workload(
     10_000,
     filler_bytes=100 - len('{"filler":"","number":12345}'),
 )
-WORKLOADS: Final = {one.name: one for one in (*COMPARED, CELERY, _EMPTY, *MEMORY, STORAGE)}
+KEPT: Final = replace(PLAIN, name="task-storage", events=250, filler_bytes=20)
+KEPT_DJANGO: Final = replace(KEPT, name="django-task-storage", is_queue=False, is_django=True, is_task=True)
+WORKLOADS: Final = {
+    one.name: one
+    for one in (*COMPARED, CELERY, _EMPTY, PLAIN, ATOMIC, PRIORITIES, URGENT, *MEMORY, STORAGE, KEPT, KEPT_DJANGO)
+}
 
 
 class Progress:
@@ -131,7 +155,7 @@ class Progress:
 
     def __init__(self, path: Path) -> None:
         with path.open("a+b") as file:
-            _ = file.truncate(16)
+            _ = file.truncate(24)
             self._cells = memoryview(mmap.mmap(file.fileno(), 0)).cast("q")
 
     @property
@@ -144,12 +168,19 @@ class Progress:
         """Events whose handler returned, including those rolled back afterwards."""
         return self._cells[1]
 
+    @property
+    def urgent_at(self) -> float:
+        """`time.monotonic()` of the latest call of an urgent task; 0 before the first."""
+        return self._cells[2] / 1e9
+
     def reset(self) -> None:
         """Before the next backlog, while no handler runs."""
         self._cells[0] = self._cells[1] = 0
 
-    def note_call(self) -> None:
+    def note_call(self, *, is_urgent: bool = False) -> None:
         """A handler starts."""
+        if is_urgent:
+            self._cells[2] = time.monotonic_ns()
         if not self._cells[0]:
             self._cells[0] = time.monotonic_ns()
 

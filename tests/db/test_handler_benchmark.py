@@ -7,20 +7,45 @@ import psycopg
 import pytest
 
 from benchmarks.handlers.against_celery import Project
-from benchmarks.handlers.measure import SEAPOST, Drainer, verify
+from benchmarks.handlers.measure import SEAPOST, URGENT_TASKS, Drainer, verify
 from benchmarks.handlers.workloads import SCHEMA, WORKLOADS
 from benchmarks.hosting import SystemFailed
 
 
 @pytest.mark.scenario
 @pytest.mark.parametrize(
-    ("name", "events"), [("failing-5%", 40), ("memory-http", 2), ("django", 20), ("django-task", 20)]
+    ("name", "events"),
+    [("failing-5%", 40), ("memory-http", 2), ("django", 20), ("django-task", 20), ("plain", 20), ("atomic", 20)],
 )
 def test_one_worker_drains_backlog_after_backlog(empty_database, name, events):
     """Each turn verifies its rows, and events whose handler raises are not left for the next."""
     with ExitStack() as stack:
         worker = Drainer(stack, empty_database.dsn, WORKLOADS[name], SEAPOST)
         assert all(worker.drain(events).value > 0 for _ in range(2))
+
+
+@pytest.mark.scenario
+def test_the_backlog_with_priorities_runs_in_their_order(empty_database):
+    """Otherwise its ratio would compare two plain backlogs."""
+    with ExitStack() as stack:
+        worker = Drainer(stack, empty_database.dsn, WORKLOADS["three priorities"], SEAPOST)
+        worker.drain(300)
+        thirds = worker.queue.execute("select number % 3 from effect group by 1 order by avg(xmin::text::int8)")
+        assert thirds.fetchall() == [(2,), (1,), (0,)]
+
+
+@pytest.mark.scenario
+def test_urgent_tasks_overtake_a_backlog_that_is_then_dropped(empty_database):
+    """Each has a wait of its own, and most of the backlog never runs."""
+    with ExitStack() as stack:
+        worker = Drainer(stack, empty_database.dsn, WORKLOADS["urgent"], SEAPOST)
+        waits = worker.overtake(2_000).times_ms
+        query = "select count(*) filter (where number < 0), max(number) from effect"
+        urgent, latest = worker.queue.execute(query).fetchone()
+        (appended,) = worker.queue.execute("select count(*) from seapost.event").fetchone()
+    assert len(waits) == urgent == URGENT_TASKS
+    assert min(waits) > 0
+    assert latest < appended - 1_000
 
 
 @pytest.mark.scenario

@@ -17,7 +17,7 @@ from benchmarks.contest import Contest
 from benchmarks.entrants import APPEND_ONE, DRAIN, LATENCY, PGQUEUER, Entrant
 from benchmarks.formatting import quantity
 from benchmarks.goals import goals_table
-from benchmarks.handlers import against_celery, against_outbox
+from benchmarks.handlers import against_celery, against_outbox, queue_tasks
 from benchmarks.publish import BEGIN, END, NothingToPublish, publish, publish_celery, write
 from benchmarks.results import Results
 from benchmarks.rounds import Rounds, Sample
@@ -84,6 +84,23 @@ def test_the_lone_event_is_a_time_and_django_names_its_own_rival() -> None:
     assert "| Seapost | 3,000 µs | 1.5 × | 1.5, 1.5 | 4 | 1,000 µs | 2,000 µs |" in report.page(results)
     assert "| Procrastinate | as `django` | 200/s | reference |" in report.page(results)
     assert "| ≤ 1.2 × | 1.5 × | **missed**, by 25% |" in goals_table(results)
+
+
+def test_tasks_have_their_rows_and_goals_after_a_run_is_saved(tmp_path):
+    """A wait is a time, and a system that is not installed has no size."""
+    tasks = {
+        queue_tasks.BACKLOG: _of("atomic", [400] * 4, 200),
+        queue_tasks.RANKED: _of("three priorities", [99] * 4, 100),
+        queue_tasks.WAIT: _of("seapost", [30] * 4, 6),
+    }
+    sizes = dict(zip(queue_tasks.KEEPERS, (1_700, 1_800, None, 500), strict=True))
+    replace(_results(), tasks=tasks, sizes=sizes).save(tmp_path)
+    page, goals = report.page(saved := Results.load(tmp_path)), goals_table(saved)
+    assert "| atomic | 400/s | 2 × |" in page
+    assert "| seapost | 30 ms | 5 × |" in page
+    assert re.findall(r"kept per finished task .* \| (.*) \|", page) == ["1,700 B", "1,800 B", "–", "500 B"]
+    assert "atomic tasks, against Procrastinate | ≥ 3 × | 2 × | **missed**, by 33% |" in goals
+    assert "three priorities | ≥ 0.9 × | 0.99 × | met, by 10% |" in goals
 
 
 def test_the_readme_keeps_a_loss_that_did_not_converge() -> None:
