@@ -55,19 +55,23 @@ class Search(TransactionTestCase):
         self.allow("view_payload", "retry_delivery", "retire_delivery")
         listed = self.client.get(LIST)
         *_, paid = everything = ids(listed)
-        for row in ('"G-17", "***"<', '…", "password": "***", "to": "Zoë"}<', 'null, …<', '"K-4", "***"<'):
+        for row in ('order="G-17", password="***"<', '…", "password": "***", "to": "Zoë"}<', 'details=null, …<',
+                    'order="K-4", password="***"<'):
             self.assertIn(row, html.unescape(listed.text))
         for hidden in ("hunter2", "<b>", "x" * 100):
             self.assertNotContains(listed, hidden)
         for text, expected in {
             "g-17": [first], "-17 ZOË": [nested], '"the end"': [nested], '"end the"': [], "C:\\new": [odd],
             "C:\\\\new": [odd], "<b>": [odd], "K-4": [paid], celerys: [paid], celerys[:8] + "-": [],
-            f" {nested.upper()} ": [nested], first: [first], "order=": [child], " ": everything,
+            f" {nested.upper()} ": [nested], first: [first], "order=": everything, " ": everything,
+            "order=g-17": [first], "order=g-1": [], 'order="K-4"': [paid], "charge -": [paid], "mail K-4": [],
             "hunter2": [], "%": [], "\0": [], "'": [],
         }.items():
             self.assertEqual(ids(self.search(text)), expected, text)
         self.assertEqual(ids(self.search(first, state="waiting")), [child])
         self.assertNotContains(self.search('"><b>'), "<b>")
+        self.assertContains(self.search("g-17"), "1 more task has arguments that could not be searched")
+        self.assertNotContains(self.search("desk"), "could not be searched")
 
         # Out of time, it offers to go on, and misses nothing.
         with patch.multiple(_search, SECONDS=0, PAGE_SIZE=1):

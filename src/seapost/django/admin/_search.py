@@ -8,7 +8,7 @@ import json
 import re
 from collections.abc import Sequence
 from time import monotonic
-from typing import Final
+from typing import Final, NamedTuple
 from uuid import UUID
 
 from asgiref.sync import sync_to_async
@@ -17,6 +17,7 @@ from django.utils.text import smart_split, unescape_string_literal
 from seapost import runtime
 from seapost.django.admin._calls import Row, row_of
 from seapost.model.deliveries import DeliveryFilter, DeliverySummary
+from seapost.model.task_names import task_name
 from seapost.store import health
 from seapost.store.calls import call_async
 from seapost.store.inspection import ENVELOPES
@@ -25,23 +26,34 @@ PAGE_SIZE: Final = 100
 SECONDS: Final = 5.0
 
 
+class Found(NamedTuple):
+    """The matches, where to go on, and how many other tasks have arguments that this process cannot show."""
+
+    rows: list[Row]
+    cursor: str | None = None
+    unsearched: int = 0
+
+
 async def find(
     operator: runtime.Operator, where: DeliveryFilter, text: str, cursor: str | None, *, may_read: bool
-) -> tuple[list[Row], str | None]:
-    """The next matches, until there is a page of them or the time is up, and where to go on."""
-    rows, words, deadline = list[Row](), _words(text), monotonic() + SECONDS
+) -> Found:
+    """The next matches, until there is a page of them or the time is up."""
+    rows, unsearched, words, deadline = list[Row](), 0, _words(text), monotonic() + SECONDS
     async with operator.session() as session:
         if (named := await _with_id(session, where, text)) or (words and not may_read):
-            return await _rows(session, named, may_read=may_read), None
+            return Found(await _rows(session, named, may_read=may_read))
         while True:
             seconds = max(deadline - monotonic(), 0)
             page = await session.deliveries(
                 where, limit=PAGE_SIZE, cursor=cursor, search_seconds=seconds, messages=True
             )
-            read = await _rows(session, page.items, may_read=may_read)
-            rows += [one for one in read if one.celery_id == text or _has(one.arguments, words)]
+            for row in await _rows(session, page.items, may_read=may_read):
+                if row.celery_id == text or _has(row, words):
+                    rows.append(row)
+                else:
+                    unsearched += row.is_partial
             if (cursor := page.next) is None or len(rows) >= PAGE_SIZE or monotonic() >= deadline:
-                return rows, cursor
+                return Found(rows, cursor, unsearched)
 
 
 def _words(text: str) -> list[str]:
@@ -50,10 +62,15 @@ def _words(text: str) -> list[str]:
     return [unescape_string_literal(one) if re.fullmatch(r"""(["']).+\1""", one) else one for one in words]
 
 
-def _has(arguments: str, words: list[str]) -> bool:
+def _has(row: Row, words: list[str]) -> bool:
     """A word may be typed as the row shows it, or without JSON's escapes."""
-    folded = arguments.casefold()
-    return all(one in folded or json.dumps(one, ensure_ascii=False)[1:-1] in folded for one in words)
+    folded = f"{task_name(row.delivery.event_type, row.delivery.key) or ''}({row.arguments})".casefold()
+    return all(_is_in(folded, one) or _is_in(folded, json.dumps(one, ensure_ascii=False)[1:-1]) for one in words)
+
+
+def _is_in(text: str, word: str) -> bool:
+    """`order=42` finds neither order 420 nor 142, and needs no quotation marks around a string."""
+    return bool(re.search(re.escape(word).replace("=", '="?') + r"(?!\d)" * bool(re.search(r"=\S*\d$", word)), text))
 
 
 async def _with_id(operator: runtime.Operator, where: DeliveryFilter, text: str) -> list[DeliverySummary]:
