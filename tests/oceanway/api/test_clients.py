@@ -162,7 +162,7 @@ async def test_the_async_client_meters_and_reads(service):
 
 @pytest.mark.parametrize("chunks", [0, 2])
 async def test_a_cancelled_stream_is_billed_for_what_it_produced(service, client, chunks):
-    """The documented recipe. The task is cancelled at every await, as under anyio's cancel scopes."""
+    """With its own count. The task is cancelled at every await, as under anyio's cancel scopes."""
     streaming = asyncio.Event()
 
     async def stream():

@@ -1,14 +1,12 @@
 """The manual's recipes, and `meter` blocks that are cancelled."""
 
 import asyncio
-import gc
 from contextlib import suppress
 from decimal import Decimal
 
 import pytest
 from fastapi import HTTPException
 from pydantic import BaseModel
-from starlette.requests import ClientDisconnect
 
 from oceanway.client import AsyncClient, InvalidRequest, Unavailable
 from tests.kit.cancelling import cancel_at_each_await
@@ -44,33 +42,52 @@ def books(client):
 
 
 @pytest.mark.parametrize("version", ["2.3", "2.4"])
-async def test_a_customer_who_hangs_up_pays_for_what_was_streamed(service, client, version):
-    """After each event in turn, without the garbage collector. From the provider's count on, the bill is exact."""
-    own = [Decimal("0.002") + Decimal("0.00001") * count for count in (1, 2, 3)]
-    gc.disable()
-    try:
-        for count, right in enumerate([*own, WHOLE, WHOLE, WHOLE], 1):
-            sent, gone, before = [], asyncio.Event(), books(client)[1]
+async def test_a_customer_who_hangs_up_pays_what_the_provider_charges(service, client, version):
+    """After each event in turn. From ASGI 2.4 on, a server raises in `send`."""
+    async with service:
+        for count in range(1, len(answers.MESSAGE_EVENTS) + 1):
+            sent, gone = [], asyncio.Event()
 
             async def send(message, sent=sent, gone=gone, count=count):
                 sent += [message] if message.get("body") else []
-                if len(sent) == count:
+                if len(sent) >= count:
                     if version == "2.4":
                         raise OSError
                     gone.set()
-                    await asyncio.Event().wait()
+                await asyncio.sleep(0)
 
             async def receive(gone=gone):
                 await gone.wait()
                 return {"type": "http.disconnect"}
 
-            response = await recipes()["respond"](service, "acme", chunks(), 1000)
-            with suppress(ClientDisconnect):
-                await response({"type": "http", "asgi": {"spec_version": version}}, receive, send)
-            assert books(client) == (0, before + right), count
-    finally:
-        gc.enable()
-        await service.close()
+            response = await recipes()["respond"](service, "acme", chunks(), 5000)
+            await response({"type": "http", "asgi": {"spec_version": version}}, receive, send)
+            assert books(client) == (0, count * WHOLE), count
+
+
+async def test_the_recipe_reports_through_an_outage(service, client, monkeypatch):
+    """It lasts longer than the client's own retries."""
+    close_run, failures = service.close_run, [Unavailable("down")] * 3
+
+    async def flaky(*arguments):
+        if failures:
+            raise failures.pop()
+        return await close_run(*arguments)
+
+    monkeypatch.setattr(service, "close_run", flaky)
+    async with service:
+        assert [one async for one in recipes()["answer"](service, "acme", chunks(), 5000)]
+    assert (failures, books(client)) == ([], (0, WHOLE))
+
+
+async def test_a_stream_that_ends_before_its_count_is_free_and_logged(service, client, caplog):
+    """It leaves no hold."""
+    async with service:
+        await anext(events := recipes()["answer"](service, "acme", chunks(), 5000))
+        with pytest.raises(InvalidRequest):
+            await events.aclose()
+    assert books(client) == (0, 0)
+    assert "was refused" in caplog.text
 
 
 async def test_a_stream_is_refused_before_its_status_and_before_the_provider_is_called(service, client):
