@@ -92,9 +92,13 @@ class Breaker:
         self._held_until = max(self._held_until, self._clock() + seconds)
 
     def end_pause(self) -> None:
-        """Allow a probe now. A hold goes on, because the endpoint has asked for it."""
+        """Allow a probe now, unless it is held."""
         if self._open_until is not None:
             self._open_until = -math.inf
+
+    def end_hold(self) -> None:
+        """Disregard the pause that the endpoint has asked for."""
+        self._held_until = -math.inf
 
     def allowance(self) -> int:
         """The maximum deliveries of the next call; 0 while it is held, or open with no probe due."""

@@ -99,6 +99,28 @@ async def test_a_rate_limit_delays_a_backlog_only_while_it_lasts(database, looku
             await site.delivered(event_ids)
 
 
+async def test_retry_now_ends_the_pause_that_a_repaired_endpoint_had_asked_for(database):
+    """A new event waits for the hour, also after a resend to another customer."""
+    async with shop(database, **GUIDE) as site:
+        operator = runtime.Operator(settings=site.settings())
+        for name in "acme", "zeta":
+            site.add(name)
+        site.answers["acme"] = status(503, "retry-after: 3600\r\n")
+        event_ids = backlog(site, 6)
+        await operator.retry_now("hooks")
+        await site.reaches(event_ids, "last_error_code is not null and status = 'pending'")
+        with site.admin.transaction():
+            other = site.notify("zeta")
+            site.admin.execute(AGE)
+        await operator.retry_now("hooks", other[0])
+        await site.delivered(other)
+        del site.answers["acme"]
+        event_ids += (new := site.notify("acme"))
+        await site.reaches(new, "last_error_code = 'capacity_protected'")
+        await operator.retry_now("hooks")
+        await site.delivered(event_ids)
+
+
 async def test_a_replay_of_a_retrying_event_names_the_command_that_sends_it(database, capsys):
     """The printed command works."""
     async with shop(database, **GUIDE) as site:
