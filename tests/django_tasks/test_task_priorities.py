@@ -49,6 +49,10 @@ def urgent(context, name="tick"):
 async def idle(context, name):
     write(context, name)
 
+@task
+def hurry(queue):
+    urgent.using(queue_name=queue).enqueue("child")
+
 def enqueue_table(queue):
     now, day = timezone.now(), timedelta(days=1)
     for name, one in {
@@ -83,6 +87,13 @@ class Both:
             enqueue_table(queue)
             run_until_idle()
             self.assertEqual(ran(queue), ORDER)
+
+    def test_an_urgent_follow_up_overtakes_the_backlog(self):
+        for queue in "default", "once":
+            hurry.using(priority=-10, queue_name=queue).enqueue(queue)
+            idle.using(queue_name=queue).enqueue("backlog")
+            run_until_idle()
+            self.assertEqual(ran(queue), "child:10 backlog:-10")
 
     def test_a_delayed_task_and_a_tick_keep_their_priority(self):
         note.enqueue("older")
@@ -121,7 +132,7 @@ def test_run_until_idle_follows_the_priorities(site):
     """In both kinds of queue and of test case."""
     schedule = "OPTIONS['SCHEDULES'] = {'jobs.tasks.urgent': '@yearly'}"
     site.write(SETTINGS + schedule, tasks=TASKS, tests=f"{TESTS}\nORDER = {ORDER!r}")
-    assert "Ran 5 tests" in site.manage("test", "jobs")
+    assert "Ran 7 tests" in site.manage("test", "jobs")
 
 
 @pytest.mark.scenario
