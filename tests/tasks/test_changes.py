@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from pydantic import BaseModel, create_model
+from pydantic import BaseModel, computed_field, create_model
 
 import seapost
 from seapost.runtime import Worker
@@ -130,3 +130,39 @@ def test_a_call_is_stored_by_name(database, column):
     assert event["payload"] == {"task": "widened", "args": [], "kwargs": {"first": "a", "n": 1}}
     run_until_idle(database, jobs)
     assert seen == [("widened", "a", 1)]
+
+
+class Initialized(BaseModel):
+    """Validates through its own `__init__`, as SQLModel does."""
+
+    def __init__(self, **values):
+        super().__init__(**values)
+
+
+class Computed(BaseModel):
+    """Writes a key that it does not read."""
+
+    @computed_field
+    @property
+    def kind(self) -> str:
+        """Always the same."""
+        return "order"
+
+
+@pytest.mark.parametrize("base", [BaseModel, Initialized, Computed])
+def test_no_kind_of_model_drops_a_stored_field(database, base):
+    """A call that does not use the renamed field runs."""
+    seen, releases = [], []
+    for name in "discount", "rebate":
+        jobs, order = seapost.Queue(), create_model("Order", __base__=base, cents=int, **{name: (int, 0)})
+
+        def charge(orders: list[order]):
+            seen.extend(one.cents for one in orders)
+
+        releases.append((jobs, jobs.task(charge), order))
+    (old, task, order), (new, _, _) = releases
+    database.route(old)
+    with database.connect() as connection:
+        task.enqueue(connection, [order(cents=1), order(cents=2, discount=300)])
+        task.enqueue(connection, [order(cents=3)])
+    assert (run_until_idle(database, new).quarantined, seen) == (1, [3])

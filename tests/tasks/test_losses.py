@@ -3,12 +3,14 @@
 import inspect
 import threading
 from contextlib import nullcontext, suppress
+from functools import wraps
 
 import pytest
 from flask import Flask
 from flask_sqlalchemy import SQLAlchemy
+from sqlalchemy import Column, MetaData, Table, Text, event
 from sqlalchemy.ext.asyncio import AsyncSession
-from sqlalchemy.orm import scoped_session
+from sqlalchemy.orm import registry, scoped_session
 
 import seapost
 from seapost.adapters.sqlalchemy import SessionTransactions
@@ -194,3 +196,34 @@ def test_a_tick_replaces_a_failed_one_only_if_it_has_the_same_arguments(database
     for _ in range(2):
         run_until_idle(database, jobs, advance="tick", attempts_max=1)
     assert column("select count(*) from seapost.outbox_deliveries where status = 'retired'") == [retired]
+
+
+def test_a_coroutine_behind_a_plain_decorator_is_quarantined_with_the_reason(database, capsys):
+    """Retries would never run it."""
+    jobs = seapost.Queue()
+
+    async def send():
+        raise AssertionError
+
+    task = jobs.task(wraps(send)(lambda: send()))  # noqa: PLW0108 - the decorator's wrapper
+    database.route(jobs)
+    with database.connect() as connection:
+        task.enqueue(connection)
+    drained = run_until_idle(database, jobs)
+    assert (drained.quarantined, drained.retried) == (1, 0)
+    assert "decorators must be `async def`" in capsys.readouterr().err
+
+
+def test_enqueue_leaves_new_rows_for_a_listener_of_the_commit(database, sessions, column):
+    """A search index is often kept by reading `session.new` in `before_commit`."""
+    jobs, seen = seapost.Queue(), []
+    task, note = jobs.task(name="index")(lambda: None), type("Note", (), {})
+    mapped = Table("note", MetaData(), Column("text", Text, primary_key=True))
+    registry().map_imperatively(note, mapped)
+    database.route(jobs)
+    with sessions.begin() as session:
+        event.listen(session, "before_commit", lambda _: seen.extend(one.text for one in session.new))
+        session.add(note(text="post"))
+        task.enqueue(session)
+    assert seen == column("select text from note") == ["post"]
+    assert run_until_idle(database, jobs).acknowledged == 1
