@@ -133,7 +133,7 @@ async def test_startup_errors_are_raised_at_entry(empty_database):
 
 def test_wrong_arguments_are_named():
     """Nothing is opened first."""
-    with pytest.raises(InvalidSetting, match=r"apps\[0\] must be an Application"):
+    with pytest.raises(InvalidSetting, match=r"apps\[0\] must be a Queue, an Application"):
         runtime.Worker("postgresql://")
     with pytest.raises(InvalidSetting, match="dsn: must not be passed together"):
         runtime.Operator("dbname=a", settings=runtime.load_settings())
