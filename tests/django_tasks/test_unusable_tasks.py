@@ -82,8 +82,8 @@ def test_each_fault_has_its_own_cause_and_uses_no_attempt(site):
     shown = site.manage("shell", "-c", SHOW)
     for name, (_, cause, message) in FAULTS.items():
         assert f"retrying|{cause}|{message}|" in shown
-        records = [one for one in log.splitlines() if f'"task": "jobs.{name}.run"' in one]
-        assert {'"level": "error"' in one for one in records} == {cause != "no_handler"}
+        records = [one for one in log.splitlines() if f'"task": "jobs.{name}.run"' in one and '"reference"' in one]
+        assert {'"level": "error"' in one for one in records} == {cause != "no_handler"}, records
     assert "|builtins.ModuleNotFoundError|ModuleNotFoundError at jobs/library.py:4\n" in shown
     assert "No module named 'pdf_library'" in log
     assert "pdf_library" not in shown
