@@ -54,7 +54,8 @@ async def test_the_advised_retry_runs_as_printed(database, lean_kernel, tmp_path
     append(database, 1)
     lean_kernel.retry(lean_kernel.claim_one("stock"), delay=HOUR, **failure)
     lean_kernel.run(HEARTBEAT)
-    [command] = re.findall("`(seapost .+?)`", (await diagnosis(database)).advice)
+    command, by_cause = re.findall("`(seapost .+?)`", (await diagnosis(database)).advice)
+    assert "retrying" in (await run(database, tmp_path, by_cause)).stdout
     assert (await run(database, tmp_path, command)).code == 0
     assert len(lean_kernel.claim("stock")) == 1
 
