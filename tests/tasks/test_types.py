@@ -7,6 +7,7 @@ import sys
 import pytest
 
 PROGRAM = """
+from typing import assert_type
 import seapost
 from seapost.runtime import Worker
 from sqlalchemy.orm import Session
@@ -19,7 +20,7 @@ def send(user_id: int, note: str = "") -> int: return 1
 @jobs.task(atomic=True, priority=1)
 def grant(session: Session, user_id: int) -> None: ...
 
-@jobs.task(name="other")
+@jobs.task(name="other", keep_result=True, timeout_seconds=60, on_failure=send)
 async def fetch(url: str) -> str: return url
 
 def for_user(task: seapost.Task[[int]]) -> None: task.enqueue(session, 1)
@@ -31,6 +32,8 @@ grant.using(priority=2).enqueue(session, user_id=1)
 grant(session, 1)
 for_user(grant)
 Worker(jobs)
+assert_type(send.result(session, "id"), seapost.TaskResult[int] | None)
+assert_type(fetch.result(session, send.using(unique=1).enqueue(session, 1)), seapost.TaskResult[str] | None)
 """
 WRONG = [
     "send.enqueue(session, '1')",
@@ -43,6 +46,9 @@ WRONG = [
     "_ = fetch.enqueue_async(session, 1)",
     "for_user(fetch)",
     "text: str = send(1)",
+    "send.using(unique=[1])",
+    "print(send.result(session, 'id').state)",
+    "if found := send.result(session, 'id'): found.value.upper()",
 ]
 
 

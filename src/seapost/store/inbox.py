@@ -37,6 +37,18 @@ class NewReceipt(NamedTuple):
     candidate: bytes
 
 
+class Returned(str):
+    """A task's return value as JSON, which is to be kept (TSK-08)."""
+
+    __slots__ = ()
+
+
+class ReceiptWithValue(NewReceipt):
+    """A receipt whose statement also stores the task's return value."""
+
+    value: str = ""
+
+
 @dataclass(frozen=True, slots=True)
 class KnownReceipt:
     """The first receipt of an event received before; `result` is `duplicate` or `conflict` (other content)."""

@@ -10,6 +10,8 @@ from pydantic import JsonValue
 
 from seapost.contracts.examination import INTEGER_MAX
 
+VALUE_BYTES_MAX: Final = 2**20
+"""Of a task's return value."""
 _TEXT: Final = "$json"
 _ORDER: Final = "$order"
 _UNSTORABLE: Final = re.compile(r"[\x00\ud800-\udfff]")

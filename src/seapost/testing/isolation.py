@@ -14,6 +14,7 @@ import psycopg
 
 from seapost.inbox.drivers import AsyncTransactions, Transactions
 from seapost.inbox.inbox import Inbox
+from seapost.inbox.metadata import stand_in_call
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.settings import load_settings
 from seapost.testing.databases import TestDatabase, is_temporary
@@ -81,7 +82,8 @@ async def require_test_database(inbox: Inbox, databases: Sequence[TestDatabase])
         return
     require_this_loop(inbox)
     try:
-        names = adapter.database_names() if isinstance(adapter, _Configured) else set[str]()
+        with stand_in_call():
+            names = adapter.database_names() if isinstance(adapter, _Configured) else set[str]()
         if foreign := {name for name in names if not any(_is_allowed(name, one) for one in databases)}:
             problem = f"uses the database {min(foreign)!r}, which is not a test database"
         elif await _appears(adapter, databases):
@@ -111,7 +113,7 @@ async def _appears(adapter: Transactions | AsyncTransactions, databases: Sequenc
 
     def probe() -> bool:
         try:
-            with adapter.open() as opened:
+            with stand_in_call(), adapter.open() as opened:
                 return _is_listed(opened.committed_at(), databases)
         finally:
             adapter.retire()

@@ -1,0 +1,67 @@
+"""A task's return value follows the rules of an argument, by the function's annotation (TSK-08)."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from inspect import Parameter
+from typing import Final
+
+from seapost.inbox.handler import raise_refusal, require_finished
+from seapost.inbox.signatures import signature_of
+from seapost.model.errors import ContractError, InvalidSetting, Reject
+from seapost.store.inbox import Returned
+from seapost.tasks.arguments import Arguments
+from seapost.tasks.packing import VALUE_BYTES_MAX, compact_json
+
+_NOT_KEPT: Final = "The task ran, but its return value cannot be kept."
+_WORDS: Final = {
+    "The argument `": "`",
+    "An argument": "It",
+    "does not fit the task": "does not fit the return type of",
+    "The task could not read it": "It could not be read",
+    "The task does not take it": "The type lacks it",
+    "the argument": "the value",
+}
+
+
+class ReturnType:
+    """Writes and reads the return values of a task with `keep_result`."""
+
+    def __init__(self, task: str, function: Callable[..., object]) -> None:
+        value = Parameter("value", Parameter.KEYWORD_ONLY, annotation=signature_of(function).return_annotation)
+        try:
+            self._field = Arguments(task, function, [value])
+        except InvalidSetting as error:
+            raise InvalidSetting(
+                f"keep_result: the return type of {task} must be a plain value or a pydantic model that exists at run "
+                "time, and no dataclass, TypedDict or ORM row."
+            ) from error
+
+    def written(self, value: object) -> Returned:
+        """Raise `Reject` if it cannot be stored. None is stored too, to tell it from no value."""
+        require_finished(value)
+        raise_refusal(value)
+        try:
+            text = compact_json(self._field.payload((), {"value": value}))
+        except Exception as error:  # noqa: BLE001 - the value's own methods run, and their messages may quote data
+            problem = _reworded(error) if isinstance(error, ContractError) else type(error).__name__
+            raise Reject(f"{_NOT_KEPT} {problem}") from None
+        if len(text) > VALUE_BYTES_MAX:
+            raise Reject(f"{_NOT_KEPT} It has {len(text):,} bytes, and the limit is {VALUE_BYTES_MAX:,}.")
+        return Returned(text.decode())
+
+    def read(self, stored: str) -> object:
+        """Raise `ValueError` if the value no longer fits the annotation."""
+        try:
+            return self._field.read(json.loads(stored))["value"]
+        except ContractError as error:
+            raise ValueError(_reworded(error)) from None
+
+
+def _reworded(error: ContractError) -> str:
+    """The checks speak of arguments."""
+    problem = error.message
+    for theirs, ours in _WORDS.items():
+        problem = problem.replace(theirs, ours)
+    return problem
