@@ -1,0 +1,56 @@
+"""While tasks wait, their receipts are written together."""
+
+import asyncio
+
+import pytest
+
+import seapost
+from seapost.inbox import effects
+from seapost.runtime import Worker
+from tests.kit.eventually import eventually_async
+
+pytestmark = pytest.mark.req("TSK-01")
+
+RECEIPTS = "select count(*) from seapost.inbox_receipt"
+COMMITS = "select count(distinct committed_at) from seapost.inbox_receipt"
+
+
+def backlog(database, function, count):
+    """A queue that runs one call at a time, and its task."""
+    jobs = seapost.Queue(concurrency=1)
+    task = jobs.task(name="work")(function)
+    database.route(jobs)
+    with database.connect() as connection:
+        seapost.append_many(connection, [task.event() for _ in range(count)])
+    return jobs, task
+
+
+async def test_a_backlog_shares_commits_and_a_lone_task_does_not_wait(database, column, monkeypatch):
+    """The interval never passes here, so only an empty queue causes a write."""
+    monkeypatch.setattr(effects, "RECORD_EVERY_SECONDS", 3_600)
+
+    async def work():
+        await asyncio.sleep(0.003)  # longer than a commit, so that no two receipts meet by chance
+
+    jobs, task = backlog(database, work, 150)
+    async with Worker(jobs, dsn=database.dsn):
+        await eventually_async(lambda: column(RECEIPTS) == [150])
+        assert column(COMMITS)[0] <= 50
+        with database.connect() as connection:
+            task.enqueue(connection)
+        await eventually_async(lambda: column(RECEIPTS) == [151])
+
+
+async def test_a_graceful_stop_writes_every_receipt(database, column):
+    """Amid a backlog."""
+    ended = []
+
+    async def work():
+        await asyncio.sleep(0.001)
+        ended.append(None)
+
+    jobs, _ = backlog(database, work, 3_000)
+    async with Worker(jobs, dsn=database.dsn):
+        await eventually_async(lambda: len(ended) > 50)
+    assert column(RECEIPTS) == [len(ended)]
+    assert len(ended) < 3_000
