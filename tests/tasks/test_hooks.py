@@ -118,8 +118,8 @@ def test_a_hook_gets_the_arguments_that_it_names(database):
     jobs = seapost.Queue(correlation_id=request_id)
 
     @jobs.task
-    def report(options: Options, kind: str = "csv"):
-        seen.append((options.model_fields_set, kind, request_id.get()))
+    def report(options: Options, kind: str = "csv", why: str = "failed"):
+        seen.append((options.model_fields_set, kind, why, request_id.get()))
 
     @jobs.task(on_failure=report)
     def export(user: int, options: Options, kind: str = "csv"):
@@ -130,7 +130,7 @@ def test_a_hook_gets_the_arguments_that_it_names(database):
     export.enqueue(connection := database.connect(), 1, Options())
     request_id.reset(token)
     assert run_until_idle(connection, jobs) == Drained(acknowledged=1, quarantined=1)
-    assert seen == [(set(), "csv", "request-1")]
+    assert seen == [(set(), "csv", "failed", "request-1")]
 
 
 def test_backpressure_only_delays_a_hook(database, column):

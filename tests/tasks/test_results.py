@@ -16,10 +16,12 @@ from sqlalchemy.orm import scoped_session
 import seapost
 from seapost.adapters.sqlalchemy import AsyncSessionTransactions, SessionTransactions
 from seapost.errors import InvalidSetting
+from seapost.runtime import Worker
 from seapost.testing import run_until_idle, run_until_idle_async
 from tests.db.retention.test_deletion import run_pass
 from tests.kit.clock import Clock
 from tests.kit.drivers.sqlalchemy_drivers import async_engine_of
+from tests.kit.eventually import eventually_async
 
 pytestmark = pytest.mark.req("TSK-08")
 
@@ -78,7 +80,7 @@ def test_a_result_follows_its_call(database):
 
 
 def test_a_value_is_what_a_direct_call_returns(database):
-    """Or else the call fails at once, and its error says why."""
+    """Or else the call fails at once, and the log and the delivery say why."""
     jobs, now = seapost.Queue(), datetime.now(UTC)
     kept = [
         (None, None),
@@ -106,9 +108,24 @@ def test_a_value_is_what_a_direct_call_returns(database):
     results = [task.result(connection, one) for task, one in zip(tasks, ids, strict=True)]
     assert [one.value for one in results[: len(kept)]] == [value for _, value in kept]
     assert results[7].value.model_fields_set == {"at", "total"}
-    for found, (*_, problem) in zip(results[len(kept) :], refused, strict=True):
-        assert (found.state, problem in found.error, "secret" in found.error) == ("failed", True, False), found
+    assert {(one.state, one.error) for one in results[len(kept) :]} == {("failed", "ValueNotKept")}
+    stored = connection.execute(
+        "select error_message from seapost.delivery_attempt_finish where outcome = 3 order by event_id"
+    )
+    for (reason,), (*_, problem) in zip(stored, refused, strict=True):
+        assert (problem in reason, "secret" in reason) == (True, False), reason
     assert (drained.retried, drained.quarantined) == (0, len(refused))
+
+
+async def test_the_logger_of_the_tasks_module_says_why_a_value_was_not_kept(database, caplog):
+    """Seapost's own records withhold the reason."""
+    task = returning(jobs := seapost.Queue(), "export", str, None)
+    database.route(jobs)
+    with database.connect() as connection:
+        task.enqueue(connection)
+    async with Worker(jobs, dsn=database.dsn):
+        [record] = await eventually_async(lambda: [one for one in caplog.records if one.name == __name__])
+    assert (record.levelname, "does not fit the return type of export" in str(record.exc_info[1])) == ("ERROR", True)
 
 
 def test_a_value_that_no_longer_fits_is_an_error_only_when_read(database):
@@ -221,7 +238,7 @@ def test_an_error_has_no_path_sql_or_message(database, sessions):
             "KeyError",
             "Reject",
             "No rows.",
-            "The task ran, but did not commit what it enqueued.",
+            "NotCommitted",
         ]
 
 

@@ -7,9 +7,10 @@ from collections.abc import Callable
 from inspect import Parameter
 from typing import Final
 
+from seapost.inbox.failures import ValueNotKept
 from seapost.inbox.handler import raise_refusal, require_finished
 from seapost.inbox.signatures import signature_of
-from seapost.model.errors import ContractError, InvalidSetting, Reject
+from seapost.model.errors import ContractError, InvalidSetting
 from seapost.store.inbox import Returned
 from seapost.tasks.arguments import Arguments
 from seapost.tasks.packing import VALUE_BYTES_MAX, compact_json
@@ -39,16 +40,16 @@ class ReturnType:
             ) from error
 
     def written(self, value: object) -> Returned:
-        """Raise `Reject` if it cannot be stored. None is stored too, to tell it from no value."""
+        """Raise `ValueNotKept` if it cannot be stored. None is stored too, to tell it from no value."""
         require_finished(value)
         raise_refusal(value)
         try:
             text = compact_json(self._field.payload((), {"value": value}))
         except Exception as error:  # noqa: BLE001 - the value's own methods run, and their messages may quote data
             problem = _reworded(error) if isinstance(error, ContractError) else type(error).__name__
-            raise Reject(f"{_NOT_KEPT} {problem}") from None
+            raise ValueNotKept(f"{_NOT_KEPT} {problem}") from None
         if len(text) > VALUE_BYTES_MAX:
-            raise Reject(f"{_NOT_KEPT} It has {len(text):,} bytes, and the limit is {VALUE_BYTES_MAX:,}.")
+            raise ValueNotKept(f"{_NOT_KEPT} It has {len(text):,} bytes, and the limit is {VALUE_BYTES_MAX:,}.")
         return Returned(text.decode())
 
     def read(self, stored: str) -> object:
