@@ -12,6 +12,7 @@ RELEASES = {
     "0.9.0": "501e5d0a",
     "0.10.0": "e2a9eb4e",
     "0.11.0": "51150942",
+    "0.12.0": "b32fcbb9",
 }
 """The commit of each release, oldest first."""
 

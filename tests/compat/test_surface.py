@@ -23,11 +23,12 @@ def _breaks(name, current):
     return [f"{one}: {text}" for one in RELEASES for text in interfaces.breaks(_entries(one, name), current)]
 
 
-def test_python_names_accept_the_released_calls():
+@pytest.mark.parametrize("kind", ["python", "adapters"])
+def test_python_names_accept_the_released_calls(kind):
     """Every released name can be imported from where it was, and called as it was."""
     broken = []
     owner = ""
-    for line in [line for release in RELEASES for line in _lines(release, "python")]:
+    for line in [line for release in RELEASES for line in _lines(release, kind)]:
         name, released = line.split(maxsplit=1)
         if name.startswith("."):
             name = owner + name

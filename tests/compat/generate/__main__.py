@@ -16,7 +16,7 @@ from pathlib import Path
 from tests.compat import RELEASES, since
 
 PARTS = {
-    **dict.fromkeys(["surface", "seapost_data", "orbit_data", "oceanway_data"], "0.1.0"),
+    **dict.fromkeys(["surface", "adapters", "seapost_data", "orbit_data", "oceanway_data"], "0.1.0"),
     **dict.fromkeys(["streams_data", "books_data"], "0.3.0"),
     "reminders_data": "0.4.0",
     **dict.fromkeys(["customers_data", "tasks_data"], "0.6.0"),
@@ -24,6 +24,7 @@ PARTS = {
     **dict.fromkeys(["celery_data", "pickles_data"], "0.8.0"),
     "relay_data": "0.9.0",
     **dict.fromkeys(["gained_data", "encodings_data"], "0.10.0"),
+    "queue_data": "0.12.0",
 }
 """Each writer, and the first release that has its features."""
 COMPAT = Path(__file__).resolve().parents[1]
@@ -62,12 +63,13 @@ def main(release="", *parts):
         imported = subprocess.check_output(probe, cwd=export, env=env, text=True)
         assert imported.startswith(export), f"{imported} hides the released code"
         for part in parts or known:
-            folder = COMPAT / ("surface" if part == "surface" else "stored") / release
+            is_data = part.endswith("_data")
+            folder = COMPAT / ("stored" if is_data else "surface") / release
             folder.mkdir(exist_ok=True)
             needs_newest = part == "pickles_data" or (release, part) == ("0.6.0", "tasks_data")
             python = COMPAT.parents[1] / "build/newest/bin/python" if needs_newest else sys.executable
             writer = [python, "-m", f"tests.compat.generate.{part}", folder]
-            subprocess.check_call(writer, cwd=export, env=env if part == "surface" else env | _backdated())
+            subprocess.check_call(writer, cwd=export, env=env | _backdated() if is_data else env)
 
 
 if __name__ == "__main__":

@@ -28,7 +28,7 @@ def _manual():
     return "\n".join(path.read_text(encoding="utf-8") for path in [*pages, *Path("examples").rglob("*.py")])
 
 
-def _exports(name):
+def exports(name):
     """`__all__`, or else what the module defines, except its constants."""
     module = import_module(name)
     defined = set()
@@ -69,11 +69,12 @@ def _public_names(*, has_internals=False):
                 modules.add(f"{module}.{alias.name}")
             else:
                 names.add(f"{module}:{alias.name}")
-    return sorted(names.union(*map(_exports, modules)), key=lambda name: name.split(":"))
+    return sorted(names.union(*map(exports, modules)), key=lambda name: name.split(":"))
 
 
-def _python_lines(release):
-    values = {name: resolve(name) for name in _public_names(has_internals=release not in since("0.5.0"))}
+def python_lines(names):
+    """A line for each name, and for each public member of a class."""
+    values = {name: resolve(name) for name in names}
     classes = {value: name for name, value in reversed(values.items()) if inspect.isclass(value) and is_ours(value)}
     for name, value in values.items():
         if name not in classes.values():
@@ -100,9 +101,14 @@ def _public_sql():
         }
 
 
+def write(folder, kind, lines):
+    """Write one listing."""
+    (folder / f"{kind}.txt").write_text("\n".join([HEADER.format(folder.name), *lines, ""]), encoding="utf-8")
+
+
 def main(folder):
     """Write one file for each kind of interface."""
-    listings = {"python": _python_lines(folder.name)}
+    listings = {"python": python_lines(_public_names(has_internals=folder.name not in since("0.5.0")))}
     for kind, entries in {
         "commands": interfaces.commands(),
         "settings": interfaces.settings(),
@@ -114,7 +120,7 @@ def main(folder):
     }.items():
         listings[kind] = [f"{name}: {'; '.join(items)}".rstrip() for name, items in sorted(entries.items())]
     for kind, lines in listings.items():
-        (folder / f"{kind}.txt").write_text("\n".join([HEADER.format(folder.name), *lines, ""]), encoding="utf-8")
+        write(folder, kind, lines)
 
 
 if __name__ == "__main__":
