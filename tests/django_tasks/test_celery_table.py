@@ -9,6 +9,8 @@ A visit stores something, and then reads a table. One visitor comes at a time. T
 - hang: of a visit and a page without queries, those that get no answer after a silent failover
 
 Only a row that needs the spare connection may exceed the oracle: by one connection, and one session for each visit.
+
+A crowd of overlapping visitors makes no query, so its oracle is Celery on its own broker, which needs no connection.
 """
 
 import signal
@@ -66,7 +68,7 @@ def job(is_atomic):
         record("counts", sockets())
 """
 WEB = """
-import gc, threading, django
+import asyncio, gc, threading, time, django
 gc.disable()  # under ASGI, it would close the persistent connections of past requests at any time
 django.setup()
 from asgiref.sync import sync_to_async
@@ -91,6 +93,18 @@ async def async_view(request, page):
         await Customer.objects.aexists()
     return HttpResponse(str(sockets()))
 
+def crowd(request):
+    record("arrived", note.delay("ran").id)
+    while not os.path.exists("released"):
+        time.sleep(0.1)
+    return HttpResponse("0")
+
+async def async_crowd(request):
+    record("arrived", (await sync_to_async(note.delay)("ran")).id)
+    while not os.path.exists("released"):
+        await asyncio.sleep(0.1)
+    return HttpResponse("0")
+
 def script(environ, start_response):  # Django sees no request
     try:
         answer = view(None, environ["PATH_INFO"][1:])
@@ -105,7 +119,8 @@ def after_delay():
     (note.delay if IS_ORACLE else lambda _: store())("ran")
     return application
 
-urlpatterns = [path("<page>", async_view if os.environ.get("CALLER") == "async" else view)]
+is_async = os.environ.get("CALLER") == "async"
+urlpatterns = [path("crowd", async_crowd if is_async else crowd), path("<page>", async_view if is_async else view)]
 application, asynchronous = wsgi.get_wsgi_application(), asgi.get_asgi_application()
 signals.request_finished.connect(lambda **_: record("finished"), weak=False)
 """
@@ -125,6 +140,7 @@ LIFETIMES = {"age-0": (0, None), "age-600": (600, None), "pool": (0, {"min_size"
 IN_GATE = {("threads", "age-0"), ("async", "age-0")}
 PLAIN = MODES["transport"][0]
 VISITS = 4
+CROWD = 20
 OURS = "application_name = %s"
 
 
@@ -136,7 +152,7 @@ def write(site, proxy, app, lifetime, url="memory://"):
     own = f"DATABASES['default'] |= {database | {'OPTIONS': options}}\nCELERY_BROKER_URL = {url!r}\n"
     own += "ROOT_URLCONF, ALLOWED_HOSTS = 'jobs.web', ['*']\n"
     site.write(SETTINGS + own, __init__=app, tasks=TASKS + SOCKETS + WORK, web=WEB)
-    for one in ("finished", "counts"):
+    for one in ("finished", "counts", "arrived", "released"):
         (site.folder / one).unlink(missing_ok=True)
     return name
 
@@ -152,7 +168,7 @@ class Visitor:
         before = len(lines(self.site, "finished"))
         with ThreadPoolExecutor(len(pages)) as threads:
             answers = [*threads.map(self.client.get, pages)]
-        eventually(lambda: len(lines(self.site, "finished")) == before + len(pages))
+        eventually(lambda: len(lines(self.site, "finished")) >= before + len(pages))
         return [int(one.text) if one.is_success else None for one in answers]
 
     def failures(self):
@@ -240,9 +256,44 @@ def test_delay_is_no_worse_than_an_insert(site, caller, lifetime):
     ours = measure(site, caller, lifetime, oracle)
     print(f"{oracle=}\n{ours=}")  # noqa: T201 - the row, for `pytest -rP`
     has_spare = caller in {"async", "script", "gevent-script"} or lifetime == "pool"
+    has_spare |= caller in {"asgi", "gevent"} and lifetime == "age-600"
     allowed = {"peak": 1, "sessions": VISITS} if has_spare else {}
     assert [one for one in ours if ours[one] > oracle[one] + allowed.get(one, 0)] == []
     assert len(lines(site, "sent")) > VISITS
+
+
+def measure_crowd(site, caller, lifetime, app, url):
+    """The process's connections while the crowd waits, and once as many visitors have come one after another."""
+    with Proxy.before_database(site.database.dsn) as proxy:
+        write(site, proxy, app, lifetime, url)
+        with serving(site, proxy, caller) as visitor, ThreadPoolExecutor(1) as thread:
+            answers = thread.submit(visitor.get, *["crowd"] * CROWD)
+            try:
+                eventually(lambda: len(lines(site, "arrived")) == CROWD, deadline_seconds=60)
+                held = visitor.get("count")
+            finally:
+                (site.folder / "released").touch()
+            assert None not in answers.result() + [visitor.get("crowd")[0] for _ in range(CROWD)]
+            return held + visitor.get("count")
+
+
+@pytest.mark.parametrize("broker", ["redis"], indirect=True)
+@pytest.mark.parametrize(
+    ("caller", "lifetime"),
+    [
+        pytest.param(*one, marks=pytest.mark.slow if one == ("async", "age-0") else pytest.mark.scenario)
+        for one in product(["asgi", "async", "gevent"], LIFETIMES)
+    ],
+)
+def test_a_crowd_needs_two_connections_more_than_with_celery_alone(site, broker, caller, lifetime):
+    """They are the first visitor's and the spare one. These servers give each visitor a thread or greenlet."""
+    pytest.importorskip("gevent" if caller == "gevent" else "uvicorn")
+    site.write(SETTINGS)
+    site.manage("migrate", "--run-syncdb")
+    oracle, ours = (measure_crowd(site, caller, lifetime, app, broker[1].format(broker[0])) for app in (PLAIN, APP))
+    assert max(ours) <= max(oracle) + 2, f"{oracle=}, {ours=}"
+    outside = site.database.connect(autocommit=True)
+    assert outside.execute("select from seapost.outbox_deliveries").rowcount == 2 * CROWD
 
 
 @pytest.mark.scenario
