@@ -172,7 +172,10 @@ async def test_an_outage_at_the_end_of_a_block_is_logged(service, client, caplog
         with pytest.raises(KeyError, match="could not close run b"):
             async with service.meter("acme", "large-model", reserve="0.1", run_id="b"):
                 raise KeyError
-    assert caplog.messages == ["The report of run a may be lost: down", "Run b keeps its hold until it expires: down"]
+    assert caplog.messages == [
+        "The report of run a may be lost: down",
+        "Run b may keep its hold until it expires: down",
+    ]
     assert client.close_run("a", USAGE).total == WHOLE
 
 
