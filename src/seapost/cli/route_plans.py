@@ -13,7 +13,7 @@ from seapost.outbox.routes import RoutePlan
 from seapost.outbox.unseen import Readers
 from seapost.runtime.cli.output import Block, Fields, Table
 from seapost.runtime.databases import acting
-from seapost.runtime.deploy import migrator_settings
+from seapost.runtime.deploy import log_activation, migrator_settings
 from seapost.runtime.identity import actor_name
 from seapost.store.route_differences import missed
 from seapost.store.streams import subscriptions
@@ -58,6 +58,7 @@ def deploy_all(
         if dry_run:
             blocks += plan_blocks(found)
         else:
+            log_activation(found)
             blocks.append(summary(name, activated=found.active_version != name, activating=True))
             blocks += [f"+ route {one.event_type} to {one.destination}" for one in found.added]
             blocks += [*setting_changes(found), *removals(found), *found.warnings]

@@ -13,6 +13,8 @@ from seapost.database.urls import Dsn
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.databases import direct_dsn_of, dsn_of
 from seapost.runtime.settings import Settings, resolve_settings
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
 
 if TYPE_CHECKING:
     from seapost.outbox.application import Application
@@ -64,15 +66,18 @@ def migrate(
         on_dirty=on_dirty,
         lock_timeout_seconds=lock_timeout_seconds,
     )
+    if report.changed:
+        numbers = {"number_before": report.number_before, "number_after": report.number_after}
+        get_logger(__name__).info(LogEvent.SCHEMA_MIGRATED, database=section, **numbers)
     if grant and not dry_run:
         grant_worker(address, grant, report.plan)
     if applications and not dry_run:
-        from seapost.runtime.deploy import apply_after_migration  # noqa: PLC0415 - slow to import
+        from seapost.runtime.deploy import apply_after_migration, log_activation  # noqa: PLC0415 - slow to import
         from seapost.tasks.queue import application_of  # noqa: PLC0415
-        from seapost.telemetry.catalog import LogEvent  # noqa: PLC0415
-        from seapost.telemetry.logging import get_logger  # noqa: PLC0415
 
         for application in map(application_of, applications):
-            for note in apply_after_migration(application, address, lock_timeout_seconds).in_use.notes:
+            plan = apply_after_migration(application, address, lock_timeout_seconds)
+            log_activation(plan)
+            for note in plan.in_use.notes:
                 get_logger(__name__).warning(LogEvent.ROUTES_DIFFER, reason=note)
     return report

@@ -12,6 +12,7 @@ from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import JsonOption
 from seapost.runtime.cli.output import Output, write_stderr
 from seapost.runtime.signals import interruptible
+from seapost.telemetry import logging
 
 
 def demo(
@@ -29,6 +30,7 @@ def demo(
     """
     from seapost.demo.run import run_demo  # noqa: PLC0415 - loads the dispatcher
 
+    logging.configure("warning")
     write_stderr(f"Placing {orders:,} orders and billing them in a second database (seed {seed})")
     with interruptible():
         evidence = run_demo(orders=orders, seed=seed, dsn=dsn and check_dsn(dsn), report=write_stderr)

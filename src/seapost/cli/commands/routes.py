@@ -35,7 +35,7 @@ from seapost.runtime.cli.options import (
 )
 from seapost.runtime.cli.output import Output, Table
 from seapost.runtime.databases import acting, looking
-from seapost.runtime.deploy import readers_of
+from seapost.runtime.deploy import log_activation, readers_of
 from seapost.runtime.settings import DatabaseSettings, Settings, load_settings
 from seapost.runtime.user_code import load_application
 from seapost.store import delivery_set as store
@@ -152,6 +152,8 @@ def apply(
     if done is None:
         output.emit({"registered": False, "activated": False, "reason": _NOT_THE_PRODUCER}, _NOT_THE_PRODUCER)
         return ExitCode.DONE
+    if activating and isinstance(done, RoutePlan):
+        log_activation(done)
     _report(output, done, activating=activating, accepted=accept_breaking and activating)
     return ExitCode.DONE
 
