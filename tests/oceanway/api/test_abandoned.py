@@ -75,9 +75,7 @@ def test_a_report_and_a_lasting_loop_outlast_the_outage(service, client, monkeyp
 
 
 @pytest.mark.parametrize(("error", "logged"), [(Unavailable, [f"{HOLD}: no"]), (InvalidRequest, [])])
-async def test_a_failed_admission_is_logged_only_if_it_may_have_been_stored(
-    service, monkeypatch, caplog, error, logged
-):
+async def test_a_failed_admission_is_logged_if_it_may_be_stored(service, monkeypatch, caplog, error, logged):
     """A refusal holds nothing."""
 
     async def fail(*_arguments, **_options):

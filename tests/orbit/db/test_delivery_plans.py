@@ -139,6 +139,33 @@ def test_plans_of_empty_tables_serve_twenty_thousand_deliveries(
         assert consumer.found[0][2] == ROWS - 500 + 2 + 64
 
 
+@pytest.mark.scenario(cases=1)
+@pytest.mark.req("orbit:T-R25")
+@pytest.mark.parametrize("queues", [1, 2, 20])
+def test_a_claim_after_analyze_sorts_no_backlog(orbit_database: TestDatabase, orbit_scene: Scene, queues: int) -> None:
+    """The results of several queues are interleaved, and the subscriber has read none of them."""
+    scene, one = orbit_scene, orbit_scene.subscribe(max_pending=1000)
+    scene.result()
+    seed_results(scene, 2, ROWS)
+    with scene.connection.transaction():
+        scene.run("set local session_replication_role = replica")
+        scene.run("alter table orbit.result_events drop constraint result_events_snapshot")  # it names the queue
+        scene.run(
+            "update orbit.result_events set queue_id = left(queue_id, -8) || lpad((sequence %% %s)::text, 8, '0')"
+            " where sequence %% %s > 0",
+            queues,
+            queues,
+        )
+    scene.run("analyze")
+    with psycopg.connect(orbit_database.dsn, autocommit=True) as connection:
+        watched, consumer = Watched(connection), Consumer(connection, scene.owner.sha256, one)
+        for _ in range(2):  # the second takes what the first has queued
+            claim, acknowledge, *_ = consumer.calls()
+            assert max(node["Actual Rows"] for node in watched.nodes(claim)) <= REMOVED_MAX
+            assert len(consumer.found) == 32
+            acknowledge()
+
+
 def seed_acknowledged(scene: Scene, one: str, count: int) -> None:
     """Make the results from 2 on acknowledged deliveries, and move the cursor behind them."""
     with scene.connection.transaction():

@@ -8,6 +8,7 @@ language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
+set enable_bitmapscan = off
 set timezone = 'UTC'  -- makes an interval of one day 24 hours in any session time zone
 as $$
 declare

@@ -7,6 +7,7 @@ returns int
 language plpgsql
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
+set enable_bitmapscan = off
 as $$
 declare
     v_now constant timestamptz := seapost.clock_now();

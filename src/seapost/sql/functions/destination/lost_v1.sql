@@ -9,6 +9,7 @@ stable
 security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
+set enable_bitmapscan = off
 set jit = off
 as $$
     select c.event_id, (select m.event_type from seapost.delivery_set_member as m where m.member_id = c.member_id),

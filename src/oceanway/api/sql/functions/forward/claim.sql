@@ -6,6 +6,11 @@ create or replace function api.forward_claim(p_limit integer, p_lease interval, 
 returns setof api.run
 language sql
 set search_path = pg_catalog, pg_temp
+set enable_seqscan = off  -- with statistics from before a backlog, the planner would read the whole table
+set enable_bitmapscan = off
+set enable_hashjoin = off
+set enable_mergejoin = off
+set jit = off
 as $$
     with due as materialized (
         select a.run_id, a.outcome is null and a.expires_at <= now() as expires from api.run as a

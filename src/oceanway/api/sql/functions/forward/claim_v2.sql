@@ -9,6 +9,10 @@ returns table (
 language sql
 security definer
 set search_path = pg_catalog, pg_temp
+set enable_seqscan = off  -- the planner expects 1,000 runs, and would read every reservation
+set enable_hashjoin = off
+set enable_mergejoin = off
+set jit = off
 as $$
     select a.run_id, a.revision, r.run_admission_manifest, r.reserved_amount, r.currency,
         coalesce(a.charges, (

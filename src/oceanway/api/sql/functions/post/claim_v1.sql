@@ -7,6 +7,11 @@ returns setof text
 language plpgsql
 security definer
 set search_path = pg_catalog, pg_temp
+set enable_seqscan = off  -- with statistics from before a backlog, the planner would read the whole table
+set enable_bitmapscan = off
+set enable_hashjoin = off
+set enable_mergejoin = off
+set jit = off
 as $$
 declare
     v_count integer;
@@ -14,12 +19,15 @@ begin
     return query
     with due as materialized (
         select w.window_id from api.spending_window as w
-        where w.due_at <= now() or (w.state = 'open' and w.opened_at <= now() - p_window_age)
-        limit p_limit for no key update skip locked)
+        where w.due_at <= now() order by w.due_at limit p_limit for no key update skip locked
+    ), aged as materialized (
+        select w.window_id from api.spending_window as w
+        where w.state = 'open' and w.opened_at <= now() - p_window_age and (w.due_at <= now()) is not true
+        order by w.opened_at limit p_limit - (select count(*) from due) for no key update skip locked)
     update api.spending_window as w
     set due_at = now() + p_lease, claimed_at = coalesce(w.claimed_at, now()),
         state = case w.state when 'open' then 'closed' else w.state end
-    from due as d where w.window_id = d.window_id
+    where w.window_id = any (array(table due union all table aged))
     returning w.run_id;
     get diagnostics v_count = row_count;
     return query

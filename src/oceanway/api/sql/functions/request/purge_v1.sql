@@ -6,6 +6,11 @@ returns bigint
 language sql
 security definer
 set search_path = pg_catalog, pg_temp
+set enable_seqscan = off  -- with statistics from before a backlog, the planner would read the whole table
+set enable_bitmapscan = off
+set enable_hashjoin = off
+set enable_mergejoin = off
+set jit = off
 as $$
     with deleted as (
         delete from api.request as r

@@ -12,6 +12,7 @@ security definer
 set search_path = pg_catalog, pg_temp
 set plan_cache_mode = force_generic_plan  -- avoids replanning on every call
 set enable_seqscan = off
+set enable_bitmapscan = off
 set enable_hashjoin = off  -- index lookups keep the cost independent of the backlog
 set enable_mergejoin = off
 as $$
