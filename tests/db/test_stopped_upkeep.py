@@ -11,7 +11,6 @@ import pytest
 import seapost
 from seapost.database.installer import GuardLevel, migrate
 from seapost.runtime import Worker
-from tests.compat import RELEASES
 from tests.compat.installation import restored
 from tests.db.retention.test_partitions import SMALL
 from tests.kit import accounts, archives, builders, commands, cutovers, old_events
@@ -190,7 +189,7 @@ class Upgraded(Shop):
 async def test_a_stopped_upgrade_is_named_by_status(tmp_path):
     """Until the schema serves this release, `status` says to run `migrate`."""
     named = []
-    with restored("seapost", list(RELEASES)[-1]) as installation:
+    with restored("seapost", "0.11.0") as installation:  # it lacks functions that this release needs
         server, old = DatabaseServer(installation.dsn()), TestDatabase("outbox", installation.dsn("outbox"))
         with old.connect(autocommit=True) as connection:
             Kernel(connection).route("900")
