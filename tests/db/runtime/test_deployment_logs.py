@@ -6,6 +6,7 @@ import pytest
 
 import seapost
 from seapost import runtime
+from seapost.telemetry import logging
 from seapost.telemetry.sink import SINK
 from tests.kit import commands
 
@@ -32,6 +33,7 @@ def records(text):
 
 def test_the_functions_log_their_changes(empty_database, capsys):
     """The records have the numbers and versions that the database has."""
+    logging.configure()
     shop, dsn = seapost.Application("shop"), empty_database.dsn
     shop.route(Shipped, "billing")
     for dry_run in (True, False, False):
