@@ -37,7 +37,10 @@ def abandon(service, monkeypatch, place, *, outage_seconds, ending):
     async def call():
         async with service.meter("acme", "large-model", reserve="0.1", run_id="a") as metered:
             if place == "report":
-                await metered.report(USAGE)
+                try:
+                    await metered.report(USAGE)
+                finally:
+                    asyncio.current_task().cancel()  # again, or the block itself would wait for the report
             elif place == "block":
                 callers.pop().cancel()
                 await asyncio.Event().wait()
