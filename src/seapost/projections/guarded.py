@@ -14,6 +14,7 @@ from seapost.inbox.guard import DatabaseTraits, Guard, run_blocking
 from seapost.inbox.handler import require_finished
 from seapost.inbox.link import Link, PsycopgTransaction, require_committed
 from seapost.store import inbox as store
+from seapost.telemetry import sentry
 
 Mutate = Callable[..., object]
 """Calls a mutation with the connection and the given arguments, and restores the parameters that it changed."""
@@ -34,7 +35,7 @@ def guarded_transaction(
 
     def mutate(mutation: Callable[..., object], *arguments: object) -> object:
         link.monitor.reset()
-        with link.monitor.attached(connection):
+        with link.monitor.attached(connection), sentry.isolated():
             opened = PsycopgTransaction(connection, link)
             result = mutation(connection, *arguments)
             require_finished(result)

@@ -125,7 +125,7 @@ class Running:
         for position, result in results.items():
             event = self.events[position]
             if isinstance(result, BaseException):
-                event.answer(answers.failed(event.item.delivery, result))
+                event.answer(answers.failed(event.item, result))
             else:
                 event.answer(result or answers.applied(event.item, committed_at))
                 applied += 1
@@ -134,9 +134,7 @@ class Running:
             if not event.is_answered and (known := transaction.known.get(event.item.event_id)) is not None:
                 event.answer(answers.known(event.item, known))
         if transaction.callback_error is not None:
-            answers.callback_failed(
-                self.events[transaction.unshared_position or 0].item.delivery, transaction.callback_error
-            )
+            answers.callback_failed(self.events[transaction.unshared_position or 0].item, transaction.callback_error)
         overhead_seconds = monotonic() - self.started_at - sum(transaction.durations.values())
         for pace in {event.pace for event in self.events}:
             pace.committed(overhead_seconds)
@@ -148,7 +146,7 @@ class Running:
         if len(events) == 1:
             is_unconfirmed |= events[0].is_unconfirmed and not isinstance(error, HandlerFailed)
             label = NO_RESULTS if is_unconfirmed else "database"
-            events[0].answer(answers.failed(events[0].item.delivery, error, label=label))
+            events[0].answer(answers.failed(events[0].item, error, label=label))
             return
         for event in events:
             event.is_unconfirmed |= is_unconfirmed
@@ -162,7 +160,7 @@ class Running:
         if not self.transaction.is_round:
             for position, result in self.transaction.results.copy().items():
                 if isinstance(result, BaseException):
-                    events[position].answer(answers.failed(events[position].item.delivery, result))
+                    events[position].answer(answers.failed(events[position].item, result))
         suspect = events[error.position] if isinstance(error, HandlerFailed) else self.current
         answers.split(suspect and suspect.item.delivery, error, len(events))
         suspects = events if suspect is None else [suspect]
