@@ -24,6 +24,7 @@ from orbit.sdk.consuming import GRACE_SECONDS, ErrorReport
 from orbit.sdk.dialing import broken, closing, dial_async, ended_by, send_together
 from orbit.sdk.errors import OrbitSdkError
 from orbit.sdk.frames import BadFrame
+from orbit.sdk.sentry import own_scope
 from orbit.sdk.threaded_consumer import EventConsumer
 from orbit.sdk.values import ReceivedEvent
 
@@ -224,15 +225,16 @@ class AsyncEventConsumer(BaseConsumer):
                 return
             event = await self._events.get()
             started = time.monotonic()
-            try:
-                await self._handle(event)
-            except BaseException as error:
-                self._core.failed(event)
-                self._handler_raised(event, error)
-                if isinstance(error, asyncio.CancelledError):
-                    raise
-            else:
-                self._acknowledge(event)
+            with own_scope():
+                try:
+                    await self._handle(event)
+                except BaseException as error:
+                    self._core.failed(event)
+                    self._handler_raised(event, error)
+                    if isinstance(error, asyncio.CancelledError):
+                        raise
+                else:
+                    self._acknowledge(event)
             if time.monotonic() - started > QUICK_SECONDS:
                 self._send_acks()  # further handlers that block the event loop would hold them back
             self._free_slots.set()

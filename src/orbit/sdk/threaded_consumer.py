@@ -20,6 +20,7 @@ from orbit.sdk.consuming import GRACE_SECONDS, ErrorReport
 from orbit.sdk.dialing import broken, closing, dial, ended_by
 from orbit.sdk.errors import OrbitSdkError
 from orbit.sdk.frames import BadFrame
+from orbit.sdk.sentry import own_scope
 from orbit.sdk.values import ReceivedEvent
 
 TICK_SECONDS: Final = 0.1
@@ -195,18 +196,19 @@ class EventConsumer(BaseConsumer):
         """Run one handler after another."""
         self._inside.add(threading.get_ident())
         while (event := self._events.get()) is not None:
-            try:
-                handler_context().run(self._handle, event)
-            except BaseException as error:  # noqa: BLE001 - the user's code
-                self._reports.add(threading.current_thread())
-                with self._lock:
-                    self._core.failed(event)
-                self._handler_raised(event, error)
-                self._reports.discard(threading.current_thread())
-                ack = None
-            else:
-                with self._lock:
-                    ack = self._core.finished(event)
+            with own_scope():
+                try:
+                    handler_context().run(self._handle, event)
+                except BaseException as error:  # noqa: BLE001 - the user's code
+                    self._reports.add(threading.current_thread())
+                    with self._lock:
+                        self._core.failed(event)
+                    self._handler_raised(event, error)
+                    self._reports.discard(threading.current_thread())
+                    ack = None
+                else:
+                    with self._lock:
+                        ack = self._core.finished(event)
             socket = self._socket
             if socket is None or not self._core.is_connected:
                 continue
