@@ -195,16 +195,17 @@ def test_djangos_record_is_printed_if_seaposts_is_not(site):
 @pytest.mark.scenario
 @pytest.mark.parametrize("details", ["", DETAILS], ids=["default", "details"])
 def test_sentry_hears_of_the_first_and_last_failure_and_tells_tasks_apart(site, details):
-    """With cookiecutter-django's logging. Sentry groups events by their stack, or else by their format string."""
+    """With cookiecutter-django's logging. Sentry groups events by their stack, or else by their fingerprint."""
     pytest.importorskip("sentry_sdk")
     run(site, SENTRY + DISABLED + details)
     events = [json.loads(one) for one in lines(site, "events")]
-    failures = [one for one in events if one["logger"] == "seapost.inbox"]
-    assert by_task(one["logentry"]["message"] for one in failures) == ERRORS
+    failures = [one for one in events if "logger" not in one]
+    assert by_task(one["tags"]["seapost.task"] for one in failures) == ERRORS
     assert by_task(one["logentry"]["message"] for one in events if one not in failures) == dict.fromkeys(ERRORS, 1)
-    stacks = [one["exception"]["values"][-1].get("stacktrace") for one in failures if "exception" in one]
+    stacks = [one["exception"]["values"][-1].get("stacktrace") for one in failures]
     raised = Counter(one["frames"][-1]["function"] for one in stacks if one)
-    assert raised == ({"raises": 2, "atomic": 2, "rejects": 1} if details else {})
+    assert raised == {"raises": 2, "atomic": 2, "rejects": 1}
+    assert by_task(one["fingerprint"][-1] for one in failures if "fingerprint" in one) == {"hangs": 2}
 
 
 @pytest.mark.scenario
