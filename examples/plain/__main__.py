@@ -51,7 +51,7 @@ def place_order(connection: psycopg.Connection[Any], order_id: str, cents: int) 
 async def deliver(settings: Settings) -> None:
     """Run a worker until the backlog is empty."""
     operator = Operator(settings=settings)
-    async with Worker(billing, settings=settings), asyncio.timeout(SECONDS_MAX):
+    async with Worker(billing, settings=settings, wait_seconds=None), asyncio.timeout(SECONDS_MAX):
         while any(one.pending or one.leased for one in (await operator.status()).destinations):  # noqa: ASYNC110
             await asyncio.sleep(0.05)
 
