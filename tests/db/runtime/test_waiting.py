@@ -149,8 +149,7 @@ async def test_invalid_settings_raise_at_once(database, jobs, network, monkeypat
             pass
 
 
-@pytest.mark.slow
-@pytest.mark.scenario(cases=1)
+@pytest.mark.scenario
 @pytest.mark.parametrize("returns", [True, False])
 def test_run_waits_until_the_database_or_a_signal_comes(tmp_path, database, jobs, network, returns):  # noqa: ARG001
     """Either way the process ends cleanly."""
