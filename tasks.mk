@@ -26,6 +26,7 @@ LOWEST_TESTS := tests/durability tests/compat/test_dependencies.py tests/conform
 	tests/db/test_quick_replies.py tests/db/test_spans.py tests/nats/test_command.py tests/brokers/test_settings.py \
 	tests/db/runtime/test_runtime.py tests/db/runtime/test_finding_the_database.py \
 	tests/db/testing tests/orbit/contract/test_event_socket.py \
+	tests/tasks/test_sentry.py tests/django_tasks/test_sentry.py tests/orbit/e2e/test_sentry_scopes.py \
 	tests/orbit/e2e/test_conformance.py tests/orbit/e2e/test_http_problems.py \
 	$(addprefix tests/unit/,cli console contracts server telemetry transport)
 
