@@ -27,7 +27,7 @@ from unittest.mock import patch
 from django.contrib.auth.models import Permission, User
 from django.test import TransactionTestCase
 from jobs.tasks import *
-from seapost.django.admin import _search
+from seapost.runtime import call_search
 from seapost.django.testing import run_until_idle
 
 LIST = "/admin/seapost_admin/delivery/"
@@ -74,7 +74,7 @@ class Search(TransactionTestCase):
         self.assertNotContains(self.search("desk"), "could not be searched")
 
         # Out of time, it offers to go on, and misses nothing.
-        with patch.multiple(_search, SECONDS=0, PAGE_SIZE=1):
+        with patch.multiple(call_search, SECONDS=0, PAGE_SIZE=1):
             pages = [self.search("&")]
             self.assertContains(pages[0], "No match so far")
             while link := re.search(r'href="([^"]*)">Continue the search', pages[-1].text):

@@ -35,7 +35,8 @@ from django.db import connection
 from django.test import TransactionTestCase
 from jobs import app
 from jobs.tasks import *
-from seapost.console.glances import _line
+from seapost.model.task_names import TYPE_PREFIX
+from seapost.runtime.calls import call_in
 from seapost.django.testing import run_until_idle
 
 LIST = "/admin/seapost_admin/delivery/"
@@ -63,7 +64,8 @@ class Failures(TransactionTestCase):
     def shown(self):
         with contextlib.redirect_stdout(io.StringIO()) as out:
             call_command("seapost", "event", "show", str(newest()[0]), "--payload", "--json")
-        return self.page(), json.dumps(json.loads(out.getvalue())["payload"]), _line(newest()[1], ("password",))
+        listed = call_in(TYPE_PREFIX, newest()[1], ("password",)).arguments
+        return self.page(), json.dumps(json.loads(out.getvalue())["payload"]), listed
 
     def test_masking(self):
         for number, call in enumerate([
@@ -83,7 +85,9 @@ class Failures(TransactionTestCase):
 
     def test_a_pickle_is_left_out(self):
         invite.apply_async([Trap(), "hunter2"], serializer="pickle")
-        for text in self.shown():
+        *whole, listed = self.shown()
+        self.assertEqual(listed, "…")
+        for text in whole:
             self.assertEqual(("cannot be read" in text, "hunter2" in text), (True, False))
         self.assertFalse(os.path.exists("unpickled"))
 

@@ -38,7 +38,7 @@ def test_a_broken_application_recovers_with_each_edit(database, tmp_path):
         )
         dev.printed(lambda line: line.startswith("Ready"))
         assert finished(Path(sys.executable), ["app.py"], folder=tmp_path, env=env).code == 0
-        dev.printed(lambda line: "billing: attempt 1 failed" in line)
+        assert "(handler-ValueError)" in dev.printed(lambda line: "billing: attempt 1 failed" in line)
         eventually(lambda: "ValueError: no \\x1b tax\n" in dev.stderr)
         app.write_text(APP)
         dev.printed(lambda line: "billing: delivered" in line)

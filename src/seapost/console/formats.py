@@ -10,8 +10,9 @@ from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Final
 
-from seapost.model.causes import advice_for, cause_of, in_words
+from seapost.model.causes import advice_for, cause_of, fitted, in_words
 from seapost.model.task_names import task_name
+from seapost.runtime.calls import call_text
 from seapost.telemetry.error_details import class_and_place
 
 MISSING: Final = "–"
@@ -69,5 +70,8 @@ def labelled(cells: str, headings: Sequence[str]) -> str:
 
 FILTERS: Final[Mapping[str, Callable[..., str | None]]] = {
     one.__name__: one
-    for one in (number, duration, timestamp, ago, pretty, visible, labelled, cause_of, advice_for, in_words, task_name)
+    for one in (
+        *(number, duration, timestamp, ago, pretty, visible, labelled),
+        *(cause_of, advice_for, fitted, in_words, task_name, call_text),
+    )
 }

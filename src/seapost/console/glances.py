@@ -1,28 +1,25 @@
-"""What only the console reads: a line of each listed payload, the features in use, and projections' backlogs."""
+"""What only the console reads: the features in use, projections' backlogs and tasks' counts."""
 
 from __future__ import annotations
 
-import json
-import re
-from collections.abc import Iterable
-from contextlib import suppress
-from typing import Any, Final, LiteralString, cast
+from collections.abc import Iterable, Mapping
+from typing import Any, LiteralString
 from uuid import UUID
 
 from seapost.console.visit import Visit
 from seapost.model.delivery_set import ProjectionTarget
-from seapost.model.error_text import bounded_message
 from seapost.model.inspection import ProjectionRecord
+from seapost.model.task_names import DESTINATION_PREFIXES, TaskCount
 from seapost.runtime import Operator
-from seapost.runtime.masking import shown_payload
+from seapost.runtime.calls import Call, shortened
 from seapost.runtime.operator.projection_notices import read_change
 from seapost.store.calls import call_async
-from seapost.store.inspection import ENVELOPES, PROJECTION_BACKLOG, UNUSED_FEATURES
+from seapost.store.delivery_list import counts
+from seapost.store.inspection import PROJECTION_BACKLOG, UNUSED_FEATURES
 from seapost.store.status import COUNT_CEILING
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
-_IDENTIFIER: Final = re.compile(r"(^|_)(id|number)$|[a-z](Id|ID|Number)$")
 _log = get_logger("seapost.console")
 
 
@@ -47,19 +44,19 @@ async def backlog(operator: Operator, one: ProjectionRecord) -> dict[str, object
     return {"waiting": waiting - failing, "failing": failing + quarantined, "change": change}
 
 
-async def previews(visit: Visit, operator: Operator, event_ids: Iterable[UUID]) -> dict[UUID, str | None]:
-    """Masked, and empty without the payloads permission. The read is logged, as that of a whole payload is."""
-    if not visit.user.payloads or not (found := dict(await read(operator, ENVELOPES, [*{*event_ids}]))):
+def previews(visit: Visit, calls: Mapping[UUID, Call]) -> dict[UUID, str | None]:
+    """The start of each call's arguments. The read is logged, as that of a whole payload is."""
+    if not (visit.user.payloads and calls):
         return {}
-    _log.info(LogEvent.PAYLOAD_VIEWED, actor=visit.user.name, event_ids=sorted(found))
-    return {event_id: _line(envelope, operator.settings.display.masked_fields) for event_id, envelope in found.items()}
+    _log.info(LogEvent.PAYLOAD_VIEWED, actor=visit.user.name, event_ids=sorted(calls))
+    return {event_id: shortened(call.arguments) for event_id, call in calls.items()}
 
 
-def _line(envelope: bytes, hidden: tuple[str, ...]) -> str | None:
-    """A stored payload is sorted by name, so identifiers are moved to the front, and long values are cut."""
-    with suppress(ValueError, LookupError, TypeError, AttributeError):  # a damaged event must not hide the list
-        fields = cast("dict[str, object]", shown_payload(envelope, hidden))
-        texts = {name: json.dumps(value, ensure_ascii=False) for name, value in fields.items() if value is not None}
-        names = sorted(texts, key=lambda name: not _IDENTIFIER.search(name))
-        return bounded_message(", ".join(f"{name}: {bounded_message(texts[name], 40)}" for name in names), 140)
-    return None
+async def task_table(operator: Operator, destinations: Iterable[str]) -> dict[tuple[str, str], list[TaskCount]]:
+    """The counts of each task and queue, trouble first."""
+    rows: dict[tuple[str, str], list[TaskCount]] = {}
+    async with operator.readers.connection() as connection:
+        for one in await counts(connection, [name for name in destinations if name.startswith(DESTINATION_PREFIXES)]):
+            if one.task:
+                rows.setdefault((one.task, one.destination), []).append(one)
+    return rows

@@ -22,7 +22,7 @@ class DeliveryFilter:
     Attributes:
         states: any of `quarantined`, `retrying`, `blocked`, `running`, `pending` and `scheduled`. `retired` is listed
             only if it is named.
-        event_type: `order.placed@1`, or `order.placed` for all versions.
+        event_type: `order.placed@1`, `order.placed` for all versions, or a task's name.
         error_code, cause: of the last attempt, as in `DeliverySummary`.
         key: the aggregate ID, the kind and ID as in `order/17`, or a whole kind as in `order/`. Events that are only
             in an archive have none.

@@ -18,7 +18,7 @@ class EventFilter:
 
     Attributes:
         key: the aggregate ID, or the kind and ID as in `order/17`.
-        event_type: `order.placed@1`, or `order.placed` for all versions.
+        event_type: `order.placed@1`, `order.placed` for all versions, or a task's name.
         since, until: the time in the event ID, with a time zone. `until` is exclusive.
     """
 

@@ -19,6 +19,7 @@ from seapost.model.inspection import (
     RouteRecord,
     RouteVersion,
 )
+from seapost.model.task_names import stored_type
 from seapost.store.archive import ArchiveRecord
 from seapost.store.calls import call_async, records_async
 from seapost.store.retention import Decided, Hold
@@ -106,7 +107,8 @@ async def search(
 ) -> tuple[list[UUID], UUID | None]:
     """The matches among the `scan` events below `before`, and the last ID examined, or None at the end."""
     query = "select event_ids, examined_to from seapost.outbox_search_v1(%s, %s, %s, %s, %s, %s::int, %s::int)"
-    return (await call_async(connection, query, (low, before, key, event_type, correlation_id, scan, limit)))[0]
+    name = event_type and stored_type(event_type)
+    return (await call_async(connection, query, (low, before, key, name, correlation_id, scan, limit)))[0]
 
 
 async def summaries(connection: Connection, event_ids: list[UUID]) -> list[EventSummary]:

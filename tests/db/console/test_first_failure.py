@@ -72,8 +72,8 @@ async def test_a_row_has_the_order_and_the_line(database):
     listed, events, event = [await browser.get(path) for path in ("/deliveries", "/events", f"/events/{ids[0]}")]
     assert BUG in row(listed, ids[0])
     for page in (listed, events):
-        assert [re.search(r">order_id: (\d+), address", row(page, one))[1] for one in ids] == ["1041", "1042"]
-        assert 'password: "***"' in row(page, ids[0])
+        assert [re.search(r">order_id=(\d+), address", row(page, one))[1] for one in ids] == ["1041", "1042"]
+        assert 'password="***"' in row(page, ids[0])
         assert not re.search("hunter2|<b>|>Key</th>", page.text)
     assert BUG in event.text
     assert "SEAPOST_LOG_ERROR_DETAILS=true" in event.text

@@ -67,6 +67,17 @@ async def test_events_from_before_the_first_report_are_replayed(database, tmp_pa
     assert (await run_until_idle_async(database, inbox("billing", Ordered))).acknowledged == 7
 
 
+async def test_a_replay_of_the_type_without_its_version_ends_the_notice(database, tmp_path):
+    """That of another type does not."""
+    apply(database, NEW, OLD)
+    append(database, 2)
+    apply(database, NEW)
+    for name, left in (PAID, MISSED), (ORDERED, []):
+        replay = f"destination replay billing --undelivered --type {name.partition('@')[0]} --key {name} --case C --yes"
+        assert (await run(database, tmp_path, replay)).code == 0
+        assert await shown(database) == left
+
+
 async def test_a_removal_that_no_process_saw_is_replayed_exactly(database, tmp_path):
     """Twice. The events from before the destination was added are not sent."""
     apply(database, OLD)

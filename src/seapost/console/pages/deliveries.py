@@ -6,6 +6,7 @@ import secrets
 from collections import Counter
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 from typing import Final
 from uuid import UUID
 
@@ -17,11 +18,15 @@ from seapost.model.causes import in_words
 from seapost.model.deliveries import STATES, DeliveryFilter
 from seapost.model.errors import InvalidSetting
 from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, Selection
+from seapost.model.task_names import task_name
 from seapost.runtime import Operator
+from seapost.runtime.call_search import SECONDS, find, unsearched_note
 from seapost.runtime.operator.brief_jobs import run_briefly
 from seapost.runtime.operator.deliveries import SELECTION_MAX, cursor_before
+from seapost.runtime.operator.present import unmatched_types
 from seapost.store.inspection import REQUIRES_APPROVAL
 
+PAGE_SIZE: Final = 50
 PAGE_SECONDS: Final = 0.08  # leaves time for the groups
 SELECT_SECONDS: Final = 10.0
 WORK_SECONDS: Final = 8.0
@@ -34,20 +39,27 @@ _OPTIONS: Final = RedeliveryOptions(wait_seconds=5)
 async def search(visit: Visit, operator: Operator) -> Response:
     """One page of the matches. The first page also has their groups and the latest jobs."""
     where, cursor = _filter(visit), visit.get("cursor")
-    page = await operator.deliveries(where, cursor=cursor, search_seconds=PAGE_SECONDS, messages=True)
-    groups = [] if cursor else await operator.delivery_groups(where, messages=True)
-    destinations = {one.destination for one in (*groups, *page.items)} if groups else ()
+    text, may_read = _search_text(visit), visit.user.payloads
+    seconds = SECONDS if text or where.event_type else PAGE_SECONDS
+    page = await find(operator, where, text, cursor, may_read=may_read, limit=PAGE_SIZE, seconds=seconds)
+    groups = [] if cursor or text else await operator.delivery_groups(where, messages=True)
+    destinations = {one.destination for one in (*groups, *page.items)} if groups or text else ()
+    hint = ""
+    if where.event_type and not (page.items or page.next or cursor):
+        hint = await unmatched_types(operator.readers, [where.event_type], where.destination, where.states)
     return visit.render(
         "outbox/deliveries.html",
         page=page,
-        previews=await previews(visit, operator, (one.event_id for one in page.items)),
+        previews=previews(visit, page.calls),
+        hint=hint,
+        unsearched=page.unsearched and unsearched_note(page.unsearched),
         groups=groups[:GROUPS_MAX],
         groups_left_out=len(groups[GROUPS_MAX:]),
         jobs=[] if cursor else await operator.redelivery.jobs(limit=5),
         states=STATES,
         wanted=where.states,
         target=where.destination or (next(iter(destinations)) if len(destinations) == 1 else None),
-        filtered=where != DeliveryFilter(),
+        filtered=bool(text) or where != DeliveryFilter(),
     )
 
 
@@ -69,17 +81,23 @@ async def preview(visit: Visit, operator: Operator) -> Response:
         "destination": destination,
         "key": f"console-{secrets.token_hex(8)}",
     }
+    text = _search_text(visit)
+    select = partial(find, operator, where, text, may_read=bool(text))
     if not ticked:
-        page = await operator.deliveries(where, limit=SELECTION_MAX, search_seconds=SELECT_SECONDS)
+        page = await select(None, limit=SELECTION_MAX, seconds=SELECT_SECONDS)
+        context["unsearched"] = page.unsearched and unsearched_note(page.unsearched)
         found, has_more = page.items, page.next is not None
     else:  # the ticked rows are from one page, so they follow the first of them unless they have changed since
         cursor = cursor_before(min(ticked), destination)
-        page = await operator.deliveries(where, limit=1_000, cursor=cursor, search_seconds=1)
+        page = await select(cursor, limit=1_000, seconds=SELECT_SECONDS if text or where.event_type else 1)
         found, has_more = [one for one in page.items if one.event_id in ticked], False
         context["left_out"] = len({*ticked}) - len(found)
     waiting = [one.event_id for one in found if action == "retry" and one.state == "retrying"]
     event_ids = [one.event_id for one in found if action != "retry" or one.state != "retrying"]
-    counts = Counter((one.event_type or "(archived)", one.state, in_words(one.cause, one.error_code)) for one in found)
+    counts = Counter(
+        (task_name(one.event_type, one.key) or one.event_type, one.state, in_words(one.cause, one.error_code))
+        for one in found
+    )
     if event_ids and visit.user.actions:
         [(context["requires_approval"],)] = await read(operator, REQUIRES_APPROVAL)
         context["job"] = await operator.redelivery.preview(
@@ -156,6 +174,12 @@ def _filter(visit: Visit) -> DeliveryFilter:
         key=visit.get("key"),
         message_id=visit.get("message"),
     )
+
+
+def _search_text(visit: Visit) -> str:
+    if text := (visit.get("q") or "").strip():
+        visit.require("payloads")
+    return text
 
 
 def _kind(action: str) -> JobKind:

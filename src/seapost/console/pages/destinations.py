@@ -10,6 +10,7 @@ from starlette.responses import Response
 
 from seapost.console.charts import Chart
 from seapost.console.formats import duration
+from seapost.console.glances import task_table
 from seapost.console.problems import Problem
 from seapost.console.visit import Visit
 from seapost.model.errors import InvalidSetting
@@ -34,6 +35,7 @@ async def overview(visit: Visit, operator: Operator) -> Response:
         "outbox/overview.html",
         status=status,
         ranked=ranked,
+        tasks=await task_table(operator, names),
         ceiling=COUNT_CEILING,
         dispatchers=len({worker.owner for workers in status.workers.values() for worker in workers}),
         **(await _activity(visit, operator, names) if len(names) <= CARDS_MAX else {}),

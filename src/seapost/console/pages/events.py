@@ -6,9 +6,12 @@ from starlette.responses import Response
 
 from seapost.console.glances import previews
 from seapost.console.visit import Visit
+from seapost.model.deliveries import ALL_STATES
 from seapost.model.errors import InvalidSetting
 from seapost.runtime import EventFilter, Operator
+from seapost.runtime.call_search import read_calls
 from seapost.runtime.masking import shown_payload
+from seapost.runtime.operator.present import unmatched_types
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
@@ -38,8 +41,11 @@ async def _results(visit: Visit, operator: Operator) -> Response:
         until=visit.time("until"),
     )
     page = await operator.events(wanted, cursor=visit.get("cursor"))
-    shown = await previews(visit, operator, (one.event_id for one in page.items))
-    return visit.render("outbox/events.html", page=page, previews=shown, filtered=wanted != EventFilter())
+    shown = previews(visit, await read_calls(operator, page.items) if visit.user.payloads else {})
+    hint = None
+    if wanted.event_type and not (page.items or page.next or visit.get("cursor")):
+        hint = await unmatched_types(operator.readers, [wanted.event_type], None, ALL_STATES)
+    return visit.render("outbox/events.html", page=page, previews=shown, hint=hint, filtered=wanted != EventFilter())
 
 
 async def show(visit: Visit, operator: Operator) -> Response:

@@ -13,6 +13,7 @@ from seapost.model.deliveries import ALL_STATES, DeliveryFilter, DeliveryGroup, 
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.databases import Session
 from seapost.runtime.operator.arguments import BAD_CURSOR, check_limit, check_texts
+from seapost.runtime.operator.present import unknown_destination
 from seapost.runtime.operator.results import Page, page_of
 from seapost.store import delivery_list, health
 
@@ -91,7 +92,7 @@ def _checked(where: DeliveryFilter) -> DeliveryFilter:
 async def _destinations(connection: Session, where: DeliveryFilter) -> list[str]:
     names = sorted(await health.routed(connection))
     if where.destination is not None and where.destination not in names:
-        raise InvalidSetting(f"destination: no registered route has the destination {where.destination}.")
+        raise InvalidSetting(await unknown_destination(connection, where.destination))
     return names if where.destination is None else [where.destination]
 
 

@@ -22,7 +22,7 @@ select r.stream, t.kind, r.destination, t.definition_id,
         select from seapost.redelivery_job as j
         where j.kind = 'replay' and j.state = 'finished' and j.as_of >= t.taken_at
           and j.selection ->> 'destination' = any (r.names) and not j.selection ?| '{eventIds,tenant}'
-          and coalesce(j.selection -> 'eventTypes' ? r.event_type, true)
+          and seapost.outbox_is_named(j.selection -> 'eventTypes', r.event_type, null)
           and (j.case_id = 'routes-skip'
                or coalesce(j.selection ->> 'since', '-infinity')::timestamptz <= t.first_at
               and coalesce(j.selection ->> 'until', 'infinity')::timestamptz >= t.last_at + interval '1 millisecond'

@@ -67,7 +67,7 @@ as $$
             select from seapost.redelivery_job as j
             where j.kind = 'replay' and j.state = 'finished' and j.as_of >= coalesce(g.ended_at, w.replay_until)
               and j.selection ->> 'destination' = g.destination and not j.selection ?| '{eventIds,tenant}'
-              and coalesce(j.selection -> 'eventTypes' ? g.event_type, true)
+              and seapost.outbox_is_named(j.selection -> 'eventTypes', g.event_type, null)
               and (j.case_id = 'routes-skip'
                    or coalesce(j.selection ->> 'since', '-infinity')::timestamptz <= coalesce(g.started_at, 'epoch')
                   and coalesce(j.selection ->> 'until', 'infinity')::timestamptz

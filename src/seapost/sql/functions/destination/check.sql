@@ -10,7 +10,8 @@ begin
     perform seapost.audit_check_actor(p_actor);
     if not exists (select from seapost.delivery_set_member as m where m.destination = p_destination) then
         raise exception using errcode = 'SP013',
-            message = format('destination %s is not in a registered delivery set', left(p_destination, 100));
+            message = format('destination %s is not in a registered delivery set', left(p_destination, 100))
+                || seapost.destination_hint_v1(p_destination);
     end if;
     if current_setting('transaction_isolation') <> 'read committed' then
         raise exception using errcode = 'SP012',

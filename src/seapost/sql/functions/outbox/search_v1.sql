@@ -1,6 +1,6 @@
 -- Purpose: examines the newest `p_scan` events with `p_low` <= ID < `p_before`, and returns up to `p_limit` that match
 -- all given filters, newest first. `examined_to` is the last ID of that window, or null if the range ends in it.
--- `p_key` is an aggregate ID or kind/ID, and `p_type` may omit its @version. Only the primary key is used, so appends
+-- `p_key` is an aggregate ID or kind/ID, and `p_type` is a type or a task. Only the primary key is used, so appends
 -- maintain no index for searching.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
@@ -19,6 +19,7 @@ set plan_cache_mode = force_custom_plan
 set jit = off
 as $$
 declare
+    v_names constant jsonb := to_jsonb(array[p_type]);
     v_member constant bytea := convert_to('"correlationId":' || to_json(p_correlation_id)::text, 'UTF8');
 begin
     if (p_scan between 1 and 100000 and p_limit between 1 and 10000) is not true
@@ -33,7 +34,7 @@ begin
         where e.event_id >= coalesce(examined_to, p_low) and e.event_id < p_before
           and (p_key is null or e.aggregate_id = p_key
                or e.aggregate_id = substring(p_key from '/(.*)') and e.aggregate_kind = split_part(p_key, '/', 1))
-          and (p_type is null or e.event_type = p_type or starts_with(e.event_type, p_type || '@'))
+          and (p_type is null or seapost.outbox_is_named(v_names, e.event_type, e.aggregate_kind))
           -- In canonical order the envelope's own correlationId comes first, within 2,048 bytes, so large payloads are
           -- not read.
           and (v_member is null or v_member = substring(

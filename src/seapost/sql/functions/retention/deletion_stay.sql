@@ -4,7 +4,9 @@
 -- It has no settings, so that the planner inlines it.
 -- Locks: none.
 -- Errors: none.
-create or replace function seapost.retention_deletion_stay(p_event_id uuid, p_event_type text, p_moment timestamptz)
+create or replace function seapost.retention_deletion_stay(
+    p_event_id uuid, p_event_type text, p_kind text, p_moment timestamptz
+)
 returns table (reason text)
 language sql
 stable
@@ -14,7 +16,7 @@ as $$
             select from seapost.redelivery_job as j
             where j.state = 'running' and j.kind in ('replay', 'reconcile') and p_event_id > j.last_event_id
               and coalesce(j.selection -> 'eventIds' ? p_event_id::text, true)
-              and coalesce(j.selection -> 'eventTypes' ? p_event_type, true)
+              and seapost.outbox_is_named(j.selection -> 'eventTypes', p_event_type, p_kind)
               and seapost.retention_moment(p_event_id) between coalesce((j.selection ->> 'since')::timestamptz, 'epoch')
                   and least((j.selection ->> 'until')::timestamptz, j.as_of) offset 0) then 'job'
         when exists (select from seapost.destination_setting as t where t.receipts_lost_at is not null) and exists (

@@ -1,0 +1,54 @@
+"""Says what the database has, when a destination or a type selects nothing."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Sequence
+from typing import Final
+
+from seapost.model.deliveries import STATES
+from seapost.runtime.databases import Session
+from seapost.runtime.operator.connections import Readers
+from seapost.store import delivery_list, health
+
+NAMES_MAX: Final = 20
+
+
+async def unknown_destination(connection: Session, name: str) -> str:
+    """The message for a destination that no route has, with the queue that it may mean."""
+    hint = await delivery_list.destination_hint(connection, name)
+    return f"destination: no registered route has the destination {name}{hint or '.'}"
+
+
+async def unknown_destinations(readers: Readers, names: Sequence[str]) -> list[str]:
+    """The messages for a command that does not refuse such destinations."""
+    if not names:
+        return []
+    async with readers.connection() as connection:
+        known = await health.routed(connection)
+        return [await unknown_destination(connection, name) for name in names if name not in known]
+
+
+async def unmatched_types(
+    readers: Readers, types: Sequence[str], destination: str | None, states: Collection[str]
+) -> str:
+    """The message for types that select nothing. History is not counted, so the routes stand for it."""
+    async with readers.connection() as connection:
+        names = [destination] if destination else sorted(await health.routed(connection))
+        counts = [one for one in await delivery_list.counts(connection, names) if one.state in states]
+        routed = [] if {*states} <= {*STATES} else await delivery_list.routed_types(connection, names)
+    totals, capped = Counter[str](), set[str]()
+    for one in counts:
+        if name := one.task or one.event_type:
+            totals[name] += one.count
+            capped |= {name} if one.is_capped else set()
+    what = "unfinished" if {*states} >= {*STATES} else " or ".join(states)
+    there = [f"{name} ({count:,}{'+' * (name in capped)})" for name, count in totals.most_common()]
+    parts = [f"The type {' or '.join(types)} selects nothing here."]
+    parts += [f"The {what} deliveries are {_listed(there)}."] if there else []
+    parts += [f"The routes have {_listed(routed)}."] if routed else []
+    return " ".join(parts + [f"No {what} delivery was found."] * (not there and not routed))
+
+
+def _listed(names: Sequence[str]) -> str:
+    return ", ".join(names[:NAMES_MAX]) + f" and {len(names) - NAMES_MAX} more" * (len(names) > NAMES_MAX)

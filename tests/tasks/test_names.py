@@ -1,0 +1,215 @@
+"""Whatever a list shows as a type selects it, in the commands and in `Operator`."""
+
+import json
+from datetime import UTC, datetime, timedelta
+from unittest.mock import patch
+
+import pytest
+
+import seapost
+from seapost.cli.main import run
+from seapost.model.deliveries import DeliveryFilter
+from seapost.model.redelivery import Selection
+from seapost.runtime import EventFilter, Operator, call_search
+from seapost.runtime.operator import deliveries
+from seapost.tasks.calls import call_of, queue_event
+from seapost.testing import run_until_idle, run_until_idle_async
+from tests.db.retention.test_deletion import DAY, run_pass
+from tests.kit.clock import Clock
+from tests.kit.console import OrderPlaced
+from tests.kit.kernel import Kernel
+from tests.kit.old_events import split
+from tests.kit.redelivery import archive_all, purge
+
+pytestmark = pytest.mark.req("RTY-07")
+
+QUEUE = "queue-default"
+
+
+@pytest.fixture
+def cli(database, capsys):
+    """Run a command, and return its exit code, output and notes."""
+
+    def call(*words):
+        capsys.readouterr()
+        return run([*map(str, words), "--dsn", database.dsn]), *capsys.readouterr()
+
+    return call
+
+
+@pytest.fixture
+def shop(database):
+    """A queue whose mails fail, and a function that enqueues calls by the task's name and returns their IDs."""
+    jobs = seapost.Queue(max_attempts=1)
+
+    def fail(user_id: int, password: str | None = None):
+        raise ValueError(user_id, password)
+
+    tasks = {name: jobs.task(name=name)(fail) for name in ("sendMail", "charge", "größe", "_private")}
+    tasks |= {name: jobs.task(name=name)(lambda user_id: user_id) for name in ("newsletter", "receipt")}
+    database.route(jobs)
+
+    def enqueue(name, *users, **more):
+        with database.connect() as connection:
+            return [tasks[name].enqueue(connection, user, **more) for user in users]
+
+    return jobs, enqueue
+
+
+def test_one_task_is_retired_and_another_retried(database, shop, cli, column):
+    """By the name that the lists show, or by the function's."""
+    jobs, enqueue = shop
+    mails, charges = enqueue("sendMail", 1, 2), enqueue("charge", 1)
+    run_until_idle(database, jobs)
+    newsletters, receipts = enqueue("newsletter", 1, 2, 3), enqueue("receipt", 1)
+    assert [line.split()[-1] for line in cli("quarantine", "list")[1].splitlines()].count("sendmail") == 2
+    assert cli("delivery", "show", charges[0], QUEUE)[1].split()[:2] == ["task", "charge"]
+    for words in ("destination", "retire", QUEUE, "--type=newsletter"), ("quarantine", "redeliver", "--type=sendMail"):
+        code, _, notes = cli(*words, "--case=C", "--yes")
+        assert (code, "selects nothing" in notes) == (0, False)
+    states = dict(column("select array[event_id::text, status] from seapost.outbox_deliveries"))
+    wanted = {"retired": newsletters, "pending": mails + receipts, "quarantined": charges}
+    assert states == {str(one): state for state, ids in wanted.items() for one in ids}
+    # A release that knows no names finds no such type, where it might ignore another key.
+    assert column("select selection from seapost.redelivery_jobs order by kind") == [
+        {"eventTypes": ["sendmail"]},
+        {"destination": QUEUE, "eventTypes": ["newsletter"]},
+    ]
+
+
+async def test_lists_searches_and_jobs_select_the_same(database, shop, monkeypatch):
+    """For each kind of task and for events, also in a backlog that takes several scans."""
+    monkeypatch.setattr(deliveries, "PAGE_SCAN", 2)
+    application = seapost.Application("site")
+    application.route(queue_event("default"), "tasks-default")
+    application.route(OrderPlaced, "billing")
+    database.route(application)
+    own = {name: shop[1](name, 1)[0] for name in ("sendMail", "charge", "größe", "_private")}
+    with database.connect() as connection:
+        djangos = seapost.append(connection, call_of("default", "shop.tasks:send", [], {}))
+        celerys = seapost.append(connection, call_of("default", "celery:shop.Bill", [], {}))
+        order = seapost.append(connection, OrderPlaced(), key="17", revision=1)
+    cases = {name: {one} for name, one in own.items()} | {
+        "sendmail": {own["sendMail"]},
+        "x_private": {own["_private"]},
+        "shop.tasks.send": {djangos},
+        "shop.bill": {celerys},
+        "order.placed": {order},
+        "order.placed@1": {order},
+        "seapost.tasks.default": {*own.values()},
+        "django.tasks.default@1": {djangos, celerys},
+    }
+    cases |= {name: set() for name in ("order", "order.placed@2", "charge@1", "send", "shop.tasks", "%", "")}
+    async with Operator(database.dsn).session() as operator:
+        for name, wanted in cases.items():
+            listed = await operator.deliveries(DeliveryFilter(event_type=name), search_seconds=60)
+            events = await operator.events(EventFilter(event_type=name), search_seconds=60)
+            assert [{one.event_id for one in page.items} for page in (listed, events)] == [wanted] * 2, name
+            selections = [Selection(destination=one, event_types=[name]) for one in (QUEUE, "tasks-default", "billing")]
+            assert sum([(await operator.redelivery.preview("retire", one)).total for one in selections]) == len(wanted)
+
+
+async def test_a_replay_by_name_takes_archived_tasks(database, shop, tmp_path):
+    """And no other task of the queue."""
+    (jobs, enqueue), kernel = shop, Kernel(database.connect(autocommit=True))
+    enqueue("newsletter", 1, 2), enqueue("receipt", 1)
+    await run_until_idle_async(database, jobs)
+    (clock := Clock(kernel.connection)).set(datetime.now(UTC))
+    split(kernel)
+    clock.advance(62 * DAY)  # past the end of their partition
+    archive_all(database, kernel, clock, tmp_path)
+    assert purge(database).left == 3
+    selection = Selection(destination=QUEUE, event_types=["newsletter"])
+    preview = await Operator(database.dsn).redelivery.preview("replay", selection)
+    assert (preview.total, preview.from_archives) == (2, 2)
+
+
+@pytest.mark.req("RET-05")
+async def test_an_unfinished_replay_by_name_keeps_its_tasks(database, shop, column):
+    """Retention deletes the queue's other tasks."""
+    (jobs, enqueue), replays = shop, Operator(database.dsn).redelivery
+    newsletters, _ = enqueue("newsletter", 1, 2), enqueue("receipt", 1)
+    await run_until_idle_async(database, jobs)
+    preview = await replays.preview("replay", Selection(destination=QUEUE, event_types=["newsletter"]))
+    with patch("seapost.upkeep.redelivery.jobs._batch", side_effect=OSError), pytest.raises(OSError):  # noqa: PT011
+        await replays.run(preview, key="k", case="C")
+    Clock(database.connect(autocommit=True)).set(preview.as_of + timedelta(seconds=8 * DAY))
+    run_pass(database)
+    assert column("select event_id from seapost.outbox_events order by 1") == newsletters
+
+
+def test_a_type_that_selects_nothing_says_what_is_there(database, shop, cli):
+    """It still exits with 0, because a script may find the quarantine empty. So does one of several types."""
+    jobs, enqueue = shop
+    assert "No quarantined delivery was found." in cli("quarantine", "redeliver", "--type=charge", "--dry-run")[2]
+    enqueue("charge", 1)
+    run_until_idle(database, jobs)
+    enqueue("newsletter", 1, 2)
+    nothing = "The type news selects nothing here. The"
+    unfinished = f"{nothing} unfinished deliveries are newsletter (2), charge (1)."
+    for words, note in {
+        "delivery list": unfinished,
+        "delivery list --groups": unfinished,
+        f"destination retire {QUEUE} --case=C --yes": unfinished,
+        f"destination retire {QUEUE} --type=newsletter --dry-run": unfinished,
+        "quarantine redeliver --case=C --yes": f"{nothing} quarantined deliveries are charge (1).",
+        f"destination replay {QUEUE} --dry-run": f"{unfinished} The routes have seapost.tasks.default@1.",
+    }.items():
+        code, _, notes = cli(*words.split(), "--type=news")
+        assert (code, notes.splitlines()[0]) == (0, note), words
+    assert cli("delivery", "list", "--type=charge")[2] == ""
+
+
+@pytest.mark.usefixtures("shop")
+@pytest.mark.parametrize(
+    "words",
+    [
+        "delivery list --destination",
+        "quarantine list --destination",
+        "quarantine redeliver --dry-run --destination",
+        "status --destination",
+        "destination retry-now",
+    ],
+)
+def test_the_name_of_a_queue_suggests_its_destination(cli, words):
+    """Another unknown name suggests nothing."""
+    assert "; did you mean queue-default?" in cli(*words.split(), "default")[2]
+    notes = cli(*words.split(), "other")[2]
+    assert ("destination other" in notes, "did you mean" in notes) == (True, False)
+
+
+def test_arguments_are_shown_and_searched_on_request(shop, cli, monkeypatch):
+    """Masked. The pages of a search miss nothing."""
+    monkeypatch.setattr(call_search, "PAGE_SIZE", 3)
+    first, _, second, third = shop[1]("sendMail", 42, 420, 42, 42, password="hunter2")
+    assert "user_id" not in cli("delivery", "list")[1] + cli("delivery", "list", "--json")[1]
+    assert 'sendmail(user_id=420, password="***")' in cli("delivery", "list", "--arguments")[1]
+    assert "sendmail" not in cli("delivery", "list", "--search=hunter2")[1]
+    found, more = [], []
+    for _ in range(3):
+        page = json.loads(cli("delivery", "list", "--search=mail user_id=42", "--limit=1", "--json", *more)[1])
+        found, more = found + page["deliveries"], ["--cursor", page["next"]]
+    assert ([one["eventId"] for one in found], page["next"]) == ([str(first), str(second), str(third)], None)
+    assert "user_id=42" in found[0]["arguments"]
+    assert cli("delivery", "list", "--search=42", "--groups")[0] == 2
+
+
+def test_a_search_counts_the_tasks_that_it_cannot_read(database, cli):
+    """Outside its project, the positional arguments of Django's task cannot be masked."""
+    application = seapost.Application("site")
+    application.route(queue_event("default"), "tasks-default")
+    database.route(application)
+    with database.connect() as connection:
+        seapost.append(connection, call_of("default", "shop.tasks:send", ["ada"], {}))
+    assert "could not be searched: 1." in cli("delivery", "list", "--search=ada")[2]
+
+
+@pytest.mark.parametrize("is_stored", [True, False])
+def test_only_an_attempt_without_a_traceback_advises_the_setting(database, shop, cli, monkeypatch, is_stored):
+    """In `delivery show` and in `status`."""
+    monkeypatch.setattr("seapost.inbox.failures.shows_details", lambda: is_stored)
+    [event_id] = shop[1]("charge", 1)
+    run_until_idle(database, shop[0])
+    with patch("seapost.runtime.operator.diagnosis._dispatchers", return_value=None):  # as if its worker still ran
+        texts = cli("delivery", "show", event_id, QUEUE)[1], cli("status")[1]
+    assert [("ValueError" in one, "log.error_details" in one) for one in texts] == [(True, not is_stored)] * 2
