@@ -158,6 +158,7 @@ def test_a_type_that_selects_nothing_says_what_is_there(database, shop, cli):
         code, _, notes = cli(*words.split(), "--type=news")
         assert (code, notes.splitlines()[0]) == (0, note), words
     assert cli("delivery", "list", "--type=charge")[2] == ""
+    assert "nothing with the other filters" in cli("delivery", "list", "--type=charge", "--search=77")[2]
 
 
 @pytest.mark.usefixtures("shop")

@@ -7,6 +7,7 @@ from collections.abc import Collection, Sequence
 from typing import Final
 
 from seapost.model.deliveries import STATES
+from seapost.model.task_names import stored_type
 from seapost.runtime.databases import Session
 from seapost.runtime.operator.connections import Readers
 from seapost.store import delivery_list, health
@@ -44,7 +45,8 @@ async def unmatched_types(
             capped |= {name} if one.is_capped else set()
     what = "unfinished" if {*states} >= {*STATES} else " or ".join(states)
     there = [f"{name} ({count:,}{'+' * (name in capped)})" for name, count in totals.most_common()]
-    parts = [f"The type {' or '.join(types)} selects nothing here."]
+    is_there = {*map(stored_type, types)} <= {*map(stored_type, totals)}
+    parts = [f"The type {' or '.join(types)} selects nothing {'with the other filters' if is_there else 'here'}."]
     parts += [f"The {what} deliveries are {_listed(there)}."] if there else []
     parts += [f"The routes have {_listed(routed)}."] if routed else []
     return " ".join(parts + [f"No {what} delivery was found."] * (not there and not routed))
