@@ -119,6 +119,7 @@ async def test_a_shutdown_cancels_no_task(access, orbit_scene):
     assert await run == 3
     stopped = ("needs_review", '{"error":"WorkerStopped"}')
     assert orbit_scene.rows(STATES) == [("queued", None), stopped, ("running", None)]
+    assert orbit_scene.value("select available_at < updated_at from orbit.tasks where state = 'queued'")  # its place
 
 
 async def test_a_coroutine_outlives_its_lease_until_an_operator_decides(access, orbit_scene):
