@@ -38,8 +38,8 @@ def test_from_the_second_loss_deliveries_are_spread_widely(kernel, clock, backof
         clock.advance(seconds)
 
 
-@pytest.mark.parametrize(("neighbours_worker", "failures"), [("one", (0, 0, 1)), ("another", (1, 2, 3))])
-def test_jobs_that_die_together_count_no_failure_before_a_backoff(kernel, clock, neighbours_worker, failures):
+@pytest.mark.parametrize(("neighbours_worker", "failures"), [("one", (*[0] * 9, 1, 2)), ("another", (1, 2, 3))])
+def test_jobs_that_die_together_count_no_failure_before_the_tenth_loss(kernel, clock, neighbours_worker, failures):
     """Each was claimed alone, and their leases expire at different times."""
     kernel.append_new(SHIPPED)
     for lost, expected in enumerate(failures):
@@ -49,6 +49,26 @@ def test_jobs_that_die_together_count_no_failure_before_a_backoff(kernel, clock,
         recover(kernel, clock)
         assert kernel.rows("select failure_count from seapost.outbox_deliveries") == [(expected,)] * 2
         clock.advance(300)
+
+
+@pytest.mark.parametrize("last_to_expire", ["killer", "neighbour"])
+def test_only_the_job_that_was_lost_most_often_counts_a_failure(kernel, clock, last_to_expire):
+    """The neighbour misses only the first death. Both are claimed alone, and their leases expire at different times."""
+    [killer], failures = kernel.append_new(), []
+    for death in range(6):
+        leases = {"killer": SECOND, "neighbour": SECOND, last_to_expire: 2 * SECOND}
+        [claim] = kernel.claim(BILLING, limit=1, owner=f"w{death}", lease=leases["killer"], suspects=death > 0)
+        assert claim.fence.event_id == killer
+        if death == 1:
+            kernel.route("2", {PLACED: [SEARCH]})
+            kernel.append_new()
+        kernel.claim(SEARCH, owner=f"w{death}", lease=leases["neighbour"], suspects=death > 1)
+        recover(kernel, clock)
+        recover(kernel, clock)
+        failures.append(dict(kernel.rows("select destination, failure_count from seapost.outbox_deliveries")))
+        clock.advance(300)
+    assert [one[BILLING] for one in failures] == [1, 1, 2, 3, 4, 5]
+    assert failures[-1][SEARCH] == 0
 
 
 def test_status_names_the_event_while_it_waits_and_while_it_runs(kernel, clock, each_guard_database, tmp_path):

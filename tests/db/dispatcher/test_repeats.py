@@ -6,9 +6,10 @@ from dataclasses import replace
 import pytest
 
 from seapost.dispatcher import loop
-from seapost.model.failure import Blame, Failure
+from seapost.model.failure import INVALID_ANSWER, Blame, Failure
 from seapost.model.outcome import ErrorCode, Retryable
-from seapost.transport.deadline import RUNNING
+from seapost.telemetry.logging import new_reference
+from seapost.transport.deadline import BUSY, NOT_SENT, RUNNING
 from tests.kit.dispatching import QUICK, ScriptedTransport, acknowledged, all_acknowledged, serving
 from tests.kit.eventually import eventually_async
 from tests.kit.ordering import name_of, revisions, set_ordered, use_long_runs
@@ -92,3 +93,28 @@ async def test_a_consumer_that_is_lost_meanwhile_leaves_a_doubt(database, lean_k
         transport.slow = Retryable(code, "unreachable-0", reached=False, failure=Failure(Blame.NETWORK))
         await eventually_async(lambda: lean_kernel.count("delivery_attempt_finish"))
     assert await asyncio.to_thread(retire, database, transport.delivered[0].fence.event_id) == 8
+
+
+REFUSED = Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, "unreachable-0", reached=False, failure=Failure(Blame.NETWORK))
+PROXY = Retryable(ErrorCode.CAPACITY_PROTECTED, new_reference("http-503"), failure=INVALID_ANSWER)
+BROKEN = Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, "disconnected-0", answered=False)
+POSTPONED = Retryable(ErrorCode.DEFERRED, failure=Failure(Blame.EVENT))
+
+
+@pytest.mark.req("DLV-23")
+@pytest.mark.parametrize(
+    ("answer", "is_cut_off"),
+    [(REFUSED, True), (PROXY, True), (BUSY, True), (NOT_SENT, True), (BROKEN, False), (POSTPONED, False)],
+)
+async def test_a_function_whose_consumer_has_stopped_keeps_its_place(database, lean_kernel, answer, is_cut_off):
+    """The repeat finds no consumer, or a successor that has no place. A broken call may be a crash."""
+    kernel = lean_kernel
+    kernel.append(*revisions("a1"))
+    async with serving(database, (replace(QUICK, breaker_failures=1_000), transport := Slow())):
+        await transport.repeated("a1")
+        [(due_at,)] = kernel.rows("select due_at from seapost.delivery_lease")
+        kernel.run("select seapost.destination_set_paused_v1(%s, true, 'ann')", QUICK.name)
+        transport.slow = answer
+        await eventually_async(lambda: kernel.count("delivery_attempt_finish"))
+    found = kernel.row("select available_at, failure_count from seapost.delivery_ready")
+    assert (found == (due_at, 0)) == is_cut_off

@@ -208,3 +208,13 @@ def test_a_reference_that_is_no_opaque_id_is_dropped(reference: str) -> None:
 def test_which_outcomes_accuse_the_consumer(outcome: Outcome, *, accuses: bool) -> None:
     """Only what speaks of the consumer or the way to it can open the breaker."""
     assert policy.is_consumer_failure(typed(outcome)) is accuses
+
+
+@pytest.mark.req("F20")
+@pytest.mark.parametrize(("lost_count", "is_quarantined"), [(0, True), (1, False), (2, True)])
+def test_a_suspect_that_may_have_had_neighbours_does_not_lose_its_last_attempt(lost_count, is_quarantined) -> None:
+    """Deliveries that were lost once start beside each other, although each may be alone in its batch."""
+    claim = replace(_claim(failure_count=4, lost_count=lost_count), is_last_attempt=True)
+    decision = _decide(LIMITED, claim, Retryable(ErrorCode.TIMEOUT, answered=False))
+    assert isinstance(decision, QuarantineDecision) == is_quarantined
+    assert is_quarantined or (decision.counted, decision.lost) == (False, True)

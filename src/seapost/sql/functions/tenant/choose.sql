@@ -1,7 +1,8 @@
 -- Purpose: chooses and locks up to `p_limit` queued deliveries so that no tenant exceeds the destination's
 -- `tenant_concurrency`. Up to 256 tenants, from the one whose turn it is, get an equal share, oldest first. The result
 -- interleaves them. A tenant's waiting suspect keeps one slot free while it could be claimed, or the tenant's backlog
--- would starve it. The members in `p_full` are passed over (CLM-01, F23).
+-- would starve it. After a suspect, that backlog has the next turn. The members in `p_full` are passed over
+-- (CLM-01, F23).
 -- Locks: those of tenant_turn_of; the advisory lock "tenant" of each chosen tenant, without waiting;
 -- the chosen delivery_ready rows, SKIP LOCKED.
 -- Errors: SP012 not READ COMMITTED: an older snapshot could miss the leases of the previous lock holder.
@@ -52,8 +53,11 @@ begin
                 and exists (select from seapost.delivery_ready as r
                             where r.destination = v_destination and r.suspect and r.tenant = t.tenant collate "C"
                               and not r.blocked order by r.available_at offset 0)
+                and (select l.lost_count from seapost.delivery_lease as l
+                     where l.destination = v_destination and l.tenant = t.tenant collate "C"
+                     order by l.attempt_id desc limit 1) > 0 is not true
                 and not exists (select from seapost.delivery_lease as l
-                                where l.destination = v_destination and l.lost_count > 0))::int as slots
+                                where l.destination = v_destination and l.lost_count > 1))::int as slots
             from seapost.tenant_running(v_destination, t.tenant collate "C") as c) as f
         cross join lateral (
             select k.row_id, row_number() over () as place
