@@ -23,7 +23,7 @@ from tests.workloads.rows import ROWS
 ROOT = Path(__file__).parents[2]
 SERVER = {"fsync": "off", "jit": "off", "autovacuum": "off", "max_connections": "1000"}
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("SEAPOST")}
-COLUMNS = ("row", "ideal", "time ÷ ideal", "quick wait", "peak", "failed", "repeated", "untried")
+COLUMNS = ("row", "ideal", "time ÷ ideal", "quick wait", "restart", "peak", "failed", "repeated", "untried")
 MIGRATE = "import sys, seapost.runtime; seapost.runtime.migrate(sys.argv[1])"
 
 
@@ -47,8 +47,8 @@ def _play(server, version, python, name, seed):
 
 def _cells(found, ideal):
     ratio = f"{found['seconds'] / ideal:.2f}" + (f" ({found['unfinished']} left)" if found["unfinished"] else "")
-    wait = "-" if found["wait"] is None else f"{found['wait']:.1f} s"
-    return [ratio, wait, *(str(found[name]) for name in COLUMNS[4:])]
+    waits = ("-" if found[name] is None else f"{found[name]:.1f} s" for name in ("wait", "restart"))
+    return [ratio, *waits, *(str(found[name]) for name in COLUMNS[5:])]
 
 
 def _print(*cells: str) -> None:

@@ -1,7 +1,8 @@
-"""The application of a row. It uses only what 0.5.0 has, and its jobs write a journal of their calls."""
+"""The application of a row. Except for tasks it uses only what 0.5.0 has. Its jobs write a journal of their calls."""
 
 import asyncio
 import os
+import re
 import time
 import types
 
@@ -61,14 +62,47 @@ def _register(inbox, kind, work, service) -> None:
     decorator(kind, **options)(function)
 
 
+def _queue(row, service):
+    queue = seapost.Queue("jobs", concurrency=row.works[0].concurrency)
+
+    async def run(number: int, zero_ms: int):
+        await service.call([types.SimpleNamespace(number=number, zero_ms=zero_ms)])
+
+    tasks = [queue.task(name=f"work{number}", priority=work.priority)(run) for number, work in enumerate(row.works)]
+    return queue, queue, [task.event for task in tasks]
+
+
+def _endpoint(service):
+    from aiohttp import web  # noqa: PLC0415 - few rows need it
+
+    async def receive(request):
+        number = int(re.search(r'"number":(\d+)', await request.text())[1])
+        await service.call([types.SimpleNamespace(number=number, zero_ms=0)])
+        return web.Response()
+
+    def serve(port):
+        site = web.Application()
+        site.router.add_post("/", receive)
+        web.run_app(site, host="127.0.0.1", port=port, handler_cancellation=True, print=None)
+
+    return serve
+
+
 def build(row, jobs, journal):
-    """The application, its inbox, and the event class of each work."""
+    """The application, its inbox or the server of its webhook, and what makes the events of each work."""
+    if row.works[0].kind == "task":
+        return _queue(row, Service(row.works[0], jobs, journal))
     application, inbox, kinds = seapost.Application("shop"), seapost.Inbox("jobs"), []
     fields = {"__annotations__": {"number": int, "zero_ms": int}, "__module__": __name__}
     for number, work in enumerate(row.works):
+        if work.tenant and kinds:
+            kinds.append(kinds[0])
+            continue
         name = f"work{number}"
         kind = types.new_class(name, (seapost.Event,), {"type": f"{name}@1"}, lambda body: body.update(fields))
-        application.route(kind, "jobs")
+        application.route(kind, seapost.Destination("jobs", **row.route))
+        if work.kind == "webhook":
+            return application, _endpoint(Service(work, jobs, journal)), [kind]
         _register(inbox, kind, work, Service(work, jobs, journal))
         kinds.append(kind)
     return application, inbox, kinds

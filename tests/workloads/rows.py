@@ -9,6 +9,7 @@ from typing import NamedTuple
 HANG_SECONDS = 500.0
 CEILING = 1_000
 LEASE_SECONDS = 3
+DRAIN_SECONDS = 0.2
 
 
 def constant(seconds):
@@ -36,7 +37,7 @@ class Work:
     """The events of one type.
 
     Attributes:
-        kind: effect, prepare, handler, batch, or prepared batch.
+        kind: effect, prepare, handler, batch, prepared batch, task or webhook. A row's tasks share one queue.
         per_second: the mean rate of random arrivals; by default they are one burst.
         at: when the arrivals begin.
         flaky: the share of calls that fail.
@@ -44,6 +45,8 @@ class Work:
         refuses_above, queues_above: the calls that the service takes from a worker at once.
         outage: from when to when every call fails.
         is_quick: its longest wait is reported, instead of its time.
+        priority: of a task.
+        tenant: of its events, which then share their type with the row's first work.
     """
 
     kind: str
@@ -59,6 +62,8 @@ class Work:
     queues_above: int | None = None
     outage: tuple[float, float] = (0.0, 0.0)
     is_quick: bool = False
+    priority: int = 0
+    tenant: str | None = None
 
     @property
     def holds_connection(self):
@@ -83,11 +88,15 @@ class Job(NamedTuple):
 class Row:
     """Work of one inbox. `latency` is the round trip to the database, in seconds.
 
-    At `kill_at`, after the last arrival, a worker is killed and another starts. Leases then last `LEASE_SECONDS`.
+    At `kill_at`, a worker is killed and another starts. Leases then last `LEASE_SECONDS`. At each time in `deploy_at`,
+    the worker, or with `http` the consumer, gets SIGTERM and `DRAIN_SECONDS`, and another starts once it has ended.
+    `route` has the options of the destination.
     """
 
-    def __init__(self, *works, workers=1, connections=16, http=False, latency=0.0, kill_at=None) -> None:
-        self.kill_at = kill_at
+    def __init__(
+        self, *works, workers=1, connections=16, http=False, latency=0.0, kill_at=None, deploy_at=(), **route
+    ) -> None:
+        self.kill_at, self.deploy_at, self.route = kill_at, deploy_at, route
         self.works, self.workers, self.connections, self.http, self.latency = works, workers, connections, http, latency
 
     def jobs(self, seed):
@@ -111,7 +120,9 @@ class Row:
             if work.is_quick or job.failures >= CEILING:
                 continue
             key, limit = job.work, work.concurrency or work.refuses_above or work.queues_above or CEILING
-            if work.holds_connection:
+            if work.kind == "task":
+                key = "queue"
+            elif work.holds_connection:
                 key, limit = "connections", self.connections * work.batch_size
             free = places.setdefault(key, [0.0] * limit * self.workers)
             start = max(heapq.heappop(free), job.at)
@@ -126,7 +137,18 @@ def quick(kind, per_second=2):
     return Work(kind, 20 * per_second, constant(0), per_second=per_second, at=2, is_quick=True)
 
 
+def behind(kind, at, **options):
+    """Five events that take no time, and arrive together."""
+    return Work(kind, 5, constant(0), at=at, is_quick=True, **options)
+
+
+def backlog(kind, places=16, **options):
+    """About 20 s of work, whose places come free singly."""
+    return Work(kind, 10 * places, log_normal(2, 0.2), concurrency=places, **options)
+
+
 REPORTS = Work("handler", 24, log_normal(5, 0.2))
+EXPORT = Work("task", 1, constant(8), concurrency=4)
 ROWS = {
     "long-jobs-3-workers": Row(
         Work("effect", 1, constant(180)), Work("handler", 1, constant(180)), quick("handler"), workers=3
@@ -163,4 +185,17 @@ ROWS = {
         Work("batch", 20, constant(0), batch_size=256, per_second=1, is_quick=True),
         workers=3,
     ),
+    "killed-tasks": Row(backlog("task"), kill_at=1),
+    "killed-tasks-urgent": Row(backlog("task"), behind("task", 6, priority=100), kill_at=1),
+    "killed-handlers": Row(backlog("handler"), kill_at=1),
+    "killed-batches": Row(Work("batch", 2_000, log_normal(2, 0.2), batch_size=50), connections=4, kill_at=1),
+    "killed-ordered": Row(backlog("effect"), kill_at=1, ordered=True),
+    "killed-webhooks": Row(backlog("webhook"), kill_at=1, webhook=True),
+    "killed-tenant": Row(
+        backlog("effect", 8, tenant="large"), behind("effect", 6, tenant="small"), kill_at=1, tenant_concurrency=8
+    ),
+    "deployed-tasks": Row(EXPORT, backlog("task", 4), behind("task", 4, priority=100), deploy_at=(2,)),
+    "deployed-ordered": Row(backlog("effect"), deploy_at=(0.2,), ordered=True),
+    "deployed-http": Row(Work("effect", 56, log_normal(3.5, 0.2), concurrency=8), http=True, deploy_at=(1,)),
+    "deployed-endless": Row(Work("task", 2, constant(8), concurrency=2), behind("task", 0.5), deploy_at=(1, 5, 9, 13)),
 }
