@@ -114,8 +114,9 @@ def test_an_effect_that_outlived_its_request_is_waited_for(shop, host):
 
 
 def test_a_receiver_answers_its_requests_when_the_grace_period_ends(shop):
-    """A broken connection would look like a crash to the dispatcher."""
+    """A broken connection would look like a crash to the dispatcher, which instead records that a stop cut it off."""
     with stopping(shop, "serve", "effect", SEAPOST_RECEIVER_DRAIN_SECONDS="0.2") as process:
         assert process.finish().code == ExitCode.NOT_DRAINED
         assert [line for line in process.stderr if "Traceback" in line] == []
-        assert shop.connection.execute("select max(lost_count) from seapost.outbox_deliveries").fetchone() == (0,)
+        ends = "select error_code from seapost.delivery_attempt_finish where failure like '% may_have_applied'"
+        assert eventually(lambda: set(shop.connection.execute(ends))) == {("worker_stopped",)}
