@@ -2,7 +2,9 @@
 
 import asyncio
 import re
+import time
 from contextlib import AsyncExitStack, ExitStack
+from types import SimpleNamespace
 
 import httpx
 import psycopg
@@ -62,6 +64,37 @@ async def test_pools_replace_connections_at_both_ends_of_a_freeze(empty_database
                     async with other.connection() as connection:
                         await connection.execute("create table written ()")
             eventually(lambda: mode(pool)[0] == "off")
+
+
+async def test_one_check_serves_all_pools_of_a_login(empty_database, monkeypatch):
+    """The second pool makes no check of its own, and still replaces its connection. Another login checks for itself."""
+    dsn = empty_database.dsn
+    exempt_dsn = make_conninfo(dsn, options="-c default_transaction_read_only=off")
+    with open_sync_pool(dsn, part="a", size_max=1) as idle, open_sync_pool(exempt_dsn, part="b", size_max=1) as exempt:
+        async with open_pool(dsn, part="c", size_max=1) as polling:
+            await polling.wait()
+            assert mode(idle)[0] == "off"
+            before = mode(exempt)
+            with frozen(dsn, None):
+                await polling.putconn(await polling.getconn())
+                monkeypatch.setattr(checkout, "FREEZE_CHECK_SECONDS", 3_600)
+                assert (mode(idle)[0], mode(exempt)) == ("on", before)
+
+
+def test_a_pool_skips_the_check_that_another_has_just_made(empty_database, monkeypatch):
+    """So a job after a pause does not wait for it: the dispatcher's polls have made it."""
+    dsn, ahead = empty_database.dsn, SimpleNamespace(seconds=0)
+    monkeypatch.setattr(checkout, "FREEZE_CHECK_SECONDS", 600)
+    monkeypatch.setattr(checkout, "time", SimpleNamespace(monotonic=lambda: time.monotonic() + ahead.seconds))
+
+    def has_checked(pool):
+        with pool.connection() as connection, psycopg.connect(dsn) as watcher:
+            last = watcher.execute("select query from pg_stat_activity where pid = %s", [connection.info.backend_pid])
+            return "pg_db_role_setting" in last.fetchone()[0]
+
+    with open_sync_pool(dsn, part="a") as first, open_sync_pool(dsn, part="b") as second:
+        ahead.seconds = 601
+        assert [has_checked(first), has_checked(second)] == [True, False]
 
 
 async def test_a_worker_started_during_a_freeze_waits_for_its_end(database, capsys):
