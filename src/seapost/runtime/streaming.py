@@ -4,22 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import AsyncExitStack
+from typing import TYPE_CHECKING
 
 from seapost.database.pool import open_pool
 from seapost.dispatcher.session import Pool
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.databases import dsn_of
-from seapost.runtime.keys import signing_key, trusted_keys
 from seapost.runtime.settings import AddressSettings, Settings
 from seapost.runtime.transports import open_broker
-from seapost.streams.intake import Intake, IntakeOptions
-from seapost.streams.publisher import Publisher, PublisherOptions
+
+if TYPE_CHECKING:
+    from seapost.streams.publisher import Publisher
 
 
 async def publisher_opener(
     stack: AsyncExitStack, settings: Settings, name: str, address: AddressSettings
 ) -> Callable[[], Publisher]:
     """A function that builds the transport of a stream destination. The caller closes that before `stack`."""
+    from seapost.runtime.keys import signing_key  # noqa: PLC0415 - a worker without streams needs no cryptography
+    from seapost.streams.publisher import Publisher, PublisherOptions  # noqa: PLC0415
+
     stream, section = address.stream or name, f"destinations.{name}"
     for field in sorted(address.model_fields_set):
         if field.startswith(("webhook_", "proxy", "nats_mode")):
@@ -38,6 +42,9 @@ async def publisher_opener(
 async def start_intake(stack: AsyncExitStack, settings: Settings, serves: tuple[str, ...] = ()) -> None:
     """Run every subscription until `stack` is closed, in a process that serves these destinations."""
     for stream, given in settings.subscriptions.items():
+        from seapost.runtime.keys import trusted_keys  # noqa: PLC0415 - as in publisher_opener
+        from seapost.streams.intake import Intake, IntakeOptions  # noqa: PLC0415
+
         section = f"subscriptions.{stream}"
         keys = trusted_keys(f"{section}.public_key", given.public_key_files, given.public_keys)
         options = IntakeOptions(

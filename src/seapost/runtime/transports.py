@@ -9,22 +9,22 @@ from contextlib import aclosing, contextmanager
 from dataclasses import dataclass, field
 from importlib.metadata import entry_points
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from seapost.inbox.read import CONFLICTING, ReceiptReadRequest
 from seapost.inbox.versions import Versions
 from seapost.model.errors import InvalidSetting
 from seapost.model.extras import require_extras
-from seapost.runtime.keys import signing_key, trusted_keys
 from seapost.runtime.settings import AddressSettings, Settings
 from seapost.transport.brokers.interface import Broker, BrokerUnavailable
 from seapost.transport.brokers.schemes import broker_of
 from seapost.transport.brokers.settings import BrokerSettings
 from seapost.transport.lookup import ReceiptReader
 from seapost.transport.nats.address import SCHEMES, Address
-from seapost.transport.nats.messages import Keys
 from seapost.transport.protocol import Listener, Receiver, Transport
-from seapost.transport.token import TokenSigner, TokenVerifier
+
+if TYPE_CHECKING:
+    from seapost.transport.token import TokenSigner, TokenVerifier
 
 ENTRY_POINTS: Final = "seapost.transports"
 CONSUMER_ISSUER: Final = "seapost-consumer"
@@ -52,6 +52,9 @@ class Endpoint:
 
     def dispatcher_keys(self) -> tuple[TokenSigner, TokenVerifier]:
         """The dispatcher's signer, and its verifier for the messages of this destination's consumers."""
+        from seapost.runtime.keys import signing_key, trusted_keys  # noqa: PLC0415 - cryptography takes 8 MiB
+        from seapost.transport.token import TokenSigner, TokenVerifier  # noqa: PLC0415
+
         workload, address = self.settings.workload, self.address
         key, setting = signing_key(workload), f"destinations.{self.destination}.consumer_key"
         trusted = trusted_keys(setting, address.consumer_key_files, address.consumer_keys)
@@ -60,6 +63,9 @@ class Endpoint:
 
     def consumer_keys(self) -> tuple[TokenSigner, TokenVerifier]:
         """A consumer's signer, and its verifier for the messages of dispatchers."""
+        from seapost.runtime.keys import signing_key, trusted_keys  # noqa: PLC0415 - as above
+        from seapost.transport.token import TokenSigner, TokenVerifier  # noqa: PLC0415
+
         receiver = self.settings.receiver
         if not (trusted := trusted_keys("receiver.public_key", receiver.public_key_files, receiver.public_keys)):
             raise InvalidSetting("receiver.public_key_files: must list each dispatcher's key, unless public_keys does.")
@@ -197,11 +203,11 @@ def _nats_address(endpoint: Endpoint) -> Address:
 def _nats_transport(endpoint: Endpoint) -> Transport:
     with _in_section(f"destinations.{endpoint.destination}"):
         address = _nats_address(endpoint)
-    from seapost.transport.nats import cloudevents, transport  # noqa: PLC0415 - needs the extra
+    from seapost.transport.nats import cloudevents, messages, transport  # noqa: PLC0415 - needs the extra
 
     if address.settings.nats_mode == "cloudevents":
         return cloudevents.CloudEventsTransport(address)
-    return transport.NatsTransport(address, Keys(endpoint.destination, *endpoint.dispatcher_keys()))
+    return transport.NatsTransport(address, messages.Keys(endpoint.destination, *endpoint.dispatcher_keys()))
 
 
 def _nats_listener(endpoint: Endpoint, receive: Receiver, is_ready: Callable[[], Awaitable[bool]]) -> Listener:
@@ -209,11 +215,11 @@ def _nats_listener(endpoint: Endpoint, receive: Receiver, is_ready: Callable[[],
         address = _nats_address(endpoint)
         if address.settings.nats_mode != "receipts":
             raise InvalidSetting("nats_mode: must be receipts for an inbox.")
-    from seapost.transport.nats.listener import NatsListener  # noqa: PLC0415 - needs the extra
+    from seapost.transport.nats import listener, messages  # noqa: PLC0415 - needs the extra
 
-    keys = Keys(endpoint.destination, *endpoint.consumer_keys())
+    keys = messages.Keys(endpoint.destination, *endpoint.consumer_keys())
     concurrency = endpoint.settings.receiver.concurrency_max
-    return NatsListener(address, keys, receive, is_ready, concurrency, read=endpoint.read_receipt)
+    return listener.NatsListener(address, keys, receive, is_ready, concurrency, read=endpoint.read_receipt)
 
 
 _registered: Final[dict[str, Factories]] = dict.fromkeys(SCHEMES, Factories(_nats_transport, _nats_listener))

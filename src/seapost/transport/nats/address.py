@@ -8,14 +8,15 @@ import re
 from dataclasses import dataclass, field
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Any, Final, Self
+from typing import TYPE_CHECKING, Any, Final, Self
 from urllib.parse import unquote, urlsplit
-
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from seapost.model.errors import InvalidSetting
 from seapost.transport.nats.settings import NatsSettings
 from seapost.transport.tls import tls_context
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 SCHEMES: Final = ("nats", "tls")
 PORT: Final = 4222
@@ -108,6 +109,8 @@ def _login(settings: NatsSettings, logins: list[dict[str, object]]) -> dict[str,
 
 def _credentials(path: Path) -> dict[str, object]:
     """The client's own reader needs `nkeys`, which has no wheel, and loops forever on a file without a JWT."""
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey  # noqa: PLC0415 - for NATS only
+
     try:
         with path.open("rb") as file:
             text = file.read(CREDENTIALS_BYTES_MAX).decode("ascii", "replace")
