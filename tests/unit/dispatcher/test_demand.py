@@ -234,3 +234,13 @@ def test_a_refusal_leaves_a_large_window_only_its_running_events():
     backlog.start(batch, batch.claims[:2], 0.2)
     backlog.end(batch, batch.claims[2:], BUSY, 1.5)
     assert backlog.free == 0
+
+
+@pytest.mark.parametrize(("seconds", "free"), [(0.4, 408), (0.6, 204), (0.95, 204)])
+def test_a_claim_doubles_only_if_twice_as_many_would_end_within_a_second(seconds, free):
+    """Four places run 200 calls of 20 ms a second. No call has lasted until its first report of progress."""
+    backlog = Backlog(occupancy=Occupancy(4, 0, 0.02))
+    for took in (0.02, 0.16, seconds):
+        batch = backlog.claim()
+        backlog.end(batch, batch.claims, DONE, took)
+    assert (len(batch.claims), backlog.free) == (204, free)
