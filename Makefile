@@ -78,7 +78,7 @@ docs: venv ## Build the manual into build/site; fail on warnings
 verify: $(call choose,verify) ## Run one longer check, such as WHAT=faults; without WHAT, list them
 	$(if $^,@:,$(refuse))
 
-bench: $(if $(WHAT),$(call choose,bench),bench-all) ## Benchmark against other queues, about 40 min; WHAT=list shows the other benchmarks
+bench: $(if $(WHAT),$(call choose,bench),bench-all) ## Benchmark against other queues, about 45 min; WHAT=list shows the other benchmarks
 	$(if $^,@:,$(if $(filter list,$(WHAT)),@$(call list,tasks.mk,bench),$(refuse)))
 
 generate: manifest orbit-docs docs ## Regenerate the schema manifests and reference pages
@@ -96,7 +96,7 @@ lock: $(UV) ## Regenerate the pinned, hashed requirement files (UPGRADE=--upgrad
 	@$(UV_COMPILE) $(UPGRADE) --extra all --group build \
 		--constraint requirements/dev.txt pyproject.toml requirements/platforms.in -o requirements/runtime.txt
 	@$(UV_COMPILE) $(UPGRADE) --no-deps requirements/demo.in -o requirements/demo.txt
-	@$(UV_COMPILE) $(UPGRADE) requirements/bench.in -o requirements/bench.txt
+	@for lock in bench bench-arq; do $(UV_COMPILE) $(UPGRADE) requirements/$$lock.in -o requirements/$$lock.txt; done
 	@$(UV_COMPILE) $(UPGRADE) --no-deps requirements/celery.in -o requirements/celery.txt
 	@$(UV_COMPILE) $(UPGRADE) requirements/twine.in -o requirements/twine.txt
 	@$(UV_COMPILE) $(UPGRADE) --group build pyproject.toml requirements/providers.in -o requirements/providers.txt

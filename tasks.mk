@@ -112,7 +112,7 @@ $(TWINE)/.installed: requirements/twine.txt | $(BIN)/python
 RIVALS := build/bench-venv
 RIVALS_DONE := $(dir $(RIVALS)).rivals
 
-$(RIVALS_DONE): requirements/bench.txt benchmarks/systems/node/package.json benchmarks/systems/install | $(BIN)/python
+$(RIVALS_DONE): $(wildcard requirements/bench*.txt) benchmarks/systems/node/package.json benchmarks/systems/install | $(BIN)/python
 	@echo "installing the comparison systems"
 	@benchmarks/systems/install $(BIN)/python $(RIVALS)
 	@touch $@
@@ -247,7 +247,7 @@ orbit-week: venv ##verify Run 200 slow Orbit tasks through deployments, an outag
 
 # Benchmarks ------------------------------------------------------------------------------------------
 
-bench-all: ##bench Benchmark Seapost and other PostgreSQL queues; 40 min (SECTIONS="handlers large", BENCH_PYTHON=..., BENCH_DSN=...)
+bench-all: ##bench Benchmark Seapost and other queues; 45 min (SECTIONS="handlers large", BENCH_PYTHON=..., BENCH_DSN=...)
 	@benchmarks/run benchmarks $(SECTIONS)
 
 bench-quick: ##bench Run shorter, less precise benchmarks

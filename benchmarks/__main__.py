@@ -53,8 +53,10 @@ def main(arguments: list[str] | None = None) -> int:
 def starting_point(settings: Settings, saved: Results | None) -> Results:
     """The saved run or a new one. Raises ValueError when new figures would not be comparable with the saved ones."""
     new = Results(machine.shape(), replace(settings, dsn=settings.dsn and "given"), pending=list(SECTIONS))
-    if saved is not None and (saved.settings, saved.machine["python"]) != (new.settings, new.machine["python"]):
-        message = "the saved run has other sizes or another Python; use the same, or run all sections"
+    if saved is not None and (
+        saved.settings != new.settings or any(saved.machine[one] != new.machine[one] for one in ("python", "seapost"))
+    ):
+        message = "the saved run has other sizes, or another Python or Seapost; use the same, or delete its folder"
         raise ValueError(message)
     return saved or new
 

@@ -16,6 +16,8 @@ ROOT: Final = Path(__file__).resolve().parents[1]
 _OWN_RIVALS: Final = Path(sys.prefix, "rivals")
 """Where `benchmarks/run` installs them for a newer Python."""
 RIVAL_PYTHON: Final = (_OWN_RIVALS if _OWN_RIVALS.is_dir() else ROOT / "build" / "bench-venv") / "bin" / "python"
+ARQ_FOLDER: Final = RIVAL_PYTHON.parents[1] / "arq"
+"""arq and its older `redis`. Only its own processes have this first on their path."""
 RIVAL_NODE: Final = ROOT / "build" / "bench-node"
 SYSTEMS: Final = "benchmarks.systems"
 PROBE_SECONDS_MAX: Final = 60
@@ -123,7 +125,7 @@ def rival_version(package: str) -> str:
 
 
 def _ask_rivals(code: str) -> str:
-    command = [str(RIVAL_PYTHON), "-c", code]
+    command = [str(RIVAL_PYTHON), "-c", f"import sys; sys.path.append({str(ARQ_FOLDER)!r}); {code}"]
     return subprocess.run(
         command, capture_output=True, text=True, check=False, timeout=PROBE_SECONDS_MAX
     ).stdout.strip()
@@ -152,7 +154,7 @@ PROCRASTINATE: Final = Entrant(
     drain_jobs_min=200,
 )
 TASKS_DB: Final = Entrant(name="django-tasks-db", kind=Kind.PYTHON, target="", package="django_tasks_db", workloads=())
-"""Runs only a handler workload."""
+"""Runs only Django's task."""
 CELERY_ON_REDIS: Final = Entrant(name="Celery on Redis", kind=Kind.PYTHON, target="", package="redis", workloads=())
 """Runs only Celery's task. Its environment has `celery[redis]`."""
 CELERY_OUTBOX: Final = replace(CELERY_ON_REDIS, name="django-celery-outbox", package="django-celery-outbox")

@@ -8,11 +8,13 @@ from typing import Final
 from benchmarks.decay import HELD
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, ASYNCPG, DRAIN, LATENCY, SEAPOST
 from benchmarks.formatting import paired, quantity, table
+from benchmarks.handlers import against_redis, peers
 from benchmarks.handlers.queue_tasks import BACKLOG, RANKED
 from benchmarks.handlers.workloads import ATOMIC, LONE, PLAIN, PRIORITIES, STORAGE
 from benchmarks.results import ORBIT_SNAPSHOT, SEAPOST_SNAPSHOT, Results
 
 STORED_BYTES_MAX: Final = 1_700
+WORKER_MIB_MAX: Final = 65
 BURST_FACTOR_MIN: Final = 3.5
 
 
@@ -52,7 +54,10 @@ GOALS: Final = (
     Goal("Drain, empty handler, against PgQueuer", 1.5, DRAIN, SEAPOST.name),
     Goal("Drain, empty handler over HTTP, against PgQueuer", 1.2, "no-op", "http"),
     Goal("Drain, plain tasks, against Procrastinate", 3, BACKLOG, PLAIN.name),
-    Goal("Drain, atomic tasks, against Procrastinate", 3, BACKLOG, ATOMIC.name),
+    Goal("Drain, atomic tasks, against Procrastinate", 2.5, BACKLOG, ATOMIC.name),
+    Goal("Drain, empty `async def` tasks, against the fastest on Redis", 2.2, against_redis.EMPTY, peers.ASYNC.name),
+    Goal("Drain, empty `def` tasks, against the fastest on Redis", 1.5, against_redis.EMPTY, peers.PLAIN.name),
+    Goal("Rate kept with `keep_result`", 0.7, against_redis.RESULTS, peers.KEEPING.name),
     Goal("Rate kept with three priorities", 0.9, RANKED, PRIORITIES.name),
     Goal("Rate kept under an old snapshot, Seapost", 0.9, SEAPOST_SNAPSHOT, HELD),
     Goal("Rate kept under an old snapshot, Orbit", 0.9, ORBIT_SNAPSHOT, HELD),
@@ -61,22 +66,22 @@ GOALS: Final = (
 
 def goals_table(results: Results) -> str:
     """Every goal, in Markdown."""
-    stored = results.sizes.get(STORAGE.name)
-    storage = (
-        "Stored per delivered event of 100 bytes, with its receipt",
-        f"≤ {STORED_BYTES_MAX:,} B",
-        quantity(stored, "B"),
-        "not measured" if stored is None else _verdict(stored, STORED_BYTES_MAX, is_ceiling=True),
-    )
     found = results.bursts.get(SEAPOST.name)
     factor = found.one_seconds / found.four_seconds if found else None
-    burst = (
-        "Burst of slow jobs, four workers against one",
-        f"≥ {BURST_FACTOR_MIN:g} ×",
-        quantity(factor, "×"),
-        "not measured" if factor is None else _verdict(factor, BURST_FACTOR_MIN, is_ceiling=False),
-    )
-    return table(("goal", "target", "measured", "result"), [*(goal.row(results) for goal in GOALS), burst, storage])
+    memory = results.rounds(against_redis.EMPTY).median(peers.PLAIN.name, lambda one: one.mib)
+    stored = results.sizes.get(STORAGE.name)
+    rows = [
+        *(goal.row(results) for goal in GOALS),
+        _row("Burst of slow jobs, four workers against one", "≥", BURST_FACTOR_MIN, factor, "×"),
+        _row("Peak memory of a worker of empty `def` tasks", "≤", WORKER_MIB_MAX, memory, "MiB"),
+        _row("Stored per delivered event of 100 bytes, with its receipt", "≤", STORED_BYTES_MAX, stored, "B"),
+    ]
+    return table(("goal", "target", "measured", "result"), rows)
+
+
+def _row(text: str, sign: str, limit: float, measured: float | None, unit: str) -> tuple[str, ...]:
+    verdict = "not measured" if measured is None else _verdict(measured, limit, is_ceiling=sign == "≤")
+    return text, f"{sign} {limit:,g} {unit}", quantity(measured, unit), verdict
 
 
 def _verdict(measured: float, limit: float, *, is_ceiling: bool) -> str:

@@ -2,47 +2,42 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Final
 
-from benchmarks.entrants import TASKS_DB
+from benchmarks.entrants import SEAPOST, TASKS_DB
 from benchmarks.formatting import UNCONVERGED, paired, table
-from benchmarks.handlers.against_celery import DELAY, DRAIN, REDIS
-from benchmarks.handlers.against_outbox import RELAY
+from benchmarks.handlers import peers, queue_tasks, workloads
+from benchmarks.handlers.against_redis import EMPTY, ENQUEUE
+from benchmarks.report import TASK_SECTIONS
 from benchmarks.results import Results
+from benchmarks.rounds import Rounds
 
-Row = tuple[str, str, str]
-"""The text, the workload and the contestant."""
-PGQUEUER_ROWS: Final = (
-    ("Drain rate, handler inserts a row", "insert", "insert"),
-    ("Drain rate, handler waits 200 ms in its transaction", "effect-200ms", "wait-200ms"),
+NOTE: Final = (
+    "Redis enqueues faster: it answers from memory, while Seapost waits for a durable commit. django-tasks-db runs one "
+    "task at a time, and Seapost four. The [benchmarks](docs/benchmarks/results.md) have other workloads and systems."
 )
-TASKS_DB_ROWS: Final = (("Drain rate of Django's tasks", "django-task", "django-task"),)
-CELERY_ROWS: Final = (
-    ("Drain rate, with the relay", DRAIN, RELAY),
-    ("Rate of `delay`, with the relay", DELAY, RELAY),
-)
-
-
-def celery_rows(results: Results, note: str = "") -> list[tuple[str, ...]]:
-    """The last group of the table."""
-    return _group(results, REDIS + note, CELERY_ROWS)
 
 
 def summary(results: Results) -> str:
-    """Five ratios; the results page has the rest. The rows are fixed, so that noise cannot hide a loss."""
+    """Five rows, all from the sections about tasks. The rows are fixed, so that noise cannot hide a loss."""
+    empty, enqueue = results.rounds(EMPTY), results.rounds(ENQUEUE)
+    on_postgresql = Rounds(peers.PGQUEUER.name, samples=empty.samples)
+    backlog, django = results.rounds(queue_tasks.BACKLOG), results.rounds(queue_tasks.DJANGO)
     rows = [
-        *_group(results, "PgQueuer", PGQUEUER_ROWS),
-        *_group(results, TASKS_DB.name, TASKS_DB_ROWS),
-        *celery_rows(results),
+        (
+            _fastest(empty),
+            "Drain rate, empty `async def` and `def` tasks",
+            ", ".join(paired(empty.ratio(one.name)) for one in (peers.ASYNC, peers.PLAIN)),
+        ),
+        ("Procrastinate", "Drain rate, tasks insert a row", paired(backlog.ratio(workloads.PLAIN.name))),
+        (TASKS_DB.name, "Drain rate of Django's tasks", paired(django.ratio(SEAPOST.name))),
+        ("PgQueuer", "Drain rate, empty `async def` tasks", paired(on_postgresql.ratio(peers.ASYNC.name))),
+        (_fastest(enqueue), "Enqueue rate", paired(enqueue.ratio(peers.PLAIN.name))),
     ]
-    note = f"; {UNCONVERGED} replaces one that did not converge" if any(UNCONVERGED in row for row in rows) else ""
-    method = "Ratios are medians of paired rounds"
-    return f"{results.provenance} {method}{note}.\n\n{table(('Peer', 'Workload', 'Seapost ÷ peer'), rows)}"
+    note = f"; {UNCONVERGED} replaces one that did not converge" if any(UNCONVERGED in row[-1] for row in rows) else ""
+    opening = f"{results.provenance(TASK_SECTIONS)} Ratios are medians of paired rounds{note}."
+    return "\n\n".join((opening, table(("Peer", "Workload", "Seapost ÷ peer"), rows), NOTE))
 
 
-def _group(results: Results, peer: str, rows: Iterable[Row]) -> list[tuple[str, ...]]:
-    return [
-        ("" if number else peer, text, paired(results.rounds(workload).ratio(name)))
-        for number, (text, workload, name) in enumerate(rows)
-    ]
+def _fastest(rounds: Rounds) -> str:
+    return f"Fastest on Redis ({rounds.reference.partition(',')[0] or 'not measured'})"

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import platform
+import re
+import subprocess
 from pathlib import Path
 from typing import Any, Final
 
@@ -41,6 +43,12 @@ def server(dsn: str) -> dict[str, str]:
     with psycopg.connect(dsn, autocommit=True) as connection:
         found: dict[str, str] = {"postgresql": _one(connection, "server_version")}
         return found | {name: _one(connection, name) for name in SERVER_SETTINGS}
+
+
+def redis() -> str:
+    """The version of `redis-server`."""
+    banner = subprocess.run(["redis-server", "--version"], capture_output=True, text=True, check=True).stdout
+    return re.findall(r"v=([0-9.]+)", banner)[0]
 
 
 def _one(connection: psycopg.Connection[Any], name: str) -> str:

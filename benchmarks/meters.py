@@ -114,15 +114,15 @@ def _running_seconds(process_id: int) -> float:
 
 
 class CpuMeter:
-    """The CPU time of a turn: of the whole server, if it runs on this machine, and of the client processes."""
+    """The CPU time of a turn: of the client processes, and of `server_ids` or else of a local PostgreSQL."""
 
-    def __init__(self, dsn: str, client_ids: Sequence[int]) -> None:
+    def __init__(self, dsn: str, client_ids: Sequence[int], *, server_ids: Sequence[int] = ()) -> None:
         with psycopg.connect(dsn) as connection:
             is_local = connection.info.host.startswith(("/", "127.", "localhost", "::1"))
             backend = connection.info.backend_pid
             fields = _accounting(backend) if is_local else None
             is_visible = fields and Path(f"/proc/{backend}/comm").read_bytes() == b"postgres\n"
-        server_ids = [int(fields[1])] if fields and is_visible else []
+        server_ids = server_ids or ([int(fields[1])] if fields and is_visible else [])
         self._groups: tuple[Sequence[int], ...] = (server_ids, client_ids if _accounting(os.getpid()) else ())
         self._before: list[float] = []
 

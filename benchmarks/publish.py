@@ -3,21 +3,50 @@
 from __future__ import annotations
 
 import argparse
+import shlex
 import sys
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from benchmarks import capacity, headline, report
 from benchmarks.chart import chart
-from benchmarks.entrants import CELERY_ON_REDIS, ROOT
-from benchmarks.formatting import UNCONVERGED, table
+from benchmarks.entrants import ROOT
 from benchmarks.goals import goals_table
 from benchmarks.report import CHART
 from benchmarks.results import Results
+from benchmarks.rounds import Rounds
 
 BUILT: Final = ROOT / "build" / "bench"
 BEGIN: Final = "<!-- begin: make bench WHAT=publish -->"
 END: Final = "<!-- end: make bench WHAT=publish -->"
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """Sections that can be published without the rest of a run, and their place on the page."""
+
+    sections: str
+    workloads: Callable[[Results], Iterable[Rounds]]
+    text: Callable[..., str]
+    next_heading: str
+
+
+PARTS: Final = {
+    "tasks": Part(
+        report.TASK_SECTIONS,
+        lambda run: (run.tasks | (run.redis.workloads if run.redis else {})).values(),
+        report.tasks_sections,
+        report.CELERY_HEADING,
+    ),
+    "celery": Part(
+        "celery",
+        lambda run: run.celery.workloads.values() if run.celery else (),
+        report.celery_section,
+        report.AFTER_CELERY,
+    ),
+}
 
 
 class NothingToPublish(Exception):
@@ -52,35 +81,36 @@ def publish(built: Path, root: Path, *, force: bool = False) -> list[Path]:
         root / "docs" / "assets" / CHART: pages[CHART],
         root / "README.md": _filled(root / "README.md", headline.summary(results)),
     }
-    for path, text in files.items():
-        _ = path.write_text(text, encoding="utf-8")
-    return list(files)
+    return _written(files)
 
 
-def publish_celery(built: Path, root: Path) -> list[Path]:
-    """Replace only Celery's figures, and mark them as those of a separate run; returns the files written.
+def publish_part(built: Path, root: Path, name: str) -> list[Path]:
+    """Replace only the figures of one of `PARTS`, and mark them as those of a separate run; returns the files written.
 
     Raises:
         NothingToPublish: nothing was written.
     """
-    results = Results.load(built)
-    if results is None or results.celery is None or results.settings.name != "full":
-        raise NothingToPublish("there are no figures of Celery at full size; run `make bench SECTIONS=celery` first")
-    if any(one.failures for one in results.celery.workloads.values()):
-        raise NothingToPublish("a workload of Celery failed; repeat `make bench SECTIONS=celery`")
+    part, results = PARTS[name], Results.load(built)
+    command = f"make bench SECTIONS={shlex.quote(part.sections)}"
+    if results is None or results.settings.name != "full":
+        raise NothingToPublish(f"there is no run at full size; run `{command}` first")
+    sections = {f"section {one}" for one in part.sections.split()}
+    failures = [f"{what}: {reason}" for what, reason in results.problems() if what in sections]
+    failures += [f"{what}: {reason}" for one in part.workloads(results) for what, reason in one.failures.items()]
+    if failures:
+        raise NothingToPublish(f"{failures[0]}; repeat `{command}`")
     page, readme = root / "docs" / "benchmarks" / "results.md", root / "README.md"
-    before, heading, after = _figures(page).partition(report.AFTER_CELERY)
+    before, heading, after = _figures(page).partition(part.next_heading)
     if not heading:
         raise NothingToPublish(f"{page.name} has no figures of a full run; run `make bench` first")
-    section = report.celery_section(results, is_separate=True)
-    kept = _figures(readme).partition(f"\n| {CELERY_ON_REDIS.name}")[0].splitlines()
-    note = " ([separate run](docs/benchmarks/results.md#celerys-tasks))"
-    rows = table((), headline.celery_rows(results, note)).splitlines()[2:]
-    rows = [row.replace(UNCONVERGED, "did not converge") for row in rows]  # the table's opening may not explain it
-    files = {
-        page: _filled(page, f"{before.partition(report.CELERY_HEADING)[0]}{section}\n\n{heading}{after}"),
-        readme: _filled(readme, "\n".join(kept + rows)),
-    }
+    text = part.text(results, is_separate=True)
+    files = {page: _filled(page, f"{before.partition(text.splitlines()[0])[0]}{text}\n\n{heading}{after}")}
+    if part.sections == report.TASK_SECTIONS:
+        files[readme] = _filled(readme, headline.summary(results))
+    return _written(files)
+
+
+def _written(files: dict[Path, str]) -> list[Path]:
     for path, text in files.items():
         _ = path.write_text(text, encoding="utf-8")
     return list(files)
@@ -93,10 +123,10 @@ def _figures(page: Path) -> str:
 def _pages(results: Results) -> dict[str, str]:
     scaling = f"No figures ({results.failures.get('scaling', 'not run')})."
     if results.components:
-        scaling = f"{results.provenance}\n\n{capacity.figures(results.components)}"
+        scaling = f"{results.provenance()}\n\n{capacity.figures(results.components)}"
     return {
         "results.md": report.page(results),
-        "goals.md": f"# Goals\n\n{results.provenance}\n\n{goals_table(results)}\n",
+        "goals.md": f"# Goals\n\n{results.provenance()}\n\n{goals_table(results)}\n",
         "scaling.md": scaling,
         CHART: chart(results),
     }
@@ -115,11 +145,11 @@ def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.publish")
     _ = parser.add_argument("folder", nargs="?", type=Path, default=BUILT, help="of the run (default build/bench)")
     _ = parser.add_argument("--force", action="store_true", help="accept a short or incomplete run; the pages say so")
-    _ = parser.add_argument("--celery", action="store_true", help="publish only that section, as a separate run")
+    _ = parser.add_argument("--only", choices=PARTS, help="publish only these figures, as a separate run")
     options = parser.parse_args(arguments)
     try:
-        if options.celery:
-            written = publish_celery(options.folder, ROOT)
+        if options.only:
+            written = publish_part(options.folder, ROOT, options.only)
         else:
             written = publish(options.folder, ROOT, force=options.force)
     except (NothingToPublish, ValueError) as error:

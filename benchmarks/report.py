@@ -8,12 +8,13 @@ from typing import Final
 
 from benchmarks import burst
 from benchmarks.counters import COUNTERS
-from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, DRAIN_TWO, LATENCY, PGQUEUER, PROCRASTINATE, TASKS_DB
+from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, DRAIN_TWO, LATENCY, PGQUEUER, PROCRASTINATE
 from benchmarks.formatting import UNCONVERGED, paired, quantity, rough, table
 from benchmarks.handlers import queue_tasks
 from benchmarks.handlers.against_celery import CPU
 from benchmarks.handlers.against_outbox import BACKLOG, BACKLOG_CPU, CALLER, CALLER_IN_TRANSACTION
 from benchmarks.handlers.measure import REUSED
+from benchmarks.handlers.peers import PEERS
 from benchmarks.handlers.workloads import COMPARED, LONE, MEMORY, PROCRASTINATE_CONCURRENCY, STORAGE, WORKLOADS
 from benchmarks.results import Results
 from benchmarks.rounds import Rounds
@@ -42,14 +43,23 @@ HANDLERS: Final = (
     "the same handler. PgQueuer always runs its handler in the worker, one job per call, in the queue's database, so "
     "one PgQueuer row serves the rows above it. It uses asyncpg's default pool and batches of 100 (500 for an empty "
     "handler), holds no connection while it waits, and by default does not retry a failed job; Seapost does. "
-    "PgQueuer commits each row. Seapost shares a commit among up to 256 events, except in `commit-each` and the two "
-    "Django workloads, which run under `manage.py seapost_worker`. `django` is compared with Procrastinate's Django "
-    f"integration, at a concurrency of {PROCRASTINATE_CONCURRENCY}. `django-task` runs in an ordinary queue, and is "
-    "compared with django-tasks-db. Both sides have persistent connections and one worker at its defaults: Seapost "
-    "runs four tasks at a time, and django-tasks-db runs one."
+    "PgQueuer commits each row. Seapost shares a commit among up to 256 events, except in `commit-each` and "
+    "`django`. That runs under `manage.py seapost_worker`, and is compared with Procrastinate's Django "
+    f"integration, at a concurrency of {PROCRASTINATE_CONCURRENCY}."
 )
+TASK_SECTIONS: Final = "tasks redis"
 TASKS_HEADING: Final = "## Tasks of a `Queue`"
-TASKS: Final = "The goals are three times Procrastinate's rate, and 0.9 of the plain rate with three priorities."
+TASKS: Final = (
+    "Each task writes a row. Seapost and Procrastinate run four at a time. Django's `@task` is compared with "
+    "django-tasks-db, which runs one at a time; both have persistent connections and one worker at its defaults."
+)
+REDIS_HEADING: Final = "## Tasks beside the queues on Redis"
+REDIS: Final = (
+    "Each system has one worker process and the same concurrency. The reference is the fastest queue on Redis "
+    "{redis}, and for those queues *server* is Redis. A job *on disk* was flushed before its enqueue returned. Redis, "
+    "at its defaults, answers from memory, so its crash loses the jobs since its last snapshot. A job that *survives "
+    "its worker* runs again if that dies. Memory is the peak resident set of the worker's largest process."
+)
 CELERY_HEADING: Final = "## Celery's tasks"
 CELERY: Final = (
     "The same Celery task, which calls `update_or_create`, runs in three setups: under Celery's prefork worker on "
@@ -80,7 +90,7 @@ ORBIT: Final = (
     "[old snapshots](#large-tables-and-old-snapshots)."
 )
 AFTER_CELERY: Final = "## More workers"
-RIVAL_NAMES: Final = {PGQUEUER.name: "PgQueuer", PROCRASTINATE.name: "Procrastinate", TASKS_DB.name: TASKS_DB.name}
+RIVAL_NAMES: Final = {PGQUEUER.name: "PgQueuer", PROCRASTINATE.name: "Procrastinate"}
 HEADS: Final = ("ratio", "halves", "rounds", "server CPU", "client CPU")
 
 
@@ -88,7 +98,7 @@ def page(results: Results) -> str:
     """The results in Markdown, without goals."""
     systems, churn = results.systems, results.settings.churn
     parts = [
-        f"{results.provenance} {OPENING}",
+        f"{results.provenance()} {OPENING}",
         f"![Appends, drains and latency of every system]({CHART})",
         "## Other systems",
         SYSTEMS,
@@ -96,9 +106,7 @@ def page(results: Results) -> str:
         "## Handlers",
         HANDLERS,
         handlers_table(results.handlers),
-        TASKS_HEADING,
-        TASKS,
-        tables(results.tasks),
+        tasks_sections(results),
         celery_section(results),
         AFTER_CELERY,
         BURST,
@@ -123,13 +131,40 @@ def page(results: Results) -> str:
     return "\n\n".join(part for part in parts if part)
 
 
+def tasks_sections(results: Results, *, is_separate: bool = False) -> str:
+    """The sections `tasks` and `redis`. `is_separate` if the rest of the page is from another run."""
+    source = ""
+    if is_separate:
+        load = results.machine["load before the run"]
+        source = f"A separate run, at an initial load average of {load}. {results.provenance(TASK_SECTIONS)} "
+    parts = [TASKS_HEADING, source + TASKS, tables(results.tasks), REDIS_HEADING]
+    if (found := results.redis) is None:
+        return "\n\n".join((*parts, f"No figures ({results.failures.get('redis', 'not run')})."))
+    described = {one.system: (found.versions[name], one.settings) for name, one in PEERS.items()}
+    parts += [
+        source + REDIS.format(redis=found.redis),
+        *(_peers_table(title, rounds) for title, rounds in found.workloads.items()),
+        table(("versions", "settings"), described.values()),
+    ]
+    return "\n\n".join(parts)
+
+
+def _peers_table(title: str, rounds: Rounds) -> str:
+    rows = [
+        (name, *_cells(rounds, name), rough(rounds.median(name, lambda one: one.mib), "MiB"), PEERS[name].durability)
+        for name in (*reversed(_ascending(rounds)), *rounds.failures)
+    ]
+    return table((title, "rate", *HEADS, "memory", "durability"), rows)
+
+
 def celery_section(results: Results, *, is_separate: bool = False) -> str:
     """Celery's figures, under their own conditions. `is_separate` if the rest of the page is from another run."""
     if (found := results.celery) is None:
         return f"{CELERY_HEADING}\n\nNo figures ({results.failures.get('celery', 'not run')})."
     source = f"Measured by `{results.command()}`"
     if is_separate:
-        source = f"These figures are from a separate run, of `{results.command('celery')}`,"
+        source = f"These figures are from a separate run, of `{results.command('celery')}`"
+        source += f" with Seapost {results.machine['seapost']},"
     return "\n\n".join((CELERY_HEADING, f"{source} {found.conditions}", CELERY, tables(found.workloads)))
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -11,7 +12,7 @@ from pydantic import TypeAdapter, ValidationError
 from benchmarks.burst import Burst
 from benchmarks.components import Costs
 from benchmarks.contest import Contest
-from benchmarks.handlers.against_celery import Comparison
+from benchmarks.handlers import against_celery, against_redis
 from benchmarks.rounds import Rounds
 from benchmarks.settings import Settings
 from orbit.bench.deliveries import LatencyFigures
@@ -29,7 +30,7 @@ class Results:
     Attributes:
         pending: the sections that have not run yet.
         handlers: by baseline workload.
-        tasks: by title, the comparisons of `seapost.Queue`.
+        tasks: by title, the comparisons of tasks with other queues on PostgreSQL.
         bursts: by system.
         sizes: by workload, bytes stored per event or peak memory in MiB.
         components: by scenario, what a delivery costs each component.
@@ -44,7 +45,8 @@ class Results:
     systems: Contest = field(default_factory=Contest)
     handlers: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
     tasks: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
-    celery: Comparison | None = None
+    redis: against_redis.Comparison | None = None
+    celery: against_celery.Comparison | None = None
     bursts: dict[str, Burst] = field(default_factory=dict[str, Burst])
     decay: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
     orbit: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
@@ -55,24 +57,25 @@ class Results:
     failures: dict[str, str] = field(default_factory=dict[str, str])
 
     def command(self, section: str = "") -> str:
-        """What repeats the run, or one section of it."""
+        """What repeats the run, or some sections of it."""
         if self.settings.name == "full":
-            return f"make bench SECTIONS={section}" if section else "make bench"
+            return f"make bench SECTIONS={shlex.quote(section)}" if section else "make bench"
         return f"python -m benchmarks --{self.settings.name} {section}".strip()
 
-    @property
-    def provenance(self) -> str:
+    def provenance(self, section: str = "") -> str:
         """One sentence on the command, the hardware and the versions."""
         return (
-            f"Measured by `{self.command()}` on {self.machine['cores']} cores shared by all processes, with Python "
-            f"{self.machine['python']} and PostgreSQL {self.server.get('postgresql', '(embedded)')}."
+            f"Measured by `{self.command(section)}` on {self.machine['cores']} cores shared by all processes, with "
+            f"Seapost {self.machine['seapost']}, Python {self.machine['python']} and PostgreSQL "
+            f"{self.server.get('postgresql', '(embedded)')}."
         )
 
     @property
     def compared(self) -> dict[str, Rounds]:
         """Every workload that was measured in rounds."""
         celery = self.celery.workloads if self.celery else {}
-        return self.systems.workloads | self.handlers | self.tasks | celery | self.decay | self.orbit
+        redis = self.redis.workloads if self.redis else {}
+        return self.systems.workloads | self.handlers | self.tasks | redis | celery | self.decay | self.orbit
 
     def rounds(self, workload: str) -> Rounds:
         """Empty if the workload was not measured."""

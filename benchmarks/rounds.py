@@ -29,12 +29,14 @@ class Sample:
         server_us: CPU time of PostgreSQL per event; None where its processes are not visible.
         client_us: the same for the contestant's own processes.
         times_ms: single calls or events, where the workload times them.
+        mib: the worker's peak resident memory, where the workload reads it.
     """
 
     value: float
     server_us: float | None = None
     client_us: float | None = None
     times_ms: tuple[float, ...] = ()
+    mib: float | None = None
 
 
 Turns = Generator[Sample]

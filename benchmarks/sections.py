@@ -9,7 +9,7 @@ from typing import Final
 
 from benchmarks import burst, components, contest, counters, decay, machine
 from benchmarks.entrants import ENTRANTS
-from benchmarks.handlers import against_celery, measure, queue_tasks
+from benchmarks.handlers import against_celery, against_redis, measure, queue_tasks
 from benchmarks.handlers.workloads import COMPARED, MEMORY, STORAGE
 from benchmarks.orbit import compared, plan
 from benchmarks.results import LARGE_TABLES, ORBIT_SNAPSHOT, SEAPOST_SNAPSHOT, Results
@@ -44,6 +44,15 @@ def _tasks(settings: Settings, results: Results, say: Say) -> None:
     results.tasks = {}
     with _server(settings, results) as dsn:
         results.tasks = queue_tasks.compare(settings, dsn, say)
+
+
+def _redis(settings: Settings, results: Results, say: Say) -> None:
+    results.redis = None
+    if reason := against_redis.missing():
+        results.failures["redis"] = f"not run: {reason}"
+        return
+    with _server(settings, results) as dsn:
+        results.redis = against_redis.compare(settings, dsn, say)
 
 
 def _celery(settings: Settings, results: Results, say: Say) -> None:
@@ -107,6 +116,7 @@ SECTIONS: Final[dict[str, Section]] = {
     "orbit": _orbit,
     "handlers": _handlers,
     "tasks": _tasks,
+    "redis": _redis,
     "celery": _celery,
     "burst": _burst,
     "snapshot": _decay(SEAPOST_SNAPSHOT, decay.old_snapshot),

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import os
-import re
 import shutil
-import subprocess
 import time
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
@@ -61,12 +59,11 @@ def compare(settings: Settings, dsn: str, say: Say) -> Comparison:
         turns = {system: _turns(settings, dsn, name, system) for system in (SEAPOST, RELAY, REDIS)}
         workloads[name] = alternate(Rounds(REDIS), turns, dict.fromkeys(turns, budget), say)
     workloads |= against_outbox.compare(settings, dsn, budget, say)
-    banner = subprocess.run(["redis-server", "--version"], capture_output=True, text=True, check=True).stdout
     conditions = (
         f"on {shape['cores']} cores shared by all processes, with Python {shape['python']}, PostgreSQL "
         f"{machine.server(dsn)['postgresql']}, Django {version('django')}, Celery {version('celery')}, "
         f"{CELERY_OUTBOX.name} {rival_version(CELERY_OUTBOX.package) or '(not installed)'} and Redis "
-        f"{re.findall(r'v=([0-9.]+)', banner)[0]}. The load average was {before:.1f} before and "
+        f"{machine.redis()}. The load average was {before:.1f} before and "
         f"{os.getloadavg()[0]:.1f} after."
     )
     return Comparison(conditions, workloads)

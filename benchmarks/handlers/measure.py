@@ -72,9 +72,7 @@ def compare(settings: Settings, dsn: str, workloads: Sequence[Workload], say: Sa
     for baseline in dict.fromkeys(one.baseline for one in workloads):
         say(baseline)
         turns = {one.name: turns_of(settings, dsn, one, SEAPOST) for one in workloads if one.baseline == baseline}
-        rival = (
-            TASKS_DB if WORKLOADS[baseline].is_task else PROCRASTINATE if WORKLOADS[baseline].is_django else PGQUEUER
-        )
+        rival = PROCRASTINATE if WORKLOADS[baseline].is_django else PGQUEUER
         turns[rival] = turns_of(settings, dsn, WORKLOADS[baseline], rival)
         found[baseline] = alternate(Rounds(rival), turns, budgets, say)
     return found

@@ -1,4 +1,4 @@
-"""Tasks of a `seapost.Queue`: their rate, an urgent task's wait, and the bytes that a finished task keeps."""
+"""Tasks beside other queues on PostgreSQL: their rate, an urgent task's wait, and the bytes that one keeps."""
 
 from __future__ import annotations
 
@@ -7,11 +7,12 @@ from functools import partial
 from typing import Final
 
 from benchmarks.handlers.measure import PROCRASTINATE, SEAPOST, TASKS_DB, budget_of, kept_bytes, missing, turns_of
-from benchmarks.handlers.workloads import ATOMIC, KEPT, KEPT_DJANGO, PLAIN, PRIORITIES, URGENT, Workload
+from benchmarks.handlers.workloads import ATOMIC, DJANGO_TASK, KEPT, KEPT_DJANGO, PLAIN, PRIORITIES, URGENT, Workload
 from benchmarks.rounds import Rounds, Say, alternate
 from benchmarks.settings import Settings
 
 BACKLOG: Final = "Drain of tasks"
+DJANGO: Final = "Drain of Django's tasks"
 RANKED: Final = "Drain with priorities"
 WAIT: Final = f"An urgent task's wait behind {URGENT.events:,} others"
 KEEPERS: Final = {
@@ -24,7 +25,7 @@ KEEPERS: Final = {
 
 def _rounds(reference: str, workloads: Mapping[str, Workload], settings: Settings, dsn: str, say: Say) -> Rounds:
     turns = {
-        name: turns_of(settings, dsn, one, name if name == PROCRASTINATE else SEAPOST)
+        name: turns_of(settings, dsn, one, name if name in {PROCRASTINATE, TASKS_DB} else SEAPOST)
         for name, one in workloads.items()
     }
     budgets = {name: budget_of(settings, one) for name, one in workloads.items()}
@@ -33,6 +34,7 @@ def _rounds(reference: str, workloads: Mapping[str, Workload], settings: Setting
 
 COMPARISONS: Final = {
     "tasks": (BACKLOG, partial(_rounds, PROCRASTINATE, {PLAIN.name: PLAIN, ATOMIC.name: ATOMIC, PROCRASTINATE: PLAIN})),
+    "django-task": (DJANGO, partial(_rounds, TASKS_DB, {SEAPOST: DJANGO_TASK, TASKS_DB: DJANGO_TASK})),
     "priorities": (RANKED, partial(_rounds, PLAIN.name, {PRIORITIES.name: PRIORITIES, PLAIN.name: PLAIN})),
     "urgent": (WAIT, partial(_rounds, PROCRASTINATE, {SEAPOST: URGENT, PROCRASTINATE: URGENT})),
 }

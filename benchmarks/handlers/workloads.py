@@ -57,6 +57,7 @@ class Workload:
         is_atomic: with `is_queue`, the task writes in its receipt's transaction.
         priorities: with `is_queue`, those that the tasks have in turn.
         is_overtaken: with `is_queue`, urgent tasks arrive during the backlog, and the figure is their wait.
+        concurrency: how many jobs each queue of the section `redis` runs at once.
         baseline: the workload whose PgQueuer measurement applies, because PgQueuer would do the same in both.
         has_goal: it gets the longer budget.
         seconds_max: a lower cap than that of its budget.
@@ -81,6 +82,7 @@ class Workload:
     is_atomic: bool = False
     priorities: tuple[int, ...] = (0,)
     is_overtaken: bool = False
+    concurrency: int = 1
     transport: Literal["in process", "HTTP", "NATS"] = "in process"
     baseline: str = ""
     has_goal: bool = False
@@ -103,6 +105,7 @@ LONE: Final = replace(_INSERT, name="lone", events=30, is_lone=True, baseline="l
 DJANGO: Final = Workload(
     "django", "calls Django's `update_or_create`", 200, INSERT, is_django=True, baseline="django", seconds_max=45
 )
+DJANGO_TASK: Final = replace(DJANGO, name="django-task", is_task=True)
 CELERY: Final = replace(DJANGO, name="celery-task", events=300, is_task=True, baseline="celery-task")
 COMPARED: Final = (
     LONE,
@@ -114,7 +117,6 @@ COMPARED: Final = (
         _INSERT, name="batch", description="inserts a batch with COPY", events=12_000, is_batch=True, has_goal=True
     ),
     DJANGO,
-    replace(DJANGO, name="django-task", description="the same, as a `@task`", is_task=True, baseline="django-task"),
     Workload(
         "hot-counters", f"inserts, and updates one of {COUNTERS} counters", 3_000, INCREMENT, baseline="hot-counters"
     ),
@@ -131,6 +133,8 @@ PLAIN: Final = Workload("plain", "", 1_000, INSERT, is_queue=True, has_goal=True
 ATOMIC: Final = replace(PLAIN, name="atomic", is_atomic=True)
 PRIORITIES: Final = replace(PLAIN, name="three priorities", priorities=(-10, 0, 10))
 URGENT: Final = replace(PLAIN, name="urgent", events=10_000, is_overtaken=True, has_goal=False)
+EMPTY_TASKS: Final = Workload("empty tasks", "", 600, concurrency=10)
+SLEEPING_TASKS: Final = Workload("sleeping tasks", "", 1_000, wait_seconds=0.1, concurrency=200)
 _PEAK: Final = "dispatcher's peak memory on 400 events of 900 kB"
 MEMORY: Final = (
     Workload("memory", f"{_PEAK}, in process", 400, filler_bytes=900_000),
@@ -144,10 +148,8 @@ STORAGE: Final = Workload(
 )
 KEPT: Final = replace(PLAIN, name="task-storage", events=250, filler_bytes=20)
 KEPT_DJANGO: Final = replace(KEPT, name="django-task-storage", is_queue=False, is_django=True, is_task=True)
-WORKLOADS: Final = {
-    one.name: one
-    for one in (*COMPARED, CELERY, _EMPTY, PLAIN, ATOMIC, PRIORITIES, URGENT, *MEMORY, STORAGE, KEPT, KEPT_DJANGO)
-}
+_TASKS: Final = (DJANGO_TASK, CELERY, PLAIN, ATOMIC, PRIORITIES, URGENT, EMPTY_TASKS, SLEEPING_TASKS, KEPT, KEPT_DJANGO)
+WORKLOADS: Final = {one.name: one for one in (*COMPARED, _EMPTY, *_TASKS, *MEMORY, STORAGE)}
 
 
 class Progress:

@@ -2,13 +2,16 @@
 
 import sys
 from contextlib import ExitStack
+from dataclasses import replace
 
 import psycopg
 import pytest
 
+from benchmarks import entrants
+from benchmarks.handlers import against_redis, peers
 from benchmarks.handlers.against_celery import Project
 from benchmarks.handlers.measure import SEAPOST, URGENT_TASKS, Drainer, verify
-from benchmarks.handlers.workloads import SCHEMA, WORKLOADS
+from benchmarks.handlers.workloads import EMPTY_TASKS, SCHEMA, WORKLOADS
 from benchmarks.hosting import SystemFailed
 
 
@@ -55,6 +58,19 @@ def test_celerys_backlog_is_drained_on_seapost(empty_database):
     with ExitStack() as stack:
         project = Project(stack, empty_database.dsn, SEAPOST, has_worker=True)
         assert all(project.drain(20).value > 0 for _ in range(2))
+
+
+@pytest.mark.scenario
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the CPU clocks of other processes")
+@pytest.mark.parametrize("peer", peers.PEERS.values(), ids=lambda one: one.name)
+def test_each_peer_drains_backlog_after_backlog(empty_database, peer):
+    """Each turn counts its calls. The other systems run only after `make rivals`."""
+    rival = replace(entrants.PGQUEUER, package=peer.system)
+    if peer.system != SEAPOST and (reason := against_redis.missing() or rival.missing()):
+        pytest.skip(reason)
+    with ExitStack() as stack:
+        queue = against_redis.Contestant(stack, empty_database.dsn, EMPTY_TASKS, peer, has_worker=True)
+        assert all(min(one.value, one.client_us, one.mib) > 0 for one in map(queue.drain, (30, 20)))
 
 
 @pytest.mark.scenario

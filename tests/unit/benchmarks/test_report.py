@@ -17,8 +17,8 @@ from benchmarks.contest import Contest
 from benchmarks.entrants import APPEND_ONE, DRAIN, LATENCY, PGQUEUER, Entrant
 from benchmarks.formatting import quantity
 from benchmarks.goals import goals_table
-from benchmarks.handlers import against_celery, against_outbox, queue_tasks
-from benchmarks.publish import BEGIN, END, NothingToPublish, publish, publish_celery, write
+from benchmarks.handlers import against_celery, against_outbox, against_redis, peers, queue_tasks
+from benchmarks.publish import BEGIN, END, NothingToPublish, publish, publish_part, write
 from benchmarks.results import Results
 from benchmarks.rounds import Rounds, Sample
 from benchmarks.sections import SECTIONS
@@ -43,7 +43,7 @@ def _results(name: str = "full") -> Results:
         LATENCY: _rounds([6] * 4, 4),
     }
     return Results(
-        machine={"cores": "2", "python": "3.11.2"},
+        machine={"cores": "2", "python": "3.11.2", "seapost": "0.2", "load before the run": "0.1"},
         server={"postgresql": "18"},
         settings=replace(FULL, name=name),
         systems=Contest(workloads),
@@ -99,14 +99,14 @@ def test_tasks_have_their_rows_and_goals_after_a_run_is_saved(tmp_path):
     assert "| atomic | 400/s | 2 × |" in page
     assert "| seapost | 30 ms | 5 × |" in page
     assert re.findall(r"kept per finished task .* \| (.*) \|", page) == ["1,700 B", "1,800 B", "–", "500 B"]
-    assert "atomic tasks, against Procrastinate | ≥ 3 × | 2 × | **missed**, by 33% |" in goals
+    assert "atomic tasks, against Procrastinate | ≥ 2.5 × | 2 × | **missed**, by 20% |" in goals
     assert "three priorities | ≥ 0.9 × | 0.99 × | met, by 10% |" in goals
 
 
-def test_the_readme_keeps_a_loss_that_did_not_converge() -> None:
-    """Its medians stay, and an explained mark replaces the ratio."""
-    summary = headline.summary(replace(_results(), handlers={"effect-200ms": _of("wait-200ms", [60, 60, 20, 20], 700)}))
-    assert "| Drain rate, handler waits 200 ms in its transaction | † |" in summary
+def test_the_readme_keeps_a_ratio_that_did_not_converge() -> None:
+    """An explained mark replaces it."""
+    summary = headline.summary(replace(_results(), tasks={queue_tasks.DJANGO: _of("seapost", [60, 60, 20, 20], 700)}))
+    assert "| Drain rate of Django's tasks | † |" in summary
     assert "† replaces" in summary
 
 
@@ -146,30 +146,73 @@ def test_only_a_complete_full_run_is_published(tmp_path: Path) -> None:
     assert re.findall("above|stale|below", files["README.md"]) == ["above", "below"]
 
 
-def test_celerys_figures_are_published_alone(tmp_path):
-    """They replace only their own lines and name their own conditions. A short run is refused."""
-    built, page, readme = tmp_path / "built", tmp_path / "docs/benchmarks/results.md", tmp_path / "README.md"
+def _published(root: Path) -> tuple[Path, Path]:
+    """The page and the README after a full run of an older version."""
+    page, readme = root / "docs/benchmarks/results.md", root / "README.md"
     page.parent.mkdir(parents=True)
-    page.write_text(f"{BEGIN}\n\nPython 3.1\n\n## More workers\n\nold\n\n{END}")
-    readme.write_text(f"{BEGIN}\n\nPython 3.1\n\n| old | 1 |\n\n{END}")
+    old = replace(_with_relay(), machine=_results().machine | {"seapost": "0.1"})
+    page.write_text(BEGIN + report.page(old) + END, encoding="utf-8")
+    readme.write_text(BEGIN + headline.summary(old) + END, encoding="utf-8")
+    return page, readme
 
-    def run(rates, name="full"):
-        relay = against_celery.RELAY
-        workloads = {against_celery.DRAIN: _of(relay, rates, 100), against_celery.DELAY: _of(relay, [25] * 4, 100)}
-        write(replace(_results(name), celery=against_celery.Comparison("with Python 3.2.", workloads)), built)
-        publish_celery(built, tmp_path)
 
-    run([900, 900, 100, 100])
-    assert "| did not converge |" in readme.read_text(encoding="utf-8")
-    run([200] * 4)
-    with pytest.raises(NothingToPublish, match="full size"):
-        run([900] * 4, "quick")
-    text, summary = page.read_text(encoding="utf-8"), readme.read_text(encoding="utf-8")
-    assert re.findall(r"Python 3\.\d|## .*|separate run|old", text) == [
-        *("Python 3.1", "## Celery's tasks", "separate run", "Python 3.2", "## More workers", "old")
+def _with_tasks() -> Results:
+    """Dramatiq is the fastest on Redis at draining, Huey at enqueueing, and PgQueuer drains faster than all."""
+
+    def rounds(*rates):
+        samples = {one.name: [Sample(rate, 20, 150, mib=64)] * 4 for one, rate in rates}
+        return against_redis.against_fastest(Rounds(peers.TASKIQ.name, samples=samples))
+
+    ours = (peers.ASYNC, 6_000), (peers.PLAIN, 4_000)
+    workloads = {
+        against_redis.EMPTY: rounds(*ours, (peers.TASKIQ, 2_000), (peers.DRAMATIQ, 2_500), (peers.PGQUEUER, 12_000)),
+        against_redis.ENQUEUE: rounds((peers.PLAIN, 1_000), (peers.TASKIQ, 4_000), (peers.HUEY, 10_000)),
+    }
+    redis = against_redis.Comparison(workloads, dict.fromkeys(peers.PEERS, "some 1.0"), "7.0")
+    tasks = {queue_tasks.BACKLOG: _of("plain", [400] * 4, 100), queue_tasks.DJANGO: _of("seapost", [190] * 4, 100)}
+    return replace(_results(), tasks=tasks, redis=redis, pending=["systems", "large"])
+
+
+def test_tasks_are_divided_by_the_fastest_queue_on_redis(tmp_path):
+    """Each figure has its memory and its durability beside it, also after the run is saved."""
+    _with_tasks().save(tmp_path)
+    page, goals = report.page(saved := Results.load(tmp_path)), goals_table(saved)
+    assert "| seapost, `def` | 4,000/s | 1.6 × | 1.6, 1.6 | 4 | 20 µs | 150 µs | 64 MiB | on disk; survives" in page
+    assert re.search(r"Huey, `def` \| 10,000/s \| reference .* in memory; lost with its worker", page)
+    assert "`async def` tasks, against the fastest on Redis | ≥ 2.2 × | 2.4 × | met, by 9% |" in goals
+    assert "| ≤ 65 MiB | 64 MiB | met, by 2% |" in goals
+
+
+def test_tasks_are_published_alone(tmp_path):
+    """Both sections and the README name their own version. The rest stays, and publishing twice adds nothing."""
+    page, readme = _published(tmp_path)
+    before = page.read_text(encoding="utf-8")
+    write(_with_tasks(), tmp_path / "built")
+    for _ in range(2):
+        publish_part(tmp_path / "built", tmp_path, "tasks")
+    text = page.read_text(encoding="utf-8")
+    assert re.findall(r"Seapost 0\.\d|separate run|## Tasks", text) == [
+        *("Seapost 0.1", *("## Tasks", "separate run", "Seapost 0.2") * 2)
     ]
-    assert summary.startswith(f"{BEGIN}\n\nPython 3.1\n\n| old | 1 |\n| Celery on Redis ([separate run]")
-    assert re.findall(r"([^ ]+)(?: ×)? \|\n", summary) == ["1", "2", "0.25"]
+    assert before[len(BEGIN) : before.index("## Tasks")] in text
+    assert before[before.index("## Celery") : -len(END)] in text
+    assert re.findall(r"Seapost 0\.\d", readme.read_text(encoding="utf-8")) == ["Seapost 0.2"]
+
+
+def test_a_short_incomplete_or_failed_part_is_not_published(tmp_path):
+    """Without one of the peers, another would pass for the fastest."""
+    files, failed = _published(tmp_path), _with_tasks()
+    before = [one.read_bytes() for one in files]
+    failed.rounds(against_redis.EMPTY).failures[peers.HUEY.name] = "failed: exited with 1"
+    for results, reason in (
+        (replace(_with_tasks(), settings=QUICK), "full size"),
+        (replace(_with_tasks(), pending=["tasks"]), "section tasks: not run"),
+        (failed, "Huey, `def`: failed"),
+    ):
+        write(results, tmp_path / "built")
+        with pytest.raises(NothingToPublish, match=reason):
+            publish_part(tmp_path / "built", tmp_path, "tasks")
+    assert [one.read_bytes() for one in files] == before
 
 
 def _with_relay() -> Results:
@@ -185,39 +228,37 @@ def _with_relay() -> Results:
     return replace(_results(), celery=against_celery.Comparison("here.", workloads))
 
 
-def test_the_readme_groups_its_five_rows_by_peer():
-    """Each peer is named once, and the worst loss is among the rows."""
-    handlers = {"insert": _of("insert", [160] * 4, 100), "effect-200ms": _of("wait-200ms", [2] * 4, 100)}
-    summary = headline.summary(replace(_with_relay(), handlers=handlers))
-    rows = [line.split("|") for line in summary.splitlines()[4:]]
-    assert [(row[1].strip(), row[3].strip(" ×")) for row in rows] == [
-        *(("PgQueuer", "1.6"), ("", "0.02")),
-        ("django-tasks-db", "–"),
-        *(("Celery on Redis", "0.5"), ("", "0.25")),
+def test_the_readme_leads_with_tasks_and_keeps_its_losses():
+    """It has five rows, and names the fastest queue on Redis of each workload."""
+    summary = headline.summary(_with_tasks())
+    assert re.findall(r"^\| ([^|]+) \|.*\| (.*) × \|$", summary, re.MULTILINE) == [
+        ("Fastest on Redis (Dramatiq)", "2.4 ×, 1.6"),
+        ("Procrastinate", "4"),
+        ("django-tasks-db", "1.9"),
+        ("PgQueuer", "0.5"),
+        ("Fastest on Redis (Huey)", "0.1"),
     ]
+    assert "Redis enqueues faster" in summary
 
 
 def test_the_relays_cost_is_published_against_celery_alone(tmp_path):
     """CPU is a time, so the least comes first. Publishing twice adds no row, and a failed relay is refused."""
-    built, page, readme = tmp_path / "built", tmp_path / "docs/benchmarks/results.md", tmp_path / "README.md"
-    page.parent.mkdir(parents=True)
-    page.write_text(BEGIN + report.page(_results()) + END, encoding="utf-8")
-    readme.write_text(BEGIN + headline.summary(_results()) + END, encoding="utf-8")
+    built, (page, _) = tmp_path / "built", _published(tmp_path)
     write(results := _with_relay(), built)
     for _ in range(2):
-        publish_celery(built, tmp_path)
-    text, summary = page.read_text(encoding="utf-8"), readme.read_text(encoding="utf-8")
+        publish_part(built, tmp_path, "celery")
+    text = page.read_text(encoding="utf-8")
+    assert "separate run, of `make bench SECTIONS=celery` with Seapost 0.2, here." in text
     assert "| seapost, relay to Redis | 200/s | 0.5 × |" in text
     assert re.findall(r"^\| ([^|]+) \| (\S+) µs \| (\S+)", text, re.MULTILINE) == [
         ("Celery on Redis", "4,000", "reference"),
         ("seapost", "6,000", "1.5"),
         ("seapost, relay to Redis", "8,800", "2.2"),
     ]
-    assert re.findall(r"(\S+) ×", summary) == ["0.5", "0.25"]
     results.rounds(against_celery.CPU).failures[against_celery.RELAY] = "failed: exited with 1"
     write(results, built)
     with pytest.raises(NothingToPublish, match="failed"):
-        publish_celery(built, tmp_path)
+        publish_part(built, tmp_path, "celery")
 
 
 def test_the_relays_peer_has_rows_for_wins_and_losses():
@@ -230,10 +271,11 @@ def test_the_relays_peer_has_rows_for_wins_and_losses():
     assert "| seapost, relay to Redis | 1,600 µs | 1.6 × |" in report.celery_section(results)
 
 
-def test_celery_is_skipped_without_redis(tmp_path, monkeypatch):
+@pytest.mark.parametrize("section", ["celery", "redis"])
+def test_a_section_is_skipped_without_redis(tmp_path, monkeypatch, section):
     """The page gives the reason."""
     monkeypatch.setenv("PATH", str(tmp_path))
-    SECTIONS["celery"](FULL, results := _results(), print)
+    SECTIONS[section](FULL, results := _results(), print)
     assert "No figures (not run: redis-server is not installed)." in report.page(results)
 
 
@@ -257,6 +299,8 @@ def test_sections_survive_a_failure_and_an_interruption(tmp_path):
     assert (saved.failures, saved.pending.count("orbit")) == ({"large": "failed: OSError: disk full"}, 1)
     with pytest.raises(ValueError, match="other sizes"):
         starting_point(replace(settings, rows=1_000), saved)
+    with pytest.raises(ValueError, match="or Seapost"):
+        starting_point(settings, replace(saved, machine=saved.machine | {"seapost": "0.1"}))
     measure({"large": lambda *_: None}, settings, starting_point(settings, saved), tmp_path)
     saved = Results.load(tmp_path)
     assert (saved.failures, saved.sizes["storage"], saved.settings.dsn) == ({}, 0.5, "given")
