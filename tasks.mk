@@ -178,7 +178,7 @@ test-providers: $(PROVIDERS)/.installed ##verify Bill what the providers' real S
 test-gateway: $(GATEWAY)/.installed ##verify Pay by webhook and bill 1,000 calls through the real LiteLLM proxy while killing processes (SEED=n)
 	@PYTHONDONTWRITEBYTECODE= $(GATEWAY)/bin/python -m tests.gateway --seed $(SEED)
 
-workloads: venv ##verify Run workers on a table of sleeping jobs, against an ideal queue; 8 min (ROWS="limit handlers", AGAINST=checkout, SEED=n)
+workloads: venv ##verify Run workers on a table of sleeping jobs, against an ideal queue; about 10 min (ROWS="limit handlers", AGAINST=checkout, SEED=n)
 	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.workloads $(ROWS) --seed $(SEED) $(addprefix --against ,$(AGAINST))
 
 memory: venv ##verify Check that a worker's memory, threads and descriptors stay flat; about an hour (EVENTS=200000, SEED=n)
