@@ -11,6 +11,8 @@ from seapost.cli.main import run
 from seapost.model.deliveries import DeliveryFilter
 from seapost.model.redelivery import Selection
 from seapost.runtime import EventFilter, Operator, call_search
+from seapost.runtime.calls import call_in
+from seapost.runtime.masking import shown_payload
 from seapost.runtime.operator import deliveries
 from seapost.tasks.calls import call_of, queue_event
 from seapost.testing import run_until_idle, run_until_idle_async
@@ -170,6 +172,7 @@ def test_a_type_that_selects_nothing_says_what_is_there(database, shop, cli):
         "quarantine redeliver --dry-run --destination",
         "status --destination",
         "destination retry-now",
+        "delivery show 01a2e18c-9dbf-75b9-a00c-acff323797ad",
     ],
 )
 def test_the_name_of_a_queue_suggests_its_destination(cli, words):
@@ -186,6 +189,7 @@ def test_arguments_are_shown_and_searched_on_request(shop, cli, monkeypatch):
     assert "user_id" not in cli("delivery", "list")[1] + cli("delivery", "list", "--json")[1]
     assert 'sendmail(user_id=420, password="***")' in cli("delivery", "list", "--arguments")[1]
     assert "sendmail" not in cli("delivery", "list", "--search=hunter2")[1]
+    assert cli("delivery", "list", "--search=hunter2")[2] == "No delivery matches the search.\n"
     found, more = [], []
     for _ in range(3):
         page = json.loads(cli("delivery", "list", "--search=mail user_id=42", "--limit=1", "--json", *more)[1])
@@ -193,6 +197,46 @@ def test_arguments_are_shown_and_searched_on_request(shop, cli, monkeypatch):
     assert ([one["eventId"] for one in found], page["next"]) == ([str(first), str(second), str(third)], None)
     assert "user_id=42" in found[0]["arguments"]
     assert cli("delivery", "list", "--search=42", "--groups")[0] == 2
+
+
+def test_a_preview_names_its_tasks_and_a_retirement_ends_with_its_outcome(database, shop, cli):
+    """A few of the IDs in doubt are printed, once."""
+    jobs, enqueue = shop
+    mails, _ = enqueue("sendMail", *range(5)), enqueue("charge", 1, 2)
+    run_until_idle(database, jobs)
+    enqueue("newsletter", 1)
+    assert "Tasks: charge (2), sendmail (5)." in cli("quarantine", "redeliver", "--dry-run")[1]
+    retire = "destination", "retire", QUEUE, "--case=C", "--yes"
+    assert cli(*retire, "--type=sendmial")[1].splitlines()[-1] == "Nothing was retired."
+    code, text, notes = cli(*retire, "--type=sendmail")
+    assert (code, text.splitlines()[-1]) == (8, "5 deliveries retired; the job is finished.")
+    assert ("Tasks: sendmail (5)." in notes, "and 2 more; --json lists 5" in text) == (True, True)
+    assert sum((text + notes).count(str(one)) for one in mails) == 3
+
+
+def test_the_two_ways_to_retry_point_to_each_other(database, shop, cli):
+    """And the form in which the quarantine lists a delivery is explained."""
+    [failed] = shop[1]("charge", 1)
+    run_until_idle(database, shop[0])
+    [waiting] = shop[1]("charge", 2)
+    pointer = f"quarantine redeliver --case REASON --destination {QUEUE} --event {failed}"
+    assert pointer in cli("destination", "retry-now", QUEUE, "--event", failed)[1]
+    redeliver = "quarantine", "redeliver", "--dry-run", "--event"
+    assert f"retry-now DESTINATION --event {waiting}" in cli(*redeliver, waiting)[1]
+    assert "retry-now" not in cli(*redeliver, failed)[1]
+    code, _, notes = cli(*redeliver, f"{failed}/{QUEUE}")
+    assert (code, "pass only the ID" in notes) == (2, True)
+
+
+@pytest.mark.parametrize("name", ["confirm_token", "API_KEY", "apiKey", "stripe_api_key", "input_tokens", "mytoken"])
+def test_a_list_masks_endings_and_api_keys(monkeypatch, name):
+    """By keyword, by position and at any depth, unless masking is turned off. A payload matches whole names."""
+    monkeypatch.setattr("seapost.runtime.masking.PARAMETERS", {lambda _: [name]})
+    payload = {"task": "shop:send", "args": ["s3"], "kwargs": {name: "s3", "more": [{name: "s3"}]}}
+    envelope = json.dumps({"eventType": "django.tasks.default@1", "payload": payload}).encode()
+    counts = [call_in("django.tasks.default@1", envelope, one).arguments.count("s3") for one in (("token",), ())]
+    assert counts == [3 if name in {"input_tokens", "mytoken"} else 0, 3]
+    assert shown_payload(envelope, ("token",)) == payload
 
 
 def test_a_search_counts_the_tasks_that_it_cannot_read(database, cli):

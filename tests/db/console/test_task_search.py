@@ -61,14 +61,43 @@ async def test_an_action_takes_only_what_the_search_found(database, calls):
     assert listed(await browser.get("/deliveries", params={"q": "hunter2"})) == []
     page = await browser.get("/deliveries", params={"q": "address=ada@", "type": "welcome"})
     assert listed(page) == calls[:1]
-    form = {name: fields(page)[name] for name in ("destination", "q", "type")} | {"action": "retire"}
-    assert 'type="hidden" name="q"' in page.text
+    form = {"target": fields(page)["target"], "q": "address=ada@", "type": "welcome", "action": "retire"}
     for ticked in {}, {"event": calls[0]}:
         preview = await browser.get("/deliveries/preview", params=form | ticked)
         assert (fields(preview)["events"], "<code>welcome</code>" in preview.text) == (calls[0], True)
-    await browser.post("/deliveries/action", data=fields(preview) | {"case": "mistake"})
+        assert "with the task or event type welcome and the search address=ada@." in words(preview)
+    done = await browser.post("/deliveries/action", data=fields(preview) | {"case": "mistake"})
+    back = "/deliveries?destination=queue-default&type=welcome&q=address%3Dada%40"
+    assert (done.headers["location"], f'href="{html.escape(back)}">Cancel' in preview.text) == (back, True)
     assert listed(await browser.get("/deliveries")) == calls[1:]
     assert "charge(\n" in words(await browser.get(f"/events/{calls[2]}?payload=1"))
+
+
+@pytest.mark.usefixtures("calls")
+async def test_an_action_uses_what_is_typed_and_warns_without_it(database):
+    """The buttons and the ticks submit the filter's own form."""
+    browser = console(database, actions=True)
+    page = (await browser.get("/deliveries")).text
+    assert '<form id="filter"' in page
+    assert re.findall(r'form="filter"[^>]* name="(\w+)"', page) == ["target", *["action"] * 2, *["event"] * 4]
+    form = {"destination": "", "target": "queue-default", "action": "retire"}
+    whole = words(await browser.get("/deliveries/preview", params=form))
+    assert ("with no filter or search." in whole, "covers 2 different tasks" in whole) == (True, True)
+    typed = words(await browser.get("/deliveries/preview", params=form | {"type": "welcome"}))
+    assert ("Retire 3 deliveries" in typed, "different tasks" in typed) == (True, False)
+
+
+async def test_a_retirement_explains_those_that_ran_meanwhile(database):
+    """Between the preview and its confirmation."""
+    jobs, browser = seapost.Queue(), console(database, actions=True)
+    task = jobs.task(name="news")(lambda: None)
+    database.route(jobs)
+    with database.connect() as connection:
+        task.enqueue(connection)
+    form = fields(await browser.get("/deliveries/preview", params=QUEUE | {"action": "retire"}))
+    await run_until_idle_async(database, jobs)
+    done = await browser.post("/deliveries/action", data=form | {"case": "mistake"}, follow_redirects=True)
+    assert re.search(r"retired: 0 of 1\..*had meanwhile run or were running: 1\.", done.text)
 
 
 async def test_arguments_need_the_payloads_permission(database, calls):

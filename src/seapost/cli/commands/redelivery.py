@@ -52,14 +52,15 @@ def report(output: Output, jobs: Redelivery, job: RedeliveryJob) -> ExitCode:
     is_held = job.kind == "reconcile" and job.state == "finished" and asyncio.run(jobs.is_held(str(destination)))
     held = f"{destination} stays held until `seapost destination reconcile {destination}` compares all its events."
     following = "resume" if job.state == "running" else "show"
+    is_in_vain = (job.kind, job.state, job.processed) == ("retire", "finished", 0)
     stored = job.preview | {"problems": job.preview.get("problems", {}) | (doubts := _not_stopped(jobs, job))}
     output.emit(
         {"preview": job.preview, "job": _document(job), "held": is_held, "notStopped": doubts},
-        f"{_done(jobs, job)}; the job is {job.state}.",
         *problem_lines(stored),
         *([_MOVED_IN_DOUBT] if "moveTo" in job.selection and "unanswered" in doubts else []),
-        *([held] if is_held else []),
         f"next: seapost redelivery {following} {shlex.quote(job.idempotency_key)}",
+        "Nothing was retired." if is_in_vain else f"{_done(jobs, job)}; the job is {job.state}.",
+        *([held] if is_held else []),
     )
     if job.state != "finished":
         return ExitCode.PARTIAL

@@ -33,6 +33,15 @@ WORK_SECONDS: Final = 8.0
 GROUPS_MAX: Final = 30
 NO_CASE: Final = "console retry"
 _ACTIONS: Final = {"retry": ("retrying", "quarantined"), "redeliver": ("quarantined",), "retire": STATES}
+_FILTERS: Final = {
+    "state": "the state",
+    "type": "the task or event type",
+    "q": "the search",
+    "key": "the key",
+    "error": "the error code",
+    "cause": "the cause",
+    "message": "the message",
+}
 _OPTIONS: Final = RedeliveryOptions(wait_seconds=5)
 
 
@@ -71,14 +80,20 @@ async def quarantine(visit: Visit, _operator: Operator) -> Response:
 
 async def preview(visit: Visit, operator: Operator) -> Response:
     """What an action would change. Its form names the deliveries, and has a key that makes a repeat harmless."""
-    action, destination, ticked = visit.text("action"), visit.text("destination"), visit.uuids("event")
+    action, ticked = visit.text("action"), visit.uuids("event")
+    destination = visit.get("destination") or visit.get("target") or visit.text("destination")
     if action not in _ACTIONS:
         raise InvalidSetting(f"action: must be one of {', '.join(_ACTIONS)}.")
     where = _filter(visit)
-    where = replace(where, states=[state for state in where.states if state in _ACTIONS[action]])
+    where = replace(
+        where, destination=destination, states=[state for state in where.states if state in _ACTIONS[action]]
+    )
     context: dict[str, object] = {
         "action": action,
         "destination": destination,
+        "ticked": ticked,
+        "filters": _FILTERS,
+        "back": _back(visit, destination, ticked),
         "key": f"console-{secrets.token_hex(8)}",
     }
     text = _search_text(visit)
@@ -113,9 +128,7 @@ async def act(visit: Visit, operator: Operator) -> Response:
     waiting, event_ids = (events, visit.uuids("quarantined")) if action == "retry" else ([], events)
     if not (waiting or event_ids):
         raise InvalidSetting("events: must be the deliveries of a preview.")
-    back = visit.url("/deliveries", destination=destination)
-    if visit.get("back") == "event":
-        back = visit.url(f"/events/{(waiting or event_ids)[0]}")
+    back = _back(visit, destination, waiting or event_ids, prefix="list_")
     # The job comes first, so that nothing has changed if it is refused.
     notices = [await _run_job(visit, operator, _kind(action), event_ids)] if event_ids else []
     if waiting:
@@ -123,6 +136,13 @@ async def act(visit: Visit, operator: Operator) -> Response:
         notices.append(f"Waiting deliveries made due now: {count:,} of {len(waiting):,}.")
         notices += ["The others were no longer waiting."] * (count < len(waiting))
     return visit.redirect(back, " ".join(notices))
+
+
+def _back(visit: Visit, destination: str, event_ids: list[UUID], prefix: str = "") -> str:
+    """The page that an action was started from. The action's form has a `key` of its own, hence the prefix."""
+    if visit.get("back") == "event" and event_ids:
+        return visit.url(f"/events/{event_ids[0]}")
+    return visit.url("/deliveries", destination=destination, **{name: visit.get(prefix + name) for name in _FILTERS})
 
 
 async def _run_job(visit: Visit, operator: Operator, kind: JobKind, event_ids: list[UUID]) -> str:
@@ -136,10 +156,12 @@ async def _run_job(visit: Visit, operator: Operator, kind: JobKind, event_ids: l
         authorization=_authorization(visit),
         seconds=WORK_SECONDS,
     )
-    notice = _notice(job, f" of {len(event_ids):,}")
+    notice, left = _notice(job, f" of {len(event_ids):,}"), 0
     if job.state == "cancelled":
         left = (await operator.redelivery.preview(kind, selection)).total
         notice += f" A request works for only a few seconds. Repeat the action for the {left:,} left."
+    if not is_retry and (missed := len(event_ids) - job.processed - left) > 0:
+        notice += f" Not retired, because they had meanwhile run or were running: {missed:,}."
     if unanswered := await operator.redelivery.unanswered(job):
         notice += f" With an attempt in doubt: {unanswered.count:,}. The consumer may have applied them, or still may."
     return notice
