@@ -43,9 +43,7 @@ async def test_messages_group_and_select_deliveries_only_with_the_permission(dat
     url = shown[ids[0], ids[2], ids[3]]
     for key, expected in (("", [ids[0], ids[2], ids[3]]), ("order/2", [ids[2]])):
         form = fields(await browser.get(f"{url}&key={key}"))
-        query = {name: form[name] for name in ("destination", "key", "message") if name in form} | {
-            "action": "redeliver"
-        }
+        query = {name: form[name] for name in ("target", "message")} | {"key": key, "action": "redeliver"}
         assert fields(await browser.get("/deliveries/preview", params=query))["events"].split() == expected
     event = (await browser.get(f"/events/{ids[0]}")).text
     assert event.index(html.escape(ADDRESS)) < event.index("Correlation")
