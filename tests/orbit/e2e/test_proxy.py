@@ -164,3 +164,8 @@ def test_common_spellings_of_utf8_are_accepted(one_scene):
         answer = one_scene.client.post("/v1/tasks", content='{"queue":"billing","input":"é"}', headers=headers)
         assert answer.status_code == (415 if "16" in parameters else 201)
     assert "charset" in answer.json()["detail"]
+
+
+def test_the_manual_shows_the_tested_configuration():
+    """Line for line."""
+    assert (ROOT / "examples/orbit/nginx.conf").read_text() in (ROOT / "docs/orbit/operations.md").read_text()
