@@ -76,6 +76,7 @@ def test_a_worker_that_gevent_breaks_names_it(monkeypatch):
         return "done"
 
     uvloops = "add_signal_handler() can only be called from the main thread"
+    monkeypatch.delitem(sys.modules, "gevent.monkey", raising=False)  # Sentry's SDK imports it in other tests
     with pytest.raises(ValueError, match="add_signal_handler"):
         run_worker(work(uvloops), Loop.ASYNCIO)
     monkeypatch.setitem(sys.modules, "gevent.monkey", object())

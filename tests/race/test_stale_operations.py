@@ -60,7 +60,7 @@ def test_without_the_token_some_are_accepted(restored_database: Restored, verb: 
     """The same campaign notices when a function of the kernel stops comparing the token."""
     database, lost = restored_database
     versions = [item for item in sql_objects("function") if item.expected_name.startswith(f"seapost.delivery_{verb}_v")]
-    function = max(versions, key=lambda item: item.expected_name)  # the earlier ones call it
+    [function] = [item for item in versions if COMPARISON in item.text]  # the other versions call it
     assert function.text.count(COMPARISON) == 1
     database.connect(autocommit=True).execute(function.text.replace(COMPARISON, "").encode())
     plan = Plan(operations=TWIN_OPERATIONS_MAX, batch_max=1, verbs=(verb,), stops=True)
