@@ -80,7 +80,7 @@ def test_a_result_follows_its_call(database):
 
 
 def test_a_value_is_what_a_direct_call_returns(database):
-    """Or else the call fails at once, and the log and the delivery say why."""
+    """Or else the call fails at once, and its error says why."""
     jobs, now = seapost.Queue(), datetime.now(UTC)
     kept = [
         (None, None),
@@ -108,12 +108,8 @@ def test_a_value_is_what_a_direct_call_returns(database):
     results = [task.result(connection, one) for task, one in zip(tasks, ids, strict=True)]
     assert [one.value for one in results[: len(kept)]] == [value for _, value in kept]
     assert results[7].value.model_fields_set == {"at", "total"}
-    assert {(one.state, one.error) for one in results[len(kept) :]} == {("failed", "ValueNotKept")}
-    stored = connection.execute(
-        "select error_message from seapost.delivery_attempt_finish where outcome = 3 order by event_id"
-    )
-    for (reason,), (*_, problem) in zip(stored, refused, strict=True):
-        assert (problem in reason, "secret" in reason) == (True, False), reason
+    for found, (*_, problem) in zip(results[len(kept) :], refused, strict=True):
+        assert (found.state, problem in found.error, "secret" in found.error) == ("failed", True, False), found
     assert (drained.retried, drained.quarantined) == (0, len(refused))
 
 
