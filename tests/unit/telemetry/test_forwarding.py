@@ -149,7 +149,9 @@ def test_sentry_gets_failures_without_any_handler(tmp_path):
     done = finished(Path(sys.executable), ["-c", SENTRY], folder=tmp_path, env={})
     first, second, detailed = map(json.loads, done.stdout.splitlines())
     assert first["logentry"]["message"] == second["logentry"]["message"]
-    assert first["logentry"]["formatted"].startswith("inbox.handler_failed consumer=billing error=KeyError event_id=1")
+    entry = first["logentry"]  # SDK 2.20 leaves the formatting to the server
+    text = entry.get("formatted") or entry["message"] % tuple(entry["params"])
+    assert text.startswith("inbox.handler_failed consumer=billing error=KeyError event_id=1")
     assert first["tags"] == {"shop": "north"}
     assert "Ada" not in json.dumps([first, second])  # not among the local variables either
     (raised,) = detailed["exception"]["values"]
