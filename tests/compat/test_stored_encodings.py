@@ -24,6 +24,7 @@ def test_the_tasks_get_their_arguments_and_keep_their_names(release):
     with restored("encodings", release) as site:
         site.env["DJANGO_SETTINGS_MODULE"] = "settings"
         site.run("python -m django migrate")
+        site.run("python -m django seapost migrate --post")
         assert "発送" in site.run("python -m django seapost delivery list").stdout
         with Running("-m", "django", "seapost_worker", folder=site.folder, env=site.env, program=Path(sys.executable)):
             eventually(lambda: site.deliveries("postgres") == {"acknowledged": 3}, deadline_seconds=60)
