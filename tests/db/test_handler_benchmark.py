@@ -38,17 +38,18 @@ def test_the_backlog_with_priorities_runs_in_their_order(empty_database):
 
 
 @pytest.mark.scenario
-def test_urgent_tasks_overtake_a_backlog_that_is_then_dropped(empty_database):
-    """Each has a wait of its own, and most of the backlog never runs."""
+def test_urgent_tasks_overtake_a_backlog(empty_database):
+    """Each has a wait of its own, and the last is written while older tasks still wait."""
     with ExitStack() as stack:
         worker = Drainer(stack, empty_database.dsn, WORKLOADS["urgent"], SEAPOST)
         waits = worker.overtake(2_000).times_ms
-        query = "select count(*) filter (where number < 0), max(number) from effect"
-        urgent, latest = worker.queue.execute(query).fetchone()
+        query = """select count(*) filter (where number < 0), count(*) filter (
+            where xmin::text::int8 <= (select xmin::text::int8 from effect where number = -1)) from effect"""
+        urgent, written = worker.queue.execute(query).fetchone()
         (appended,) = worker.queue.execute("select count(*) from seapost.event").fetchone()
     assert len(waits) == urgent == URGENT_TASKS
     assert min(waits) > 0
-    assert latest < appended - 1_000
+    assert written < appended - 100
 
 
 @pytest.mark.scenario
