@@ -1,3 +1,1 @@
 """OceanWay: a metering and billing pipeline for prepaid usage, built on Seapost with five databases."""
-
-from oceanway import _compat as _compat

@@ -23,14 +23,14 @@ from oceanway.reads.call import PATH as READS_PATH
 from oceanway.reads.server import Serving
 from orbit.server.http.app import create_app as orbit_app
 from orbit.server.ws.endpoint import add_event_endpoint
-from seapost.cli.monitor import monitoring
-from seapost.cli.settings import known_fields
 from seapost.database.installer import migrate
+from seapost.runtime.monitor import monitoring
+from seapost.runtime.settings import known_fields
 from seapost.server.receiver import create_app as receiver_app
 from seapost.telemetry import catalog
 from tests.compat.python_names import PACKAGES
-from tests.kit.oceanway.database import new_database
-from tests.kit.orbit.database import new_orbit_database
+from tests.oceanway.kit.database import new_database
+from tests.orbit.kit.database import new_orbit_database
 
 PROBES = ("/livez", "/readyz", "/metrics")
 PLACEHOLDER = re.compile(r"\{[^}]*\}")

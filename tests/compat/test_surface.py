@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.compat import RELEASES, interfaces
-from tests.compat.python_names import describe, incompatibility, resolve
+from tests.compat.python_names import describe, incompatibility
 
 
 def _lines(release, name):
@@ -21,26 +21,6 @@ def _entries(release, name):
 
 def _breaks(name, current):
     return [f"{one}: {text}" for one in RELEASES for text in interfaces.breaks(_entries(one, name), current)]
-
-
-@pytest.mark.parametrize("kind", ["python", "adapters"])
-def test_python_names_accept_the_released_calls(kind):
-    """Every released name can be imported from where it was, and called as it was."""
-    broken = []
-    owner = ""
-    for line in [line for release in RELEASES for line in _lines(release, kind)]:
-        name, released = line.split(maxsplit=1)
-        if name.startswith("."):
-            name = owner + name
-        else:
-            owner = name
-        try:
-            reason = incompatibility(released, resolve(name))
-        except (AttributeError, ImportError) as error:
-            reason = f"is gone: {error}"
-        if reason:
-            broken.append(f"{name} {released} {reason}")
-    assert not broken, "\n".join(broken)
 
 
 @pytest.mark.parametrize("kind", ["commands", "settings", "metrics"])

@@ -1,3 +1,1 @@
 """`orbit demo`: flight data as tasks, three subscribers, fault injection and a final audit."""
-
-from orbit import _compat as _compat

@@ -1,6 +1,0 @@
-"""Aliases for `tests/compat`, which also runs against the released tree. The kit is in `tests/oceanway/kit`."""
-
-from seapost.model.aliases import alias_modules
-
-__path__: list[str] = []
-alias_modules({f"{__name__}.{name}": f"tests.oceanway.kit.{name}" for name in ("database", "lives", "pipeline")})
