@@ -5,7 +5,7 @@ import pytest
 from orbit.sdk import EventConnection, Worker
 from tests.compat import since
 from tests.compat.installation import restored, unchanged
-from tests.kit.orbit.server import serving
+from tests.orbit.kit.server import serving
 
 
 @pytest.mark.parametrize("release", since("0.6.0"))

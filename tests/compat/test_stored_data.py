@@ -14,9 +14,9 @@ from orbit.sdk import EventConnection, TaskClaim, Worker
 from tests.compat import RELEASES, since
 from tests.compat.installation import restored, unchanged
 from tests.kit.eventually import eventually
-from tests.kit.oceanway.lives import Attempt, Life
-from tests.kit.orbit.server import serving
 from tests.kit.serving import free_port
+from tests.oceanway.kit.lives import Attempt, Life
+from tests.orbit.kit.server import serving
 
 pytestmark = pytest.mark.timeout(300)
 
