@@ -1,4 +1,4 @@
-"""Compatibility with every release: its public surface, its migrations and the data that it stored."""
+"""Compatibility: the data that every release stored, and the documents and processes of the last one."""
 
 RELEASES = {
     "0.1.0": "50838a4",
@@ -13,6 +13,7 @@ RELEASES = {
     "0.10.0": "e2a9eb4e",
     "0.11.0": "51150942",
     "0.12.0": "b32fcbb9",
+    "0.13.0": "1794f35f",
 }
 """The commit of each release, oldest first."""
 

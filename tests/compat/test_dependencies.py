@@ -11,9 +11,9 @@ import pytest
 from packaging.requirements import Requirement
 from packaging.version import Version
 
-from tests.compat.python_names import PACKAGES
 from tests.kit.tree import ROOT
 
+PACKAGES = ("seapost", "orbit", "oceanway")
 PRIVATE = re.compile(r"_(?!_.*__$)\w+")
 DOCUMENTED = {"_asdict", "_fields", "_make", "_replace", "_exit", "_current_frames"}  # named tuples, os and sys
 LISTED = {  # under "Undocumented interfaces" in ARCHITECTURE.md

@@ -78,13 +78,11 @@ def test_definers_pin_their_search_path() -> None:
 
 
 def test_lines_are_narrow() -> None:
-    """No line has more than 120 columns, except in released migrations, which cannot be edited."""
-    listings = (ROOT / "tests/compat/surface").glob("*/migrations.txt")
-    released = "".join(path.read_text(encoding="utf-8") for path in listings)
+    """No line has more than 120 columns. `tests/compat/test_migrations.py` checks the unreleased migrations."""
     assert not [
         f"{name}:{number}"
         for name, text in TEXTS.items()
-        if f"{name}:" not in released
+        if "/migrations/" not in name
         for number, line in enumerate(text.splitlines(), start=1)
         if len(line) > COLUMNS_MAX
     ]

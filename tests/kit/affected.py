@@ -32,7 +32,7 @@ KERNEL = {
     "upkeep": "db/archive db/bootstrap db/redelivery db/retention e2e/test_cli* operations race unit/upkeep",
 }
 RULES = {
-    **{f"src/seapost/{name}": f"{tests} compat/test_surface.py" for name, tests in KERNEL.items()},
+    **{f"src/seapost/{name}": tests for name, tests in KERNEL.items()},
     "src/oceanway": "compat contract oceanway durability",
     "src/orbit": "compat contract orbit durability",
     "tests/compat": "compat e2e/test_upgrade_locks.py oceanway/upgrade",

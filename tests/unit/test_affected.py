@@ -12,7 +12,7 @@ def test_every_rule_names_existing_sources_and_tests():
 def test_a_change_selects_the_tests_of_its_package_or_directory():
     """A test selects itself, unless it is gone or its directory runs anyway."""
     streams = ["src/seapost/streams/intake.py", "tests/db/streams/test_keys.py", "tests/db/test_deleted.py"]
-    assert affected(streams) == ["tests/brokers", "tests/compat/test_surface.py", "tests/db/streams"]
+    assert affected(streams) == ["tests/brokers", "tests/db/streams"]
     assert affected(["tests/unit/test_pool.py"]) == ["tests/unit/test_pool.py"]
     orbit = affected(["src/orbit/sdk/tasks.py"])
     assert ("tests/orbit" in orbit, "tests/oceanway" in orbit, "tests/db" in orbit) == (True, False, False)

@@ -1,6 +1,6 @@
 """`python -m tests.compat.generate RELEASE [PART...]`: run the writers in an export of a release.
 
-Needs git, and faketime for the stored data. `pickles_data`, and `tasks_data` for 0.6.0, need Django 6, and use the
+Needs git, and faketime. `pickles_data`, and `tasks_data` for 0.6.0, need Django 6, and use the
 environment of `make verify WHAT=newest`.
 """
 
@@ -9,14 +9,14 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import tomllib
 from datetime import UTC, datetime
 from pathlib import Path
 
 from tests.compat import RELEASES, since
+from tests.compat.releases import unpack
 
 PARTS = {
-    **dict.fromkeys(["surface", "adapters", "seapost_data", "orbit_data", "oceanway_data"], "0.1.0"),
+    **dict.fromkeys(["seapost_data", "orbit_data", "oceanway_data"], "0.1.0"),
     **dict.fromkeys(["streams_data", "books_data"], "0.3.0"),
     "reminders_data": "0.4.0",
     **dict.fromkeys(["customers_data", "tasks_data"], "0.6.0"),
@@ -49,27 +49,20 @@ def main(release="", *parts):
     if unknown := set(parts) - set(known):
         sys.exit(f"Unknown part {min(unknown)}; choose from {', '.join(known)}.")
     with tempfile.TemporaryDirectory() as export:
-        tree = subprocess.check_output(["git", "archive", RELEASES[release]], cwd=COMPAT.parents[1])
-        subprocess.run(["tar", "-xm"], input=tree, cwd=export, check=True)
+        unpack(release, Path(export))
         shutil.copytree(COMPAT, Path(export, "tests", "compat"), dirs_exist_ok=True)
-        # The release reads its version from package metadata, and must not find that of the installed package.
-        version = tomllib.loads(Path(export, "pyproject.toml").read_text(encoding="utf-8"))["project"]["version"]
-        metadata = Path(export, "src", f"seapost-{version}.dist-info", "METADATA")
-        metadata.parent.mkdir()
-        metadata.write_text(f"Name: seapost\nVersion: {version}\n", encoding="utf-8")
         Path(export, "src", "sitecustomize.py").write_text(SLEEP, encoding="utf-8")
         env = {**os.environ, "PYTHONPATH": f"{export}/src", "LOGNAME": "ada"}
         probe = [sys.executable, "-c", "import orbit; print(orbit.__file__)"]
         imported = subprocess.check_output(probe, cwd=export, env=env, text=True)
         assert imported.startswith(export), f"{imported} hides the released code"
         for part in parts or known:
-            is_data = part.endswith("_data")
-            folder = COMPAT / ("stored" if is_data else "surface") / release
+            folder = COMPAT / "stored" / release
             folder.mkdir(exist_ok=True)
             needs_newest = part == "pickles_data" or (release, part) == ("0.6.0", "tasks_data")
             python = COMPAT.parents[1] / "build/newest/bin/python" if needs_newest else sys.executable
             writer = [python, "-m", f"tests.compat.generate.{part}", folder]
-            subprocess.check_call(writer, cwd=export, env=env | _backdated() if is_data else env)
+            subprocess.check_call(writer, cwd=export, env=env | _backdated())
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from orbit.sdk import ManagementClient, Worker
 from tests.compat.installation import empty
-from tests.kit.orbit.server import serving
+from tests.orbit.kit.server import serving
 
 BOOTSTRAP = "orbit bootstrap --namespace shop --queue billing --event-access --application"
 

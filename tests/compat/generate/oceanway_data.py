@@ -11,7 +11,7 @@ import pytest
 from oceanway.reads.server import Serving
 from seapost.dispatcher.settle import Settler
 from tests.compat.installation import empty
-from tests.kit.oceanway.lives import Life
+from tests.oceanway.kit.lives import Life
 
 
 class Crash(BaseException):

@@ -7,7 +7,7 @@ from pathlib import Path
 from orbit.sdk import EventConnection, ManagementClient, Worker
 from tests.compat import since
 from tests.compat.installation import empty
-from tests.kit.orbit.server import serving
+from tests.orbit.kit.server import serving
 
 
 def _clean_journal(site, server, management, worker):

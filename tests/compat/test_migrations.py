@@ -1,0 +1,40 @@
+"""Today's migrations extend those of the last release, which has all earlier ones."""
+
+import pytest
+
+from tests.contract.test_sql_parses import COLUMNS_MAX
+from tests.kit.tree import ROOT
+
+pytestmark = pytest.mark.slow
+
+
+def _texts(folder, pattern):
+    found = {path.relative_to(folder).as_posix(): path.read_text(encoding="utf-8") for path in folder.glob(pattern)}
+    assert found, f"{folder} has no {pattern}"
+    return found
+
+
+def _migrations(tree, package):
+    return _texts(tree, f"src/{package}/**/sql/migrations/*.sql")
+
+
+@pytest.mark.parametrize("package", ["seapost", "orbit", "oceanway"])
+def test_released_migrations_are_unchanged(last_release, package):
+    """An installed database refuses a migration whose checksum differs. Undo the edit and add a new migration."""
+    current = _migrations(ROOT, package)
+    assert [name for name, text in _migrations(last_release, package).items() if current.get(name) != text] == []
+
+
+def test_new_migrations_are_narrow(last_release):
+    """`make check` leaves the width of migrations alone, because released ones cannot be edited."""
+    released = _migrations(last_release, "*")
+    new = {name: text for name, text in _migrations(ROOT, "*").items() if name not in released}
+    assert [name for name, text in new.items() if max(map(len, text.splitlines())) > COLUMNS_MAX] == []
+
+
+def test_a_release_that_changes_sql_adds_a_django_migration(last_release):
+    """Otherwise `migrate --check` misses the upgrade. Add an empty one to `src/seapost/django/migrations`."""
+    released, current = (set(_texts(tree, "src/seapost/django/migrations/0*.py")) for tree in (last_release, ROOT))
+    is_sql_unchanged = _texts(last_release, "src/seapost/sql/**/*.sql") == _texts(ROOT, "src/seapost/sql/**/*.sql")
+    assert released - current == set()
+    assert is_sql_unchanged or current > released
