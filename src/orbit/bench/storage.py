@@ -17,13 +17,13 @@ BATCH: Final = 16
 
 _SUBSCRIBE: Final = """
 select response_json::json ->> 'subscription_id'
-from orbit.subscription_create_v1(%s, 'bench', %s, null, 0, null, null, 'bench', repeat('0', 64))"""
+from orbit.subscription_create_v2(%s, 'bench', %s, null, 0, null, null, 'bench', repeat('0', 64), false)"""
 _SUBMIT: Final = """
-select orbit.task_submit_v1(%s, %s, '{}', 'safe', 1, gen_random_uuid()::text, repeat('0', 64)) is null
+select orbit.task_submit_v2(%s, %s, '{}', 'safe', 1, gen_random_uuid()::text, repeat('0', 64), null) is null
 from generate_series(1, %s::integer)"""
 _WORK: Final = """
-select orbit.attempt_confirm_v1(%s, c.attempt_id, %s, 'succeeded', 'none', false, %s) is null
-from orbit.task_claim_v1(%s, %s, 'bench', 16, %s::bytea[], null) as c"""
+select orbit.attempt_confirm_v2(%s, c.attempt_id, %s, 'succeeded', 'none', false, %s, true) is null
+from orbit.task_claim_v2(%s, %s, 'bench', 16, %s::bytea[], null) as c where c.i is not null"""
 _CONSUME: Final = """
 select orbit.delivery_acknowledge_v1(%s, %s, 'c', array_agg(c.delivery_id), array_agg(c.lease_epoch), %s) is null
 from orbit.delivery_claim_v1(%s, %s, 'c', 16, 16, %s::bytea[], null, null, null) as c"""

@@ -94,7 +94,7 @@ class Confirmation:
 
 @dataclass(frozen=True, slots=True)
 class WorkerClaim:
-    """The arguments of `task_claim_v1` other than the token.
+    """The arguments of `task_claim_v2` other than the token.
 
     Attributes:
         secrets_sha256: one digest for each attempt that the claim may begin.

@@ -24,14 +24,14 @@ STREAM: Final = "event_stream_locks"
 SUBSCRIPTION, DELIVERY = "event_subscriptions", "event_deliveries"
 
 ORDERS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
-    "task_submit_v1": ("orbit:TX-01", (IDENTITY, "application_quotas")),
-    "task_claim_v1": ("orbit:TX-02", (QUEUE, TASK)),
-    "attempt_confirm_v1": ("orbit:TX-03", (QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
+    "task_submit_v2": ("orbit:TX-01", (IDENTITY, "application_quotas")),
+    "task_claim_v2": ("orbit:TX-02", (QUEUE, TASK)),
+    "attempt_confirm_v2": ("orbit:TX-03", (QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
     "task_cancel_v1": ("orbit:TX-04", (IDENTITY, QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
     "task_resolve_v1": ("orbit:TX-05", (IDENTITY, QUEUE, TASK, ATTEMPT, STREAM)),
     "attempt_recover_v1": ("orbit:TX-06", (QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
     "attempt_heartbeat_v1": ("orbit:TX-07", (ATTEMPT,)),
-    "subscription_create_v1": ("orbit:TX-10", (IDENTITY, QUEUE, STREAM)),
+    "subscription_create_v2": ("orbit:TX-10", (IDENTITY, QUEUE, STREAM)),
     "delivery_claim_v1": ("orbit:TX-11", (SUBSCRIPTION, DELIVERY)),
     "delivery_acknowledge_v1": ("orbit:TX-12", (SUBSCRIPTION, DELIVERY)),
     "subscription_pause_v1": ("orbit:TX-13", (IDENTITY, SUBSCRIPTION)),
@@ -42,8 +42,8 @@ ORDERS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     "admin_resolve_task_v1": ("orbit:TX-05", (QUEUE, TASK, ATTEMPT, STREAM)),
     "task_rerun_v1": ("orbit:TSK-22", (IDENTITY, QUEUE, TASK, ATTEMPT, "application_quotas")),
     "admin_retry_deliveries_v1": ("orbit:TX-14", (SUBSCRIPTION, DELIVERY)),
-    "task_submit_batch_v1": ("orbit:TX-01", (IDENTITY, "application_quotas")),
-    "attempt_confirm_batch_v1": ("orbit:TX-03", (QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
+    "task_submit_batch_v2": ("orbit:TX-01", (IDENTITY, "application_quotas")),
+    "attempt_confirm_batch_v2": ("orbit:TX-03", (QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
     "delivery_release_v1": ("orbit:TX-12", (SUBSCRIPTION, DELIVERY)),
     "delivery_retry_v1": ("orbit:TX-14", (IDENTITY, SUBSCRIPTION, DELIVERY)),
     "subscription_get_v1": ("orbit:TX-15", ()),
@@ -51,8 +51,8 @@ ORDERS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     "delivery_get_v1": ("orbit:TX-15", ()),
     "delivery_list_v1": ("orbit:TX-15", ()),
     "task_get_v1": ("orbit:TX-15", ()),
-    "subscription_hello_v1": ("orbit:TX-16", ()),
-    "access_bootstrap_v1": ("orbit:TX-21", ("application_quotas",)),
+    "subscription_hello_v2": ("orbit:TX-16", ()),
+    "access_bootstrap_v2": ("orbit:TX-21", ("application_quotas", "credentials")),  # it marks its own new row
     "credential_rotate_v1": ("orbit:TX-22", ("credentials",)),
     "credential_revoke_v1": ("orbit:TX-22", ("credentials",)),
     "quota_set_v1": ("orbit:TX-22", ("application_quotas",)),
@@ -143,12 +143,12 @@ def test_rows_are_locked_in_the_modes_of_the_specification() -> None:
         function: {table: kind for kind, table in reversed(list(_steps(function))) if kind not in {"insert", "change"}}
         for function in ORDERS
     }
-    for function in ("attempt_confirm_v1", "task_cancel_v1", "task_resolve_v1", "attempt_recover_v1"):
+    for function in ("attempt_confirm_v2", "task_cancel_v1", "task_resolve_v1", "attempt_recover_v1"):
         assert modes[function][STREAM] == "no key update"
         assert modes[function][QUEUE] == modes[function][TASK] == "update"
-    assert modes["subscription_create_v1"] == {QUEUE: "share", STREAM: "update"}
+    assert modes["subscription_create_v2"] == {QUEUE: "share", STREAM: "update"}
     shared = {function for function, found in modes.items() if "share" in found.values()}
-    assert shared == {"subscription_create_v1"}
+    assert shared == {"subscription_create_v2"}
 
 
 @pytest.mark.req("orbit:JRN-19")

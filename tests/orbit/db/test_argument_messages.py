@@ -7,9 +7,9 @@ from psycopg import sql
 KEYED = {"idempotency_key": "key", "request_sha256": "a" * 64}
 CHANGE = KEYED | {"expected_revision": 1, "reason": "checked"}
 VALID = {
-    "task_submit_v1": dict(KEYED, queue="orders", input_json="1", effect_policy=None, max_attempts=None),
+    "task_submit_v2": dict(KEYED, queue="orders", input_json="1", effect_policy=None, max_attempts=None, start_at=None),
     "task_resolve_v1": dict(CHANGE, outcome="failed", result_json=None, result_given=False),
-    "task_claim_v1": {
+    "task_claim_v2": {
         "queue": "orders",
         "worker_id": "w",
         "max": 1,
@@ -17,16 +17,23 @@ VALID = {
         "available_from": None,
     },
     "delivery_retry_v1": dict(CHANGE, delivery_id="d", additional_attempts=1),
-    "subscription_create_v1": dict(
-        KEYED, name="s", queue="orders", types=None, from_sequence=None, max_pending=None, max_attempts=None
+    "subscription_create_v2": dict(
+        KEYED,
+        name="s",
+        queue="orders",
+        types=None,
+        from_sequence=None,
+        max_pending=None,
+        max_attempts=None,
+        exist_ok=False,
     ),
 }
 INVALID = {
-    "task_submit_v1": {"queue": None, "effect_policy": "other", "max_attempts": 101},
+    "task_submit_v2": {"queue": None, "effect_policy": "other", "max_attempts": 101},
     "task_resolve_v1": {"expected_revision": None, "outcome": None, "result_given": None, "reason": " "},
-    "task_claim_v1": {"worker_id": "", "max": 65, "secret_sha256": None},
+    "task_claim_v2": {"worker_id": "", "max": 65, "secret_sha256": None},
     "delivery_retry_v1": {"expected_revision": None, "reason": "", "additional_attempts": 0},
-    "subscription_create_v1": {
+    "subscription_create_v2": {
         "name": "-",
         "queue": None,
         "from_sequence": -1,

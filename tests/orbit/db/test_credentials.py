@@ -75,7 +75,7 @@ def test_bootstrap_again_makes_what_is_missing_and_one_more_credential(orbit_sce
     known = [row[0] for row in orbit_scene.rows("select credential_id::text from orbit.credentials")]
     before = orbit_scene.rows(credentials, known)
     body = orbit_scene.body(
-        "select orbit.access_bootstrap_v1(%s, 'shop', '{orders,returns,orders}', 'c', %s, '{tasks:read}')",
+        "select orbit.access_bootstrap_v2(%s, 'shop', '{orders,returns,orders}', 'c', %s, '{tasks:read}', null, false)",
         orbit_scene.namespace,
         _sha256(new_token()),
     )

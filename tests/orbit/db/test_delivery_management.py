@@ -206,7 +206,7 @@ def everything(scene: Scene, one: str, lease: Lease, who: Credential) -> list[Ca
     """Every operation on one subscription, as one credential would ask for it."""
     return [
         lambda: scene.value("select orbit.subscription_get_v1(%s, %s)", who.sha256, one),
-        lambda: scene.rows("select * from orbit.subscription_hello_v1(%s, %s)", who.sha256, one),
+        lambda: scene.rows("select * from orbit.subscription_hello_v2(%s, %s)", who.sha256, one),
         lambda: scene.rows("select * from orbit.delivery_list_v1(%s, %s, null, 9, null)", who.sha256, one),
         lambda: scene.value("select orbit.delivery_get_v1(%s, %s, %s)", who.sha256, one, lease.delivery_id),
         lambda: scene.lease(one, credential=who),

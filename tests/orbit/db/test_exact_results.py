@@ -109,7 +109,7 @@ def test_an_input_comes_back_as_it_was_sent(orbit_database: TestDatabase) -> Non
     text = '{"n":1.00,"big":123456789012345678901234567890,"s":"\\u0000","a":[ ]}'
     platform.submit(input_json=text)
     ((given_text,),) = platform.rows(
-        "select input_json from orbit.task_claim_v1(%s, 'billing', 'w', 1, %s, null)",
+        "select input_json from orbit.task_claim_v2(%s, 'billing', 'w', 1, %s, null)",
         platform.place.token_sha256,
         [bytes(32)],
     )

@@ -23,13 +23,10 @@ SELECT: Final[dict[str, set[str]]] = {
 }
 HISTORY: Final = {"history_journal_v1", "history_subscriptions_v1", "history_audit_v1"}
 ADMINISTRATION: Final = {
-    "access_bootstrap_v1",
     "access_bootstrap_v2",
-    "credential_issue_v1",
     "credential_issue_v2",
     "credential_rotate_v1",
     "credential_revoke_v1",
-    "queue_create_v1",
     "queue_create_v2",
     "quota_set_v1",
     "admin_advance_watermark_v1",
@@ -51,7 +48,6 @@ ADMINISTRATION: Final = {
     "admin_rotate_and_rebind_v1",
     "admin_set_enabled_v1",
     "admin_set_retention_v1",
-    "admin_update_queue_v1",
     "admin_update_queue_v2",
 }
 RETENTION: Final = {
@@ -200,8 +196,8 @@ def test_the_interface_runs_as_the_owner_with_its_search_path_pinned(scene: Scen
 @pytest.mark.parametrize(
     "statement",
     [
-        "select orbit.access_bootstrap_v1('n', 'a', '{q}', 'c', sha256('x'), '{tasks:read}')",
-        "select orbit.credential_issue_v1('acme', 'shop', 'c', sha256('x'), '{tasks:read}', true, '{}')",
+        "select orbit.access_bootstrap_v2('n', 'a', '{q}', 'c', sha256('x'), '{tasks:read}', null, false)",
+        "select orbit.credential_issue_v2('acme', 'shop', 'c', sha256('x'), '{tasks:read}', true, '{}', null, false)",
         "select orbit.journal_append('e', 'n', 'q', 't', 'task.succeeded', '{}', 'a')",
         "select orbit.audit_write('n', null, 'a', 'task', 't', '{}')",
         "select orbit.stream_head('n')",

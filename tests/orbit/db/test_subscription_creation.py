@@ -29,7 +29,8 @@ def create(scene: Scene, name: str = "s", **changed: Any) -> tuple[int, dict[str
     } | changed
     owner: Credential = given["credential"]
     status, text, replayed, _ = scene.row(
-        "select * from orbit.subscription_create_v1(%s, %s, %s, %s::text[], %s::bigint, %s::int, %s::int, %s, %s)",
+        "select * from orbit.subscription_create_v2("
+        "%s, %s, %s, %s::text[], %s::bigint, %s::int, %s::int, %s, %s, false)",
         owner.sha256,
         name,
         given["queue"],

@@ -180,7 +180,8 @@ def test_a_crash_takes_back_nothing_that_anybody_was_told(
     owner = database.connect(autocommit=True)
     place = found(owner, actions=(*TASK_ACTIONS, *EVENT_ACTIONS))
     row = owner.execute(
-        "select response_json from orbit.subscription_create_v1(%s, 'all', 'billing', null, 0, 1000, null, 'k', %s)",
+        "select response_json from orbit.subscription_create_v2("
+        "%s, 'all', 'billing', null, 0, 1000, null, 'k', %s, false)",
         (place.token_sha256, ANY_REQUEST),
     ).fetchone()
     assert row is not None

@@ -82,7 +82,7 @@ def found(
     """Make what is missing of a namespace and a new credential in it; a name of its own by default."""
     token = secrets.token_bytes(32)
     row = connection.execute(
-        "select orbit.access_bootstrap_v1(%s, %s, %s, %s, %s, %s, %s)",
+        "select orbit.access_bootstrap_v2(%s, %s, %s, %s, %s, %s, %s, false)",
         (
             namespace or f"namespace-{next(NUMBERS)}",
             application,
@@ -139,7 +139,7 @@ class Platform:
     ) -> Row:
         """Submit; returns status, body text, replayed, wake."""
         (row,) = self.rows(
-            "select * from orbit.task_submit_v1(%s, %s, %s, %s, %s, %s, %s)",
+            "select * from orbit.task_submit_v2(%s, %s, %s, %s, %s, %s, %s, null)",
             self.place.token_sha256,
             self.queue,
             input_json,
@@ -158,7 +158,8 @@ class Platform:
         """Claim up to `maximum` tasks, oldest first."""
         digests: list[bytes] = [secrets.token_bytes(32) for _ in range(maximum)]
         rows = self.rows(
-            "select i, task_id, attempt_id, number from orbit.task_claim_v1(%s, %s, %s, %s, %s, null)",
+            "select i, task_id, attempt_id, number from orbit.task_claim_v2(%s, %s, %s, %s, %s, null)"
+            " where i is not null",
             self.place.token_sha256,
             self.queue,
             worker,

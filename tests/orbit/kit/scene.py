@@ -42,7 +42,7 @@ class Scene:
         self._keys = itertools.count(1)
         token = new_token()
         body = self.body(
-            "select orbit.access_bootstrap_v1(%s, %s, %s::text[], 'bootstrap', %s, %s::text[])",
+            "select orbit.access_bootstrap_v2(%s, %s, %s::text[], 'bootstrap', %s, %s::text[], null, false)",
             namespace,
             APPLICATION,
             [QUEUE],
@@ -97,7 +97,7 @@ class Scene:
         """Issue a credential; for all queues by default."""
         token = new_token()
         body = self.body(
-            "select orbit.credential_issue_v1(%s, %s, %s, %s, %s::text[], %s, %s::text[], %s::integer)",
+            "select orbit.credential_issue_v2(%s, %s, %s, %s, %s::text[], %s, %s::text[], %s::integer, false)",
             self.namespace,
             application,
             name,
@@ -112,7 +112,7 @@ class Scene:
     def add_queue(self, name: str, *, max_running: int | None = None, lease_seconds: int | None = None) -> str:
         """Make a queue; its id."""
         body = self.body(
-            "select orbit.queue_create_v1(%s, %s, %s::integer, %s::integer)",
+            "select orbit.queue_create_v2(%s, %s, %s::integer, %s::integer, null, null)",
             self.namespace,
             name,
             max_running,
@@ -134,7 +134,7 @@ class Scene:
     ) -> str:
         """Submit a task; its id."""
         _, text, _, _ = self.row(
-            "select * from orbit.task_submit_v1(%s, %s, %s, %s, %s::integer, %s, %s)",
+            "select * from orbit.task_submit_v2(%s, %s, %s, %s, %s::integer, %s, %s, null)",
             (credential or self.owner).sha256,
             queue,
             input_json,
@@ -152,7 +152,7 @@ class Scene:
         secrets = [new_secret() for _ in range(count)]
         found = self.rows(
             "select i, task_id, attempt_id, number, input_json"
-            " from orbit.task_claim_v1(%s, %s, %s, %s::integer, %s::bytea[], null) order by i",
+            " from orbit.task_claim_v2(%s, %s, %s, %s::integer, %s::bytea[], null) where i is not null order by i",
             (credential or self.owner).sha256,
             queue,
             worker,
@@ -220,8 +220,8 @@ class Scene:
     ) -> str:
         """Create a subscription, from the beginning by default; its id."""
         _, text, _, _ = self.row(
-            "select * from orbit.subscription_create_v1("
-            "%s, %s, %s, %s::text[], %s::bigint, %s::integer, %s::integer, %s, %s)",
+            "select * from orbit.subscription_create_v2("
+            "%s, %s, %s, %s::text[], %s::bigint, %s::integer, %s::integer, %s, %s, false)",
             (credential or self.owner).sha256,
             name,
             queue,

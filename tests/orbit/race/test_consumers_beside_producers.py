@@ -139,7 +139,7 @@ def test_consumers_and_managers_never_wait_for_stream_queue_quota_or_tasks(
     orbit_scene.rows("select * from orbit.subscription_list_v1(%s, null, null, 9, null, null)", who)
     orbit_scene.rows("select * from orbit.delivery_list_v1(%s, %s, null, 9, null)", who, one)
     orbit_scene.value("select orbit.delivery_get_v1(%s, %s, %s)", who, one, lease.delivery_id)
-    orbit_scene.rows("select * from orbit.subscription_hello_v1(%s, %s)", who, one)
+    orbit_scene.rows("select * from orbit.subscription_hello_v2(%s, %s)", who, one)
     orbit_scene.value("select orbit.delivery_waiting_v1(%s, null, null)", one)
     holder.rollback()
 

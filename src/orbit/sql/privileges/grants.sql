@@ -13,9 +13,8 @@ grant execute on function orbit.history_journal_v1, orbit.history_subscriptions_
 grant execute on function orbit.access_check_v1 to orbit_server;
 
 grant execute on function
-    orbit.access_bootstrap_v1, orbit.credential_issue_v1, orbit.credential_rotate_v1, orbit.credential_revoke_v1,
-    orbit.queue_create_v1, orbit.queue_create_v2, orbit.quota_set_v1, orbit.access_bootstrap_v2,
-    orbit.credential_issue_v2
+    orbit.access_bootstrap_v2, orbit.credential_issue_v2, orbit.credential_rotate_v1, orbit.credential_revoke_v1,
+    orbit.queue_create_v2, orbit.quota_set_v1
     to orbit_operator;
 grant execute on function orbit.readiness_v1 to orbit_server, orbit_operator;
 grant select on orbit.subscription_status, orbit.stream_status
@@ -28,25 +27,23 @@ grant execute on function orbit.status_shared_v1, orbit.subscription_next_v1
     to orbit_server, orbit_operator, orbit_auditor;
 
 grant execute on function
-    orbit.subscription_create_v1, orbit.subscription_get_v1, orbit.subscription_list_v1, orbit.subscription_pause_v1,
-    orbit.subscription_resume_v1, orbit.subscription_hello_v1, orbit.delivery_list_v1, orbit.delivery_get_v1,
+    orbit.subscription_create_v2, orbit.subscription_get_v1, orbit.subscription_list_v1, orbit.subscription_pause_v1,
+    orbit.subscription_resume_v1, orbit.subscription_hello_v2, orbit.delivery_list_v1, orbit.delivery_get_v1,
     orbit.delivery_retry_v1, orbit.delivery_claim_v1, orbit.delivery_acknowledge_v1, orbit.delivery_waiting_v1,
-    orbit.subscription_create_v2, orbit.delivery_probe_v1, orbit.subscription_denied_v1, orbit.subscription_hello_v2,
-    orbit.subscription_follow_v1
+    orbit.delivery_probe_v1, orbit.subscription_denied_v1, orbit.subscription_follow_v1
     to orbit_server;
 
 grant execute on function
-    orbit.task_submit_v1, orbit.task_get_v1, orbit.task_claim_v1, orbit.task_cancel_v1, orbit.task_resolve_v1,
-    orbit.attempt_heartbeat_v1, orbit.attempt_confirm_v1, orbit.attempt_expired_v1, orbit.attempt_recover_v1,
-    orbit.journal_fence_v1, orbit.task_rerun_v1, orbit.task_submit_v2, orbit.task_submit_batch_v2,
-    orbit.task_applications_v1, orbit.task_claim_v2
+    orbit.task_submit_v2, orbit.task_get_v1, orbit.task_claim_v2, orbit.task_cancel_v1, orbit.task_resolve_v1,
+    orbit.attempt_heartbeat_v1, orbit.attempt_confirm_v2, orbit.attempt_expired_v1, orbit.attempt_recover_v1,
+    orbit.journal_fence_v1, orbit.task_rerun_v1, orbit.task_applications_v1
     to orbit_server;
 grant execute on function orbit.attempt_expired_v1, orbit.attempt_recover_v1, orbit.task_applications_v1
     to orbit_operator;  -- `orbit tasks recover`
 
 grant execute on function
     orbit.task_list_v1, orbit.task_details_v1, orbit.subscription_close_v1, orbit.subscription_rebind_v1,
-    orbit.metrics_v1, orbit.metrics_v2
+    orbit.metrics_v2
     to orbit_server;
 
 grant execute on function
@@ -55,8 +52,8 @@ grant execute on function
     orbit.admin_list_queues_v1, orbit.admin_list_subscriptions_v1, orbit.admin_list_tasks_v1,
     orbit.admin_purge_journal_v1, orbit.admin_rebind_subscription_v1, orbit.admin_resolve_task_v1,
     orbit.admin_rotate_and_rebind_v1, orbit.admin_set_enabled_v1, orbit.admin_set_retention_v1,
-    orbit.admin_update_queue_v1, orbit.admin_rerun_task_v1, orbit.admin_preview_results_v1,
-    orbit.admin_retry_deliveries_v1, orbit.admin_update_queue_v2, orbit.admin_preview_inputs_v1
+    orbit.admin_update_queue_v2, orbit.admin_rerun_task_v1, orbit.admin_preview_results_v1,
+    orbit.admin_retry_deliveries_v1, orbit.admin_preview_inputs_v1
     to orbit_operator;
 
 -- The server applies the retention policy, but only an operator can change it.
