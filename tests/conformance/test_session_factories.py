@@ -9,7 +9,6 @@ from sqlalchemy.ext.asyncio import AsyncSession, async_sessionmaker
 from sqlalchemy.orm import scoped_session
 
 from seapost.adapters import _first_use
-from seapost.adapters.session_watch import watched
 from seapost.adapters.sqlalchemy import AsyncSessionTransactions, SessionTransactions
 from tests.conformance.inbox_rig import rig_of
 from tests.conformance.test_session_tenants import (
@@ -236,12 +235,3 @@ async def test_a_listener_that_misses_the_handlers_tenant_is_named_once(kind, da
             found = [one for one in capfd.readouterr().err.splitlines() if "inbox.listener_ran_early" in one]
             assert len(found) == expected, name
             assert all("tests.conformance." in one and "SET LOCAL" in one for one in found)
-
-
-@pytest.mark.parametrize("given", [(), (["app.bypass"],)], ids=["default", "names"])
-async def test_watched_accepts_its_earlier_arguments(database, given):
-    """Up to 0.10.0, its third argument was optional, and named parameters."""
-    service = Service("sqlalchemy", database.dsn, nothing)
-    with service.sessions() as session, watched(session, session.connection(), *given) as watch:
-        assert watch.link.monitor.starts_with_local_values == bool(given)
-    await service.aclose()

@@ -6,7 +6,6 @@ import pytest
 
 import seapost
 from seapost.database.statement_monitor import text_of
-from seapost.errors import InvalidSetting
 from seapost.inbox.stray_writes import is_write
 from tests.conformance.inbox_rig import rig_of
 from tests.kit.consumer import Ordered
@@ -34,7 +33,7 @@ def test_annotations_may_name_types_that_do_not_exist_at_run_time():
     seapost.Inbox("a").effect(Ordered)(made["effect"])
     seapost.Inbox("a").consumer(Ordered, prepare=made["effect"])(made["prepared"])
     seapost.EndpointLookup(made["handle"], on_gone=made["handle"])
-    with pytest.raises(InvalidSetting, match="wrong parameter"):
+    with pytest.warns(UserWarning, match="wrong parameter"):
         seapost.Inbox("a").consumer(Ordered)(made["swapped"])
 
 

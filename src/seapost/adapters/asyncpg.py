@@ -7,10 +7,9 @@ propagate unchanged.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Iterable, Sequence
+from collections.abc import AsyncGenerator, Iterable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
-from datetime import datetime
 from typing import Any, Protocol, Unpack
 from uuid import UUID
 
@@ -20,10 +19,9 @@ from seapost.contracts.envelope import PreparedEvent
 from seapost.contracts.events import Event
 from seapost.database.durability import confirmed_commit
 from seapost.database.statement_monitor import Scope
-from seapost.inbox.drivers import AsyncTransactions, Known
+from seapost.inbox.drivers import AsyncTransactions
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link, begun
-from seapost.inbox.scheduling.pool_share import POOLS
 from seapost.model.errors import AppendOutsideTransaction, InvalidSetting
 from seapost.outbox import route_check
 from seapost.outbox.append import EventOptions, Key, Revision, batches_of, prepare
@@ -31,7 +29,6 @@ from seapost.outbox.cancel import Cancellation, Replacement, ReplaceOptions, can
 from seapost.outbox.ingest import MessageId, ingestion_of
 from seapost.outbox.spans import appending, appending_one
 from seapost.store import other_drivers as store
-from seapost.store.inbox import NewReceipt
 from seapost.store.other_drivers import AsyncpgConnection
 
 
@@ -142,21 +139,13 @@ class AsyncpgTransaction:
     """An inbox transaction whose handlers receive an asyncpg connection."""
 
     handed: AsyncpgConnection
-    link: Link | None = None
-
-    async def receive(self, consumer: str, receipts: Sequence[NewReceipt]) -> Known:
-        """Write receipts for new events; return the existing receipts by event, and `committed_at`."""
-        return await store.receive_at(self.handed, consumer=consumer, receipts=receipts)
+    link: Link
 
     async def flush(self) -> None:
         """Check the transaction's state after a handler; asyncpg buffers no statements."""
         await asyncio.sleep(0)  # asyncpg reports statements through the event loop
         if not self.handed.is_in_transaction():
             raise TransactionLost
-
-    async def committed_at(self) -> datetime:
-        """Return the timestamp of this transaction's receipts; raise if the transaction is aborted."""
-        return await store.committed_at(self.handed)
 
 
 class AsyncpgTransactions(AsyncTransactions):
@@ -172,7 +161,11 @@ class AsyncpgTransactions(AsyncTransactions):
     def __init__(self, pool: Pool) -> None:
         self._pool = pool
         self._loop = _running_loop()
-        POOLS[self] = lambda _: (pool, getattr(pool, "get_max_size", int)())  # a wrapper may lack it
+
+    @override
+    def shared_pool(self) -> tuple[object, int]:
+        """The pool and its limit."""
+        return self._pool, getattr(self._pool, "get_max_size", int)()  # a wrapper may lack it
 
     def needs_another_loop(self) -> bool:
         """For the testing kit: whether the pool is known to belong to an event loop other than the running one."""

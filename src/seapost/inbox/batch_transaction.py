@@ -53,11 +53,6 @@ class BatchTransaction(HandlerTransaction):
         await self._finish(guard, [new_receipt(self._inbox, item) for item in self._new])
 
     @override
-    async def _apply_unguarded(self) -> None:
-        self._new = self.items[:1]
-        await super()._apply_unguarded()
-
-    @override
     def _call(self, position: int) -> object:
         handler = self.items[position].handler
         call = handler.call_async if handler.is_async else handler.call_in_context

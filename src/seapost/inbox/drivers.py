@@ -1,21 +1,18 @@
 """What another database library offers so that an inbox can live in its transactions; `seapost.adapters` has them.
 
 The library's transaction carries both, the receipts and what the handlers do, so that one commit decides over both.
-An open transaction should have a `link` (`seapost.inbox.link.Link`). Without one the inbox cannot guard or observe it,
-and runs one event per transaction through `receive` and `committed_at`.
 """
 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext
-from datetime import datetime
 from enum import Enum, auto
 from typing import Any, Final, Protocol
-from uuid import UUID
 
-from seapost.store.inbox import KnownReceipt, NewReceipt
+from seapost.inbox.link import Link
+from seapost.inbox.permits import Permits
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
@@ -23,9 +20,6 @@ CONCURRENCY: Final = 16
 """Handler transactions that an inbox runs at a time by default."""
 IDLE_SECONDS: Final = 0.25
 """A thread that has had no call for so long has paused."""
-
-Known = tuple[Mapping[UUID, KnownReceipt], datetime]
-"""The receipts that were there before, by event, and the `committed_at` of the new ones."""
 
 
 class Occasion(Enum):
@@ -61,16 +55,13 @@ class Opened(Protocol):
         """What a handler gets as its first argument."""
         ...
 
-    def receive(self, consumer: str, receipts: Sequence[NewReceipt]) -> Known:
-        """Write the receipts of new events; return the known ones by event, and `committed_at`."""
+    @property
+    def link(self) -> Link:
+        """The driver's connection, on which the inbox guards the transaction and writes the receipts."""
         ...
 
     def flush(self) -> None:
         """Send what the handler that just ended has left unsent; raises when it cannot be."""
-        ...
-
-    def committed_at(self) -> datetime:
-        """The time that receipts written by this transaction carry; raises when the transaction is failed."""
         ...
 
 
@@ -82,20 +73,28 @@ class AsyncOpened(Protocol):
         """What a handler gets as its first argument."""
         ...
 
-    async def receive(self, consumer: str, receipts: Sequence[NewReceipt]) -> Known:
-        """Write the receipts of new events; return the known ones by event, and `committed_at`."""
+    @property
+    def link(self) -> Link:
+        """The driver's connection, on which the inbox guards the transaction and writes the receipts."""
         ...
 
     async def flush(self) -> None:
         """Send what the handler that just ended has left unsent; raises when it cannot be."""
         ...
 
-    async def committed_at(self) -> datetime:
-        """The time that receipts written by this transaction carry; raises when the transaction is failed."""
-        ...
+
+class Adapter:
+    """What both kinds of adapter tell the inbox about their connections."""
+
+    effect_permits: Permits | None = None
+    """Limits the effects that hold a connection, if the adapter lends them any."""
+
+    def shared_pool(self) -> tuple[object, int]:
+        """The application's pool of which inboxes may hold only a part, and its limit; 0 for no such limit."""
+        return None, 0
 
 
-class Transactions(ABC):
+class Transactions(Adapter, ABC):
     """Opens the transactions of an inbox whose handlers are plain functions."""
 
     @property
@@ -119,10 +118,10 @@ class Transactions(ABC):
         """Whether `open` sets up state that one event must not leave to the next."""
         return False
 
-    def idle(self) -> None:  # noqa: B027 - optional
+    def idle(self) -> None:
         """Called in a handler thread that has run out of work; it may close the connections of that thread."""
 
-    def retire(self) -> None:  # noqa: B027 - optional
+    def retire(self) -> None:
         """Called in a handler thread that is about to end."""
 
     @abstractmethod
@@ -130,7 +129,7 @@ class Transactions(ABC):
         """Give back what was kept for the next transaction; a handler that hangs may still be inside `open`."""
 
 
-class AsyncTransactions(ABC):
+class AsyncTransactions(Adapter, ABC):
     """Opens the transactions of an inbox whose handlers are `async def`."""
 
     @abstractmethod

@@ -15,7 +15,7 @@ from seapost.inbox.endpoint_lookup import EndpointLookup
 from seapost.inbox.failures import HandlerTimedOut, NotOpened
 from seapost.inbox.handler import Handler
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.link import Link
+from seapost.inbox.link import Link, required_link
 from seapost.inbox.metadata import Received
 from seapost.inbox.scheduling.workers import Workers, error_of
 from seapost.inbox.transaction import Open, resolved
@@ -106,15 +106,15 @@ class Finder:
         async with AsyncExitStack() as stack:
             block = self._open()
             opened = await stack.enter_async_context(block) if self._find.is_async else stack.enter_context(block)
-            question.link = link = getattr(opened, "link", None)
+            question.link = link = required_link(opened)
             # Before `on_gone`, a refusal means that the application has already disabled the endpoint.
             with nullcontext() if question.gone is None else suppress(Retry, Reject):
                 question.answer = await resolved(call(self._find, opened.handed, question.event, question))
             if question.is_gone:
                 await resolved(call(self._on_gone, opened.handed, question.answer, question))  # pyright: ignore[reportArgumentType]
             await resolved(opened.flush())
-            if link is not None:  # a session parameter, such as a tenant's `search_path`, must not reach another lookup
-                link.monitor.discard |= link.monitor.has_lasting_parameter
+            # A session parameter, such as a tenant's `search_path`, must not reach another lookup
+            link.monitor.discard |= link.monitor.has_lasting_parameter
 
 
 class LookupFailed(Exception):

@@ -21,6 +21,7 @@ from seapost.database.pool import AsyncPool, SyncPool
 from seapost.database.sessions import SessionState, with_parameters
 from seapost.database.statement_monitor import Scope, StatementMonitor
 from seapost.inbox.failures import TransactionLost
+from seapost.model.errors import InvalidSetting
 from seapost.store.handler_transaction import AnyConnection
 
 CANCEL_SECONDS: Final = 1.0
@@ -114,6 +115,20 @@ class Link:
         """
         if self.closing is not None:
             await asyncio.wait([self.closing])
+
+
+class _LinkMissing(InvalidSetting):
+    advice = (
+        "transactions: each transaction that the adapter opens must have the attribute `link`. Set it to "
+        "seapost.inbox.link.Link(connection), with the transaction's psycopg or asyncpg connection."
+    )
+
+
+def required_link(opened: object) -> Link:
+    """The link of a transaction that an adapter has opened. Raises InvalidSetting if it has none."""
+    if not isinstance(link := getattr(opened, "link", None), Link):
+        raise _LinkMissing(_LinkMissing.advice)
+    return link
 
 
 async def begun(connection: Any, begin: Awaitable[object]) -> None:  # noqa: ANN401 - asyncpg's

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from threading import Condition, RLock
 from time import monotonic
 from typing import Final
-from weakref import WeakKeyDictionary, WeakSet
+from weakref import WeakSet
 
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -125,5 +125,3 @@ def cut_off_oldest(among: Permits | None = None) -> bool:
 
 
 _ALL: Final = WeakSet[Permits]()
-PERMITS: Final[WeakKeyDictionary[object, Permits]] = WeakKeyDictionary()
-"""By adapter, for those that lend connections to effects."""

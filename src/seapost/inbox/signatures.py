@@ -1,16 +1,13 @@
-"""Refuses a handler that cannot work, where it is defined."""
+"""Checks a handler's declaration where it is defined."""
 
 from __future__ import annotations
 
-import dis
 import inspect
-import re
 import sys
 import warnings
 from collections.abc import Callable
 
 from seapost.contracts.events import Event
-from seapost.inbox.metadata import Received
 from seapost.model.errors import InvalidSetting
 
 
@@ -30,10 +27,9 @@ def require_event_class(given: object) -> None:
 
 
 def check_event_position(event: type[Event], function: Callable[..., object], *, is_effect: bool) -> None:
-    """Find a function that expects the event in the other of its first two parameters.
+    """Warn of a function that seems to expect the event in the other of its first two parameters.
 
-    A name or annotation proves nothing, so it causes only a warning. Reading one of the event's fields from the wrong
-    parameter cannot work, and raises InvalidSetting.
+    A name or annotation proves nothing, so the function is not refused.
     """
     if not inspect.isfunction(function) or hasattr(function, "__wrapped__"):  # a decorator may pass other arguments
         return
@@ -43,8 +39,4 @@ def check_event_position(event: type[Event], function: Callable[..., object], *,
         return
     rule = "An effect gets no transaction: it takes (event)" if is_effect else "A handler takes (transaction, event)"
     problem = f"{function.__qualname__} expects the event in the wrong parameter, `{name}`. {rule}."
-    steps = "".join(f"{one.opname} {one.argrepr}\n" for one in dis.get_instructions(function))
-    read = re.findall(rf"LOAD_(?:FAST|DEREF).*\b{name}\nLOAD_ATTR (\w+)\n", steps)
-    if ({*read} & {*event.model_fields}) - {*dir(Received)} and not re.search(rf"STORE.*\b{name}\b", steps):
-        raise InvalidSetting(problem)
     warnings.warn_explicit(problem, UserWarning, function.__code__.co_filename, function.__code__.co_firstlineno)

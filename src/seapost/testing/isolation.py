@@ -8,15 +8,19 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractAsyncContextManager, nullcontext
 from datetime import datetime
-from typing import Final, Protocol, runtime_checkable
+from typing import Any, Final, Protocol, cast, runtime_checkable
 
 import psycopg
 
 from seapost.inbox.drivers import AsyncTransactions, Transactions
 from seapost.inbox.inbox import Inbox
+from seapost.inbox.link import required_link
 from seapost.inbox.metadata import stand_in_call
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.settings import load_settings
+from seapost.store import inbox as store
+from seapost.store import other_drivers
+from seapost.store.calls import call_async
 from seapost.testing.databases import TestDatabase, is_temporary
 
 _DATABASE_OF_TRANSACTION: Final = "select datname::text from pg_catalog.pg_stat_activity where xact_start = %s"
@@ -109,17 +113,24 @@ def _is_of_another_loop(error: BaseException | None) -> bool:
 async def _appears(adapter: Transactions | AsyncTransactions, databases: Sequence[TestDatabase]) -> bool:
     if isinstance(adapter, AsyncTransactions):
         async with adapter.open() as opened:
-            return _is_listed(await opened.committed_at(), databases)
+            return _is_listed(await _started_at(opened), databases)
 
     def probe() -> bool:
         try:
             with stand_in_call(), adapter.open() as opened:
-                return _is_listed(opened.committed_at(), databases)
+                return _is_listed(store.committed_at(cast("Any", required_link(opened).connection)), databases)
         finally:
             adapter.retire()
 
     with ThreadPoolExecutor(1) as thread:  # a new one, because adapters keep a connection per thread
         return await asyncio.get_running_loop().run_in_executor(thread, probe)
+
+
+async def _started_at(opened: object) -> datetime:
+    connection: Any = required_link(opened).connection
+    if isinstance(connection, psycopg.AsyncConnection):
+        return (await call_async(cast("Any", connection), other_drivers.COMMITTED_AT))[0][0]
+    return await other_drivers.committed_at(connection)
 
 
 def _is_listed(started_at: datetime, databases: Sequence[TestDatabase]) -> bool:

@@ -13,7 +13,8 @@ from psycopg.rows import dict_row, tuple_row
 
 from seapost import SeapostError
 from seapost.inbox.drivers import Transactions
-from seapost.store import inbox as store
+from seapost.inbox.link import Link
+from seapost.telemetry.sink import SINK
 from seapost.transport.deadline import BUSY, RUNNING
 from tests.conformance.inbox_rig import ids, rig_of
 from tests.kit import parcels
@@ -228,8 +229,9 @@ async def test_fewer_connections_than_asked_for(kind, database):
 
 
 @pytest.mark.parametrize("rig", ["psycopg"], indirect=True)
-async def test_an_adapter_without_a_link_runs_one_event_per_transaction(rig, database):
-    """It implements only the interface of the first release."""
+async def test_a_custom_adapter_needs_a_link(rig, database, capsys):
+    """Without one no handler runs, and the log names the remedy."""
+    has_link = False
 
     class Custom(Transactions):
         threads = 2
@@ -237,20 +239,21 @@ async def test_an_adapter_without_a_link_runs_one_event_per_transaction(rig, dat
         @contextmanager
         def open(self):
             with psycopg.connect(database.dsn) as connection:
-                yield SimpleNamespace(
-                    handed=connection,
-                    receive=lambda name, receipts: store.receive_at(connection, consumer=name, receipts=receipts),
-                    flush=lambda: None,
-                    committed_at=lambda: store.committed_at(connection),
-                )
+                link = {"link": Link(connection)} if has_link else {}
+                yield SimpleNamespace(handed=connection, flush=lambda: None, **link)
 
         def close(self):
             pass
 
     rig.transactions, rig.acts["undo"] = Custom(), lambda handle: handle.sql("rollback")
+    claims = [rig.claim(word) for word in ("apply", "apply", "apply", "undo")]
     async with rig.started():
-        claims = [rig.claim(word) for word in ("apply", "apply", "apply", "undo")]
+        assert await rig.deliver(claims) == ["dependency_unavailable"] * 4
+    SINK.flush()
+    assert "seapost.inbox.link.Link(connection)" in capsys.readouterr().err
+    assert rig.effects(claims) == []
+    has_link = True
+    async with rig.started():
         for _ in range(2):
             assert await rig.deliver(claims) == ["applied"] * 3 + ["dependency_unavailable"]
     assert rig.effects(claims) == ids(claims[:3])
-    assert len(set(rig.effects(claims, "xact"))) == 3

@@ -26,16 +26,16 @@ def test_a_decorator_needs_its_event_class(name):
         DecidingInbox.consumer(seapost.Inbox("mail"), print)
 
 
-def test_reading_the_event_from_the_wrong_parameter_is_refused():
+def test_the_event_in_the_wrong_parameter_gets_a_warning():
     """By name or by annotation, in a plain or an asynchronous function."""
 
     async def annotated(session, order: Placed):
         await session.send(session, order.email)
 
     for function in (annotated, lambda _transaction, event: event.email.lower()):
-        with pytest.raises(InvalidSetting, match="gets no transaction"):
+        with pytest.warns(UserWarning, match="gets no transaction"):
             seapost.Inbox("mail").effect(Placed)(function)
-    with pytest.raises(InvalidSetting, match=r"takes \(transaction, event\)"):
+    with pytest.warns(UserWarning, match=r"takes \(transaction, event\)"):
         seapost.Inbox("mail").consumer(Placed)(lambda event, _received: event.email)
 
 
