@@ -51,6 +51,30 @@ def test_deleted_files_are_dropped_by_post_alone(site, sql_files):
     assert not upgrade(post=True).changed
 
 
+def test_obsolete_objects_keep_exactly_their_grants(site, sql_files):
+    """Through two upgrades, whose privileges revoke from one role and grant to another on the whole schema."""
+    upgrade, execute, _ = site
+    revoke = "".join(f"revoke all on all {kind} in schema fake from pg_monitor;" for kind in ("functions", "tables"))
+    grant = "grant execute on function fake.old_gone, fake.old_changed, fake.old_stays to pg_monitor;"
+    for name in ("gone", "changed", "stays"):
+        _function(sql_files, name)
+    sql_files.write("views/old_view.sql", "create view fake.old_view as select 1;")
+    sql_files.write("privileges/grants.sql", f"{revoke}{grant}grant select on fake.old_view to pg_monitor;")
+    upgrade()
+    for name in ("functions/old/gone.sql", "views/old_view.sql"):
+        sql_files.remove(name)
+    _function(sql_files, "changed", "int")
+    sql_files.write("privileges/grants.sql", f"{revoke}grant execute on all functions in schema fake to pg_checkpoint;")
+    allowed = """select array_agg(oid::regprocedure::text order by proname) from pg_proc
+        where proname like 'old\\_%%' and has_function_privilege(%s, oid, 'execute')"""
+    for body in ("2", "3"):
+        _function(sql_files, "stays", body=body)
+        upgrade()
+        assert execute(allowed, ("pg_monitor",)).fetchone() == (["fake.old_changed()", "fake.old_gone()"],)
+        assert execute(allowed, ("pg_checkpoint",)).fetchone() == (["fake.old_changed(integer)", "fake.old_stays()"],)
+        assert execute("select has_table_privilege('pg_monitor', 'fake.old_view', 'select')").fetchone() == (True,)
+
+
 @pytest.mark.parametrize("at_once", [False, True])
 def test_a_function_with_new_arguments_loses_its_old_overload(site, sql_files, at_once):
     """Earlier arguments can also return, in a rollback."""

@@ -64,6 +64,25 @@ def test_a_migration_can_end_the_rollback(empty_database, old, tmp_path_factory)
     assert _starts(empty_database, second)
 
 
+@pytest.mark.parametrize("stepwise", [False, True])
+@pytest.mark.parametrize("skipped", [False, True], ids=["from the last release", "from an earlier one"])
+def test_a_migration_limits_the_rollback_to_the_last_release(
+    empty_database, sql_files, tmp_path_factory, stepwise, skipped
+):
+    """Only if that release was installed. The plan predicts the record, and a second run keeps it."""
+    old = replace(sql_files.tree, version="9.0", stepwise=stepwise)
+    last = replace(next_tree(old, tmp_path_factory.mktemp("last"), "select;"), version="10.0.dev0")
+    new = next_tree(last, tmp_path_factory.mktemp("new"), "-- rollback: 10.0\n")
+    for tree in (old,) if skipped else (old, last):
+        migrate(empty_database.dsn, tree=tree)
+    oldest = "11.0 (migration 0003)" if skipped else "10.0 (migration 0002)"
+    assert f"oldest release that can start is {oldest}" in migrate(empty_database.dsn, tree=new).to_text()
+    again = migrate(empty_database.dsn, tree=new)
+    assert (again.changed, str(again.plan.served.oldest)) == (False, oldest)
+    assert not _starts(empty_database, old)
+    assert _starts(empty_database, last) is not skipped
+
+
 @pytest.mark.parametrize("header", ["rollback: off", "transaction: off"])
 def test_a_failed_upgrade_can_be_undone(empty_database, old, tmp_path_factory, header):
     """Even one that was run with `post`, or has left a dirty marker."""

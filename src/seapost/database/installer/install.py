@@ -179,7 +179,7 @@ class _Installation:
                 self._migrate(segment, self._plan.objects.dropped_views if is_last else ())
                 if is_last:
                     superseded = self._replace_objects(state)
-                    self._serve(self._bundle.release, alone=False)
+                    self._serve(self._served.oldest if self._served else self._bundle.release, self._bundle.release)
         self._run_post(self._plan.with_superseded(superseded))
         return superseded
 
@@ -190,17 +190,19 @@ class _Installation:
         if plan.dropped is not None:
             with self._transaction():
                 obsolete.drop_marked(self._connection, self._tree.schema, self._bundle.object_keys)
-                self._serve(self._bundle.release, alone=True)
+                self._serve(self._bundle.release, self._bundle.release)
 
     def _record(self, migration: Migration, *, finished: bool) -> None:
         records.record_migration(self._connection, self._tree, migration, finished=finished)
         if self._served:  # a transactional step that has only started can still be reverted
-            alone = migration.ends_rollback and (finished or not migration.transactional)
-            self._serve(Release(self._bundle.number, self._served.newest.version), alone=alone)
+            oldest = self._served.oldest
+            if finished or not migration.transactional:
+                oldest = migration.oldest_served(self._served, self._bundle.release)
+            self._serve(oldest, Release(self._bundle.number, self._served.newest.version))
 
-    def _serve(self, newest: Release, *, alone: bool) -> None:
+    def _serve(self, oldest: Release, newest: Release) -> None:
         """Record the served releases in the transaction that changes them, so that a failed upgrade can be undone."""
-        self._served = Served(self._bundle.release if alone or self._served is None else self._served.oldest, newest)
+        self._served = Served(oldest, newest)
         _releases.record(self._connection, self._tree.schema, self._served)
 
     @contextmanager
@@ -307,16 +309,17 @@ class _Installation:
         ours = {one.oid for one in obsolete.created_by_installer(initial.installed, initial.recorded)}
         # Before the privileges, which rewrite every function's row, so that an old overload would look replaced.
         superseded = obsolete.update_marks(self._connection, schema, state.installed, {one.key for one in todo}, ours)
+        obsolete.comment(
+            self._connection, schema, [one for one in state.installed if one.oid in deleted], obsolete.MARK
+        )
         privileges = todo.privileges or self._plan.objects.privileges
-        for one in privileges:
-            execute_text(self._connection, one.text, one.label)
+        with obsolete.keeping_grants(self._connection, schema, self._bundle.object_keys):
+            for one in privileges:
+                execute_text(self._connection, one.text, one.label)
         records.record_objects(self._connection, self._tree, (*todo, *privileges))
         records.forget_objects(self._connection, self._tree, state.recorded.keys() - self._bundle.object_keys)
         if self._plan.guards is not None:
             self._set_guards(self._plan.guards)
-        obsolete.comment(
-            self._connection, schema, [one for one in state.installed if one.oid in deleted], obsolete.MARK
-        )
         return superseded
 
     def _replace_views(self, views: Sequence[SqlObject], existing: Sequence[str]) -> None:

@@ -6,6 +6,7 @@ previous release needed, and runs on request. Header lines control how a file ru
     -- transaction: off     statement by statement, outside a transaction (for a concurrent index)
     -- repeat: safe         the file can run again after an interruption
     -- rollback: off        earlier releases can no longer start, as after a `post` migration
+    -- rollback: 0.13.0     only that release still can, if it was installed; this is the first migration after it
 """
 
 from __future__ import annotations
@@ -17,8 +18,10 @@ from enum import StrEnum
 from importlib.resources.abc import Traversable
 from typing import Final
 
+from seapost.database.installer._releases import Release, Served
+
 _FILE_NAME: Final = re.compile(r"(?P<number>\d{4})_(?P<name>[a-z][a-z0-9_]*)\.(?P<phase>pre|post)\.sql")
-_HEADER: Final = re.compile(r"--\s*(transaction|repeat|rollback):\s*(\w+)")
+_HEADER: Final = re.compile(r"--\s*(transaction|repeat|rollback):\s*(\w+(?:\.\w+)*)")
 
 
 class Phase(StrEnum):
@@ -50,6 +53,7 @@ class Migration:
         transactional: False runs it outside a transaction, under a dirty marker.
         repeatable: it can run again after an interruption; applies only when not transactional.
         ends_rollback: the schema no longer serves earlier releases.
+        rolls_back_to: the only earlier release that it can still serve.
     """
 
     number: int
@@ -60,6 +64,7 @@ class Migration:
     transactional: bool
     repeatable: bool
     ends_rollback: bool = False
+    rolls_back_to: Release | None = None
 
     @property
     def key(self) -> MigrationKey:
@@ -70,6 +75,14 @@ class Migration:
     def label(self) -> str:
         """File name without the extension: `0003_moving.pre`."""
         return f"{self.number:04d}_{self.name}.{self.phase}"
+
+    def oldest_served(self, served: Served, installing: Release) -> Release:
+        """The oldest release that can start after this migration, on a schema that serves `served`."""
+        last = self.rolls_back_to
+        # By version alone: an interrupted upgrade has already raised the recorded number.
+        if self.ends_rollback or (last and Release(last.number, served.newest.version).precedes(last)):
+            return installing
+        return last if last and served.oldest.precedes(last) else served.oldest
 
 
 def read_sql(file: Traversable) -> str:
@@ -113,13 +126,15 @@ def _read_migration(file: Traversable) -> Migration:
             break
         if (header := _HEADER.match(line)) is not None:
             headers[header.group(1)] = header.group(2)
+    number, rollback = int(match["number"]), headers.get("rollback", "")
     return Migration(
-        number=int(match["number"]),
+        number=number,
         name=match["name"],
         phase=Phase(match["phase"]),
         text=text,
         checksum=checksum_of(text),
         transactional=headers.get("transaction") != "off",
         repeatable=headers.get("repeat") == "safe",
-        ends_rollback=headers.get("rollback") == "off" or match["phase"] == Phase.POST,
+        ends_rollback=rollback == "off" or match["phase"] == Phase.POST,
+        rolls_back_to=Release(number - 1, rollback) if rollback[:1].isdigit() else None,
     )

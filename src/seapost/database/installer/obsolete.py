@@ -1,13 +1,14 @@
 """Obsolete objects: the functions and views that an earlier release installed and this one does not ship.
 
-A migration marks them with a comment and leaves them for the processes that still run. `post` drops the marked ones.
-Unlike a row of `schema_object`, a comment names one overload, and every role can read it.
+A migration marks them with a comment and leaves them, with their grants, for the processes that still run. `post` drops
+the marked ones. Unlike a row of `schema_object`, a comment names one overload, and every role can read it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Generator, Iterable, Sequence
 from collections.abc import Set as AbstractSet
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, LiteralString, cast
 
@@ -38,6 +39,14 @@ left join pg_catalog.pg_description as d
     on d.classoid = o.catalog and d.objoid = o.oid and d.objsubid = 0 and d.description = %(mark)s
 where n.nspname = %(schema)s
 order by 1 desc, 2, 3"""
+_GRANTS: Final = """
+select a.privilege_type, r.rolname::text
+from (select 'function', oid, proowner, proacl from pg_catalog.pg_proc
+      union all
+      select 'view', oid, relowner, relacl from pg_catalog.pg_class) as o (kind, oid, owner, acl)
+cross join pg_catalog.aclexplode(o.acl) as a
+join pg_catalog.pg_roles as r on r.oid = a.grantee and r.oid <> o.owner
+where o.kind = %s and o.oid = %s::oid"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,6 +129,25 @@ def comment(connection: Connection, schema: str, objects: Iterable[Installed], t
     """Set or remove the comment of each object."""
     for one in objects:
         connection.execute(sql.SQL("comment on {} is {}").format(_name(one, schema), sql.Literal(text)))
+
+
+@contextmanager
+def keeping_grants(connection: Connection, schema: str, shipped: AbstractSet[ObjectKey]) -> Generator[None]:
+    """Undo what the block grants to roles, or revokes from them, on the marked objects.
+
+    Privilege files address all objects of a schema, and then name only those that the release ships.
+    """
+    before = {one: _grants(connection, one) for one in marked(read_installed(connection, schema), shipped)}
+    yield
+    for one, kept in before.items():
+        target = _name(one, schema) if one.key.kind is ObjectKind.FUNCTION else sql.Identifier(schema, one.key.name)
+        for privilege, role in kept ^ _grants(connection, one):
+            statement = "grant {} on {} to {}" if (privilege, role) in kept else "revoke {} on {} from {}"
+            connection.execute(sql.SQL(statement).format(sql.SQL(privilege), target, sql.Identifier(role)))
+
+
+def _grants(connection: Connection, one: Installed) -> set[tuple[LiteralString, str]]:
+    return set(connection.execute(_GRANTS, (str(one.key.kind), one.oid)))
 
 
 def drop_marked(connection: Connection, schema: str, shipped: AbstractSet[ObjectKey]) -> None:

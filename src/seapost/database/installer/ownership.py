@@ -143,12 +143,12 @@ def _single_owner(facts: _Facts, owner_role: str) -> str:
     return facts.database_owner if facts.schema_owner_is_superuser else facts.schema_owner
 
 
-def without_roles(shipment: SchemaBundle) -> SchemaBundle:
+def without_roles(bundle: SchemaBundle) -> SchemaBundle:
     """The files for single-role mode, which creates no roles and grants nothing."""
-    text = "".join(f"{statement};\n" for statement in _revokes(shipment.tree.schema, "public"))
+    text = "".join(f"{statement};\n" for statement in _revokes(bundle.tree.schema, "public"))
     private = SqlObject(ObjectKey(ObjectKind.PRIVILEGE, "single_role"), "privileges", text, checksum_of(text))
-    objects = (*(one for one in shipment.objects if one.key.kind is not ObjectKind.PRIVILEGE), private)
-    return replace(shipment, roles=Roles("", SINGLE_ROLE_CHECKSUM, frozenset()), objects=objects)
+    objects = (*(one for one in bundle.objects if one.key.kind is not ObjectKind.PRIVILEGE), private)
+    return replace(bundle, roles=Roles("", SINGLE_ROLE_CHECKSUM, frozenset()), objects=objects)
 
 
 def _revokes(schema: str, roles: str) -> list[str]:

@@ -65,7 +65,7 @@ class Plan:
         is_newer: a newer release has migrated the schema, so this run leaves it alone.
     """
 
-    shipment: SchemaBundle
+    bundle: SchemaBundle
     number: int
     roles: bool
     bootstrap: bool
@@ -88,11 +88,6 @@ class Plan:
         if self.dropped is not None:
             return replace(self, dropped=(*self.dropped, *overloads))
         return replace(self, post_pending=(*self.post_pending, *(one.label for one in overloads)))
-
-    @property
-    def bundle(self) -> SchemaBundle:
-        """The SQL that the run installs; `shipment` is the released name of the field."""
-        return self.shipment
 
     @property
     def owner(self) -> str:
@@ -227,11 +222,10 @@ def make_plan(
     objects = changes(bundle.objects, recorded=state.recorded, existing=state.existing, schema=bundle.tree.schema)
     obsolete = tuple(created_by_installer(state.installed, state.recorded.keys() - bundle.object_keys))
     to_drop = (*marked(state.installed, bundle.object_keys), *obsolete)
-    ends_rollback = post or any(one.ends_rollback for one in (*wanted, *done))
-    served = Served(bundle.release if ends_rollback or state.served is None else state.served.oldest, bundle.release)
+    served = _served_after(bundle, None if post else state.served, (*done, *wanted))
     recorded = state.served and (state.served.oldest, state.served.newest.version)
     return Plan(
-        shipment=bundle,
+        bundle=bundle,
         number=state.number,
         roles=bool(bundle.roles.text) and (bool(state.missing_roles) or state.roles != bundle.roles.checksum),
         bootstrap=state.bootstrap != bootstrap_checksum(bundle.tree),
@@ -248,6 +242,14 @@ def make_plan(
         served=served,
         records_served=recorded != (served.oldest, served.newest.version),
     )
+
+
+def _served_after(bundle: SchemaBundle, served: Served | None, migrations: Sequence[Migration]) -> Served:
+    if served is None:
+        return Served(bundle.release, bundle.release)
+    for one in migrations:
+        served = replace(served, oldest=one.oldest_served(served, bundle.release))
+    return replace(served, newest=bundle.release)
 
 
 def _leave_newer(
@@ -313,14 +315,14 @@ def refuse_changed(bundle: SchemaBundle, state: SchemaState) -> None:
             )
 
 
-def refuse_gap(shipment: SchemaBundle, state: SchemaState) -> None:
+def refuse_gap(bundle: SchemaBundle, state: SchemaState) -> None:
     """Raise MigrationChanged if a stepwise history, packaged or applied, has a gap (MIG-21)."""
-    if not shipment.tree.stepwise:
+    if not bundle.tree.stepwise:
         return
-    numbers = [one.number for one in shipment.migrations if one.phase is Phase.PRE]
+    numbers = [one.number for one in bundle.migrations if one.phase is Phase.PRE]
     if numbers != list(range(1, len(numbers) + 1)):
         raise MigrationChanged("The migrations of this release have a gap in their versions.")
-    earlier = [one for one in shipment.migrations if one.key not in state.migrations and one.phase is Phase.PRE]
+    earlier = [one for one in bundle.migrations if one.key not in state.migrations and one.phase is Phase.PRE]
     if earlier and earlier[0].number < state.number:
         raise MigrationChanged(
             f"The migration history has a gap: {earlier[0].label} is missing, but {state.number:04d} was applied."
