@@ -49,7 +49,7 @@ def create_account_key(connection: Connection[Any], account: str, tenant: str = 
     key_id, key = _new_key(tenant)
     if "/" in account:  # it would name another tenant's account
         raise InvalidValue("account", "must not contain /; give the tenant apart")
-    if not call(connection, "account_read_v1", Names(tenant).stored(account)):
+    if not call(connection, "account_balances_v1", Names(tenant).stored(account)):
         raise NotFound(f"account: {account} does not exist")
     call(connection, "key_create_for_account_v1", key_id, digest(key), tenant, account)
     return key

@@ -12,7 +12,7 @@ _BALANCES: Final = """
 with page as (
     select billing_account_id from billing.account where billing_account_id >= %s order by billing_account_id limit %s)
 select a.billing_account_id, b.currency, b.available, b.reserved, b.charged, b.debt, b.deposited
-from page as a cross join api.account_read_v1(a.billing_account_id) as b
+from page as a cross join api.account_balances_v1(a.billing_account_id) as b
 order by a.billing_account_id"""
 _SPEND: Final = """
 select a.currency, date_bin(%(step)s, e.booked_at, %(start)s), sum(e.amount), count(*)

@@ -9,7 +9,6 @@ from fastapi.testclient import TestClient
 from oceanway.api import keys
 from oceanway.api.app import create_app
 from oceanway.api.routes.base import new_router
-from oceanway.api.store import call
 from oceanway.cli.commands import keys as commands
 from oceanway.cli.main import run as oceanway
 from oceanway.client import ApiError, Client, NotFound
@@ -96,10 +95,10 @@ def test_the_key_reads_what_the_seller_does(api, client, key):
             customer.run("rival-1")
 
 
-def test_an_earlier_release_does_not_know_the_key(api, tenant, key):
-    """Its functions do not find it, and it has none of that release's scopes."""
+def test_the_key_has_none_of_the_tenants_scopes(api, tenant, key):
+    """It is found with its account."""
     with api.pipeline.connect(Database.BILLING) as billing:
-        assert call(billing, "key_find_v1", keys.digest(key)) == []
+        assert keys.find_key(billing, key).account == "acme"
         assert not set(keys.find_key(billing, key).scopes) & set(keys.Scope)
         assert keys.find_key(billing, key).tenant == tenant
 

@@ -104,7 +104,7 @@ def test_funds_and_limits_are_free_again_at_the_expiry(client, outage, oceanway)
 
 @pytest.mark.scenario
 def test_every_other_served_call_keeps_its_hold(api, client, outage):
-    """Also one that 0.7.0's server lists. It makes no difference whether the report comes after the expiry."""
+    """It makes no difference whether the report comes after the expiry."""
     client.top_up("acme", 9, reference="more")
     reports = {
         "broken": ({"broken": True}, 0),
@@ -116,7 +116,7 @@ def test_every_other_served_call_keeps_its_hold(api, client, outage):
     late = {name: f"litellm-{uuid4()}" for name in reports}
     for name in (*reports, *late.values(), "old"):
         outage.admit(name)
-    api.sql("select api.review_open_v1(%s, 'no_count', '-', null)", outage.prefix + "old")
+    api.sql("select api.review_open_v2(%s, 'no_count', '-', null, false)", outage.prefix + "old")
     for name, (fields, _) in reports.items():
         outage.report(name, **fields)
     outage.wait(60)

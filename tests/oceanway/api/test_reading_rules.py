@@ -39,10 +39,10 @@ def test_rules_1_read_only_the_top_level_until_the_seller_moves(client):
     assert (again.status, again.amount) == ("duplicate", TOKENS)
 
 
-def test_a_program_that_names_no_rules_keeps_those_that_it_has(api, client, tenant):
+def test_a_program_that_names_no_rules_keeps_those_that_it_has(client):
     """For new versions and new books, until it uses tiers."""
     assert client.price_book("mini").rules == 3
-    api.sql("select api.price_book_publish_v1(%s, %s, '1', 'USD', '{\"a\": \"1\"}')", tenant, f"ow.api/{tenant}|old")
+    client.publish_prices("old", {"a": 1}, rules=1)
     published = [
         client.publish_prices("old", {"a": 1}),
         client.publish_prices("old", PRICES, version="2"),

@@ -6,4 +6,4 @@ grant usage on schema api to oceanway_billing_service, oceanway_auditor;
 grant select on api.price_book, api.record, api.run, api.call, api.spending_window, api.usage_total to oceanway_auditor;
 grant select on api.schema_versions to oceanway_billing_service, oceanway_auditor;
 grant execute on all functions in schema api to oceanway_billing_service;
-grant execute on function api.account_read_v1 to oceanway_auditor;
+grant execute on function api.account_balances_v1 to oceanway_auditor;

@@ -16,7 +16,7 @@ grant select on billing.schema_versions
 grant execute on function
     billing.account_open_v1, billing.account_deposit_v1, billing.account_read_v1, billing.account_price_v1,
     billing.account_price_read_v1, billing.admission_admit_v1,
-    billing.finalization_work_claim_v1, billing.finalization_work_finish_v1, billing.finalization_work_retry_v1,
+    billing.finalization_work_claim_v1, billing.finalization_work_finish_v1,
     billing.finalization_work_retry_v2, billing.admission_overdue_v1, billing.finalization_fence_hold_v1,
     billing.finalization_commit_v1, billing.reconciliation_require_v1, billing.reconciliation_gate_v1
     to oceanway_billing_service;

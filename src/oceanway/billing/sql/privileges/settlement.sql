@@ -1,6 +1,6 @@
 -- Purpose: privileges on the settlement functions. Runs after grants.sql, which revokes everything first.
 grant execute on function
-    billing.catch_up_claim_v1, billing.catch_up_finish_v1, billing.catch_up_block_v1, billing.catch_up_retry_v1,
+    billing.catch_up_claim_v1, billing.catch_up_finish_v1, billing.catch_up_block_v1,
     billing.catch_up_retry_v2, billing.transition_commit_v1, billing.exposure_covered_v1,
     billing.late_command_collect_v1
     to oceanway_billing_service;

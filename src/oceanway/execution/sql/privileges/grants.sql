@@ -11,10 +11,10 @@ grant select on execution.schema_versions to oceanway_execution_service, oceanwa
     oceanway_execution_reader;
 
 grant execute on function
-    execution.run_open_v1, execution.attempt_register_v1, execution.attempt_start_v1, execution.eligibility_finalize_v1,
+    execution.run_open_v2, execution.attempt_register_v1, execution.attempt_start_v1, execution.eligibility_finalize_v1,
     execution.run_closing_v1, execution.run_close_v1, execution.eligibility_declare_conflict_v1,
     execution.eligibility_repair_v1, execution.closure_declare_conflict_v1, execution.closure_repair_v1,
-    execution.run_progress_v1, execution.run_open_v2
+    execution.run_progress_v1
     to oceanway_execution_service;
 
 grant execute on function execution.attempt_read_v1, execution.eligibility_read_v1, execution.run_finalization_v1

@@ -17,7 +17,7 @@ grant execute on function
     operations.settlement_advance_v1, operations.late_requested_v1, operations.late_resolved_v1,
     operations.case_known_v1, operations.case_request_v1, operations.case_resolution_v1
     to oceanway_operations_consumer;
-grant execute on function operations.query_read_result_v1, operations.query_accepted_v1 to oceanway_operations_consumer;
+grant execute on function operations.query_read_result_v1 to oceanway_operations_consumer;
 
 grant execute on function operations.identity_reserve_v1, operations.identity_read_v1 to oceanway_operations_reader;
 

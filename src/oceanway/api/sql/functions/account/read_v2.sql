@@ -14,7 +14,7 @@ as $$
     select b.*, b.deposited - b.charged - b.debt, k.credit,
         greatest(least(b.available, b.deposited - b.charged - k.credit) - b.debt, 0),
         (select l.threshold from api.balance_alert as l where l.account = p_account)
-    from api.account_read_v1(p_account) as b
+    from api.account_balances_v1(p_account) as b
     cross join lateral (
         select coalesce(sum(c.unspent), 0) as credit from api.credit as c where c.account = p_account) as k
 $$;

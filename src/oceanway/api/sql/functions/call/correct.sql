@@ -44,7 +44,7 @@ begin
     end if;
     select case when b.available - b.debt + api.call_debt(p_call.call_id) + v_change.freed
         >= v_change.needed + v_change.owed then v_change.needed + v_change.owed else v_change.freed end
-    into v_funds from api.account_read_v1(p_call.account) as b;
+    into v_funds from api.account_balances_v1(p_call.account) as b;
     select * into v_share, v_remainders, v_grows
     from api.call_divide(p_call, p_usage, greatest(v_funds, v_change.freed));
     v_cost := api.call_cost(p_call.price_book, v_share);

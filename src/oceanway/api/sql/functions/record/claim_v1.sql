@@ -1,4 +1,5 @@
 -- Purpose: stores the records whose IDs are new, and returns the stored row of every given ID.
+--   It stays beside record_claim_v2, because an admission needs that row, has no time, and must not reuse an undone ID.
 -- Locks: the IDs in order, so a concurrent duplicate waits for the first request.
 -- Errors: none.
 create or replace function api.record_claim_v1(

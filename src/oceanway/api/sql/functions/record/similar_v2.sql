@@ -1,6 +1,8 @@
--- Purpose: as record_similar_v1, and also the four nearest records before and after each time that come from a row with
---   the same numbers, and four rows without an ID or checksum that have its `account` and time. A purged row may have
---   had any account. `shares` is the closest agreement: `row` (the same text), `quantities`, `numbers` or `time`.
+-- Purpose: for each given record whose ID is free, the imported records of its tenant that resemble it:
+--   with the same likeness, the four nearest before and after its time, and four without a time, or a row of nulls;
+--   from a row with the same numbers, the four nearest before and after its time;
+--   and four rows without an ID or checksum that have its `account` and time. A purged row may have had any account.
+--   `shares` is the closest agreement: `row` (the same text), `quantities`, `numbers` or `time`.
 -- Locks: none.
 -- Errors: none.
 create or replace function api.record_similar_v2(p_records json)
@@ -28,7 +30,21 @@ as $$
     )
     select distinct on (f.id, f.earlier) f.id, f.earlier, f.occurred_at, f.import_id, f.shares
     from (
-        select s.*, 'quantities' as shares from api.record_similar_v1(p_records) as s
+        select g.record_id as id, e.record_id as earlier, e.occurred_at, i.import_id, 'quantities' as shares
+        from json_populate_recordset(null::api.record, p_records) as g
+        left join lateral (
+            (select * from api.record as r
+             where r.likeness = g.likeness and r.occurred_at < coalesce(g.occurred_at, 'infinity')
+             order by r.occurred_at desc limit 4)
+            union all
+            (select * from api.record as r where r.likeness = g.likeness and r.occurred_at >= g.occurred_at
+             order by r.occurred_at limit 4)
+            union all
+            (select * from api.record as r where r.likeness = g.likeness and r.occurred_at is null limit 4)
+        ) as e on substring(e.record_id from '^ow[.]api/[^|]+[|]')
+            is not distinct from substring(g.record_id from '^ow[.]api/[^|]+[|]')
+        left join api.import as i on i.ordinal = e.import
+        where (select r.fingerprint <> '' from api.record as r where r.record_id = g.record_id) is not true
         union all
         select g.record_id, e.record_id, e.occurred_at, i.import_id,
             case e.row_text when g.row_text then 'row' else 'numbers' end

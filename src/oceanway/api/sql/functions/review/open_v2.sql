@@ -2,7 +2,7 @@
 --   expired, its hold is taken again. The cause `unanswered` keeps no hold, and a broken stream keeps it no longer than
 --   an open call would. A repetition changes nothing.
 -- Locks: the call, then the account.
--- Errors: OW001 as run_close_v1; OW003 the ID names a whole run.
+-- Errors: OW001 as run_end; OW003 the ID names a whole run.
 create or replace function api.review_open_v2(
     p_call text, p_cause text, p_detail text, p_usage text, p_is_broken boolean
 )
@@ -32,5 +32,5 @@ begin
             perform billing.account_hold(v_call.account, v_held, false);
         end if;
     end if;
-    perform api.run_close_v1(p_call, 'expired');
+    perform api.run_end(p_call, 'expired');
 end $$;

@@ -1,7 +1,7 @@
 -- Purpose: stores the first usage report, if there is one, closes the call or run, and returns it. The report replaces
 --   a call's interim one.
--- Locks: as run_report_v1 and run_close_v1.
--- Errors: as run_report_v1 and run_close_v1.
+-- Locks: as run_report_v1 and run_end.
+-- Errors: as run_report_v1 and run_end.
 create or replace function api.run_close_v2(p_run text, p_outcome text, p_usage jsonb)
 returns table (
     id text, account text, price_book text, price_book_version text, units text[], currency text, state text,
@@ -27,6 +27,6 @@ begin
     elsif p_usage is not null then
         perform api.run_report_v1(p_run, p_usage, false);
     end if;
-    perform api.run_close_v1(p_run, p_outcome);
+    perform api.run_end(p_run, p_outcome);
     return query select * from api.run_read_v2(array[p_run]);
 end $$;

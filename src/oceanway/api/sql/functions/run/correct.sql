@@ -25,7 +25,7 @@ begin
     perform api.run_adopt(p_run.run_id);
     v_rise := (api.call_cost(v_book.ordinal, p_usage)).amount
         - (api.call_cost(v_book.ordinal, p_run.reports -> -1)).amount;
-    select b.available - b.debt >= v_rise into v_is_covered from api.account_read_v1(p_run.account) as b;
+    select b.available - b.debt >= v_rise into v_is_covered from api.account_balances_v1(p_run.account) as b;
     v_debt := api.call_debt(p_run.run_id);
     v_is_possible := case when v_is_covered then v_debt = 0 or v_debt + v_rise <= 0 else v_rise <= 0 or not (
         exists (select from billing.reservation as r where r.run_id = p_run.run_id and r.state = 'open') or exists (

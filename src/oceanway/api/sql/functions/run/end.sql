@@ -2,10 +2,9 @@
 -- Locks: the call or run; then as call_close or run_charge.
 -- Errors: OW001 the run has another outcome, is purged, or would expire with usage; OW003 a successful run without
 --   usage.
-create or replace function api.run_close_v1(p_run text, p_outcome text)
+create or replace function api.run_end(p_run text, p_outcome text)
 returns void
 language plpgsql
-security definer
 set search_path = pg_catalog, pg_temp
 as $$
 declare

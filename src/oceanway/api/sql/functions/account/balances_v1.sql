@@ -2,7 +2,7 @@
 --   and so does that of a run with an advance.
 -- Locks: none.
 -- Errors: none.
-create or replace function api.account_read_v1(p_account text)
+create or replace function api.account_balances_v1(p_account text)
 returns table (currency text, deposited numeric, available numeric, reserved numeric, charged numeric, debt numeric)
 language sql
 stable
