@@ -1,7 +1,7 @@
 """Measures `oceanway up` as its users see it: metered calls over HTTP, imports and storage.
 
 The load is a trace of token counts, spread over accounts and models with a fixed seed. The server can come from
-another source tree, for a comparison with an earlier release in the same run. Every total is checked against a sum
+another source tree, for a comparison with the last release in the same run. Every total is checked against a sum
 computed here.
 """
 
@@ -42,8 +42,6 @@ PRICES: Final = {"small": ("0.15", "0.60"), "medium": ("2.50", "10"), "large": (
 MODEL_WEIGHTS: Final = (6, 3, 1)
 COLUMNS: Final = ("TIMESTAMP", "ContextTokens", "GeneratedTokens")
 CALLERS: Final = 8
-BASELINE_ROWS: Final = 1_000
-"""A baseline imports only the start of the trace, because release 0.2.0 would need many minutes for all of it."""
 
 
 class TraceRow(NamedTuple):
@@ -120,19 +118,18 @@ def measure(trace: Sequence[TraceRow], seconds: float, source: Path | None = Non
         rate = len(site.billed) / (time.monotonic() - began)
         began = time.monotonic()
         waits = site.meter(trace, lambda number: began + number / (rate / 2), began + seconds)
-        if source is None and (rest := trace[len(site.billed) :]):  # one call per row, in the same windows
+        if rest := trace[len(site.billed) :]:  # one call per row, in the same windows
             site.import_rows([one._replace(time="") for one in rest], "--run-per-row")
         site.post_windows()
         calls, growth = len(site.billed), site.size() - size
-        rows = trace if source is None else trace[:BASELINE_ROWS]
         began = time.monotonic()
-        site.import_rows(rows)
+        site.import_rows(trace)
         imported = time.monotonic() - began
         site.post_windows()
         posted = time.monotonic() - began
         site.check_totals()
     admission = (median(waits), percentile(waits, 99))
-    return Metered(rate, admission, len(rows) / imported, len(rows) / posted, growth / calls, calls, len(rows))
+    return Metered(rate, admission, len(trace) / imported, len(trace) / posted, growth / calls, calls, len(trace))
 
 
 class _Site:

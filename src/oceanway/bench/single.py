@@ -1,7 +1,4 @@
-"""Plain model calls as a workload: one attempt per run, charged for input and output tokens.
-
-It uses only functions of release 0.1.0, so the same file can load that release for a comparison.
-"""
+"""Plain model calls as a workload: one attempt per run, charged for input and output tokens."""
 
 from __future__ import annotations
 

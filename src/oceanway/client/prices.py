@@ -22,7 +22,7 @@ _PRICE_BOOKS: Final = TypeAdapter(list[PriceBook])
 
 
 def _publish_prices(options: Mapping[str, object], **body: object) -> Operation[PriceBook]:
-    """POST /price-books. Servers of earlier releases reject the options, so they are sent only when set."""
+    """POST /price-books."""
     chosen = {name: value for name, value in options.items() if value is not None}
     parse = PriceBook.model_validate_json if "rules" in chosen else _with_inherited_rules
     return Operation("price-books", parse, json_body(**body, **chosen))

@@ -22,9 +22,8 @@ _IMPORTS: Final = TypeAdapter(list[Import])
 
 
 def _record(records: Sequence[UsageRecord], *, combine: bool, **options: object) -> Operation[list[RecordResult]]:
-    """POST /usage. A server of release 0.2.0 rejects the options, so they are sent only when set."""
-    chosen = {name: value for name, value in options.items() if value not in {None, False}}
-    return Operation("usage", _RESULTS.validate_json, json_body(records=list(records), combine=combine, **chosen))
+    """POST /usage."""
+    return Operation("usage", _RESULTS.validate_json, json_body(records=list(records), combine=combine, **options))
 
 
 def _similar(records: Sequence[UsageRecord]) -> Operation[list[SimilarRecords]]:

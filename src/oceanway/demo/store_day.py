@@ -36,8 +36,6 @@ def unforwarded(billing: Connection[Any]) -> int:
 
 def close_windows(billing: Connection[Any]) -> int:
     """Close the open spending windows, and return how many are not posted yet. Needs the application's login."""
-    if _one(billing, "select to_regproc('api.window_close_v1')") == (None,):  # the benchmark also measures 0.2.0
-        return 0
     return _one(billing, "select api.window_close_v1()")[0]
 
 

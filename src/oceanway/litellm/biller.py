@@ -69,7 +69,7 @@ class Biller:
     async def _book(self, names: Sequence[str], former: Sequence[str]) -> str:
         """The one price book among the names that fit. OceanWay keeps the choice, for all workers and restarts."""
         if not (found := self._books.get(tuple(names))):
-            if not (found := await self._choose(names, former)):
+            if not (found := await self._send(post("price-books/choose", list[str], names=names, former_names=former))):
                 raise NotFound(f"price_book: the model has no price; publish one of the price books {', '.join(names)}")
             if found[1:]:
                 advice = "to choose, set the deployment's model_info.oceanway_price_book"
@@ -80,12 +80,6 @@ class Biller:
                 self._books.clear()
             self._books[tuple(names)] = found
         return found[0]
-
-    async def _choose(self, names: Sequence[str], former: Sequence[str]) -> list[str]:
-        if former:
-            with suppress(InvalidRequest):  # a server of 0.9.0 rejects the member, and knows the former names
-                return await self._send(post("price-books/choose", list[str], names=names, former_names=former))
-        return await self._send(post("price-books/choose", list[str], names=former or names))
 
     async def admit(self, call: ProviderCall, estimate: Mapping[str, int], service_tier: str | None = None) -> None:
         """Hold funds for a call, or raise `Refusal`."""
@@ -210,16 +204,12 @@ class Biller:
     async def _list(self, call: ProviderCall, reason: str) -> None:
         detail = re.sub("[^ -~]", "?", f"{reason[:800]}; response {call.response_id or 'unknown'}"[:1_000])
         cause = "unanswered" if call.is_unanswered else call.cause
-        broken = {"broken": True} if call.is_broken else {}
-        review = post(f"runs/{call.id}/review", Run, cause=cause, detail=detail, usage=call.usage, **broken)
+        review = post(
+            f"runs/{call.id}/review", Run, cause=cause, detail=detail, usage=call.usage, broken=call.is_broken
+        )
         with suppress(Conflict):  # another worker has reported it, or it is purged
             try:
                 await self._send(review)
-            except InvalidRequest:
-                if not broken:
-                    raise
-                await self._list(call.model_copy(update={"is_broken": False}), reason)  # 0.7.0 rejects the member
-                return
             except NotFound:  # it was served without a hold
                 await self._hold(call, {"input_tokens": 0})
                 await self._send(review)

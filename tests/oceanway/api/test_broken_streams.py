@@ -3,7 +3,6 @@
 import asyncio
 import json
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from uuid import uuid4
@@ -242,19 +241,15 @@ def test_it_needs_a_decision_and_outlives_retention(api, tenant, outage, oceanwa
 
 
 @pytest.mark.scenario
-@pytest.mark.parametrize("is_known", [True, False])
-async def test_the_plug_in_reports_a_broken_stream(api, tenant, outage, tmp_path, is_known):
-    """A server that does not know the field, as 0.7.0, still lists the call, and keeps its hold."""
+async def test_the_plug_in_reports_a_broken_stream(api, tenant, outage, tmp_path):
+    """So its hold ends with the call's expiry."""
     async with AsyncClient(api.url, api.key(tenant)) as books:
         worker = biller.Biller(books, settings.read({"spool": tmp_path}))
         call = ProviderCall(
             id="a", account="acme", price_books=["mini"], tags={"key": "k"}, occurred_at=datetime.now(UTC)
         )
         await worker.admit(call, {"output_tokens": 10**6})
-        if not is_known:
-            send = worker._send
-            worker._send = lambda one: send(replace(one, content=one.content.replace('"broken"', '"unknown"')))
         worker.finish(call.model_copy(update={"review": "overloaded", "is_broken": True}))
         await asyncio.gather(*worker._reports)
     await asyncio.to_thread(outage.wait, 60)
-    assert (outage.listed(), list(tmp_path.glob("*.json"))) == ({"a": 0 if is_known else HOLD}, [])
+    assert (outage.listed(), list(tmp_path.glob("*.json"))) == ({"a": 0}, [])

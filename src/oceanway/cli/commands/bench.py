@@ -50,7 +50,7 @@ def bench(
         raise typer.BadParameter("cannot be combined with --trace", param_hint="--idle")
     if baseline is not None and not ((trace or idle) and (baseline / "oceanway/api").is_dir()):
         raise typer.BadParameter(
-            "needs --trace or --idle, and must be the src directory of 0.2.0 or later", param_hint="--baseline"
+            "needs --trace or --idle, and must be the src directory of the last release", param_hint="--baseline"
         )
     if idle:
         _idle(baseline, seconds, Output(as_json=as_json))
