@@ -11,7 +11,7 @@ from oceanway.contracts.errors import InvalidValue
 def amount(reported, prices):
     """What a call costs under the newest reading rules, or None if it is refused."""
     try:
-        body = json.loads(operations.close_run("call", reported, "succeeded").content, parse_float=Decimal)
+        body = json.loads(operations.close_run("call", reported).content, parse_float=Decimal)
         return usage.cost(usage.read(body["usage"], prices, usage.WHOLE_RESPONSE), prices)
     except (InvalidRequest, InvalidValue):
         return None

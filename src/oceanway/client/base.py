@@ -1,14 +1,24 @@
-"""What every group of client methods needs: a transport, and paging."""
+"""Makes the methods of both clients from functions that describe requests."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import asyncio
+import functools
+import inspect
+import time
+from collections.abc import Callable, Coroutine
+from typing import Any, Concatenate, Final, ParamSpec, TypeVar, cast
 
-from oceanway.client.models import (
-    PAGE_MAX,
-)
-from oceanway.client.operations import Operation, ResultT, get
+from pydantic import TypeAdapter
+
+from oceanway.client.models import PAGE_MAX
+from oceanway.client.operations import Operation, ResultT, Steps, given
 from oceanway.client.transport import AsyncTransport, Transport
+
+ParametersT = ParamSpec("ParametersT")
+MethodT = TypeVar("MethodT", bound=Callable[..., Any])
+
+_SELF: Final = inspect.Parameter("self", inspect.Parameter.POSITIONAL_OR_KEYWORD)
 
 
 class ClientBase:
@@ -17,14 +27,6 @@ class ClientBase:
     def __init__(self, api: Transport) -> None:
         self._api = api
 
-    def _pages(self, page_at: Callable[[int], Operation[list[ResultT]]]) -> list[ResultT]:
-        items: list[ResultT] = []
-        while True:
-            page = self._api.send(page_at(len(items)))
-            items += page
-            if len(page) < PAGE_MAX:
-                return items
-
 
 class AsyncClientBase:
     """The base of `AsyncClient`'s method groups."""
@@ -32,13 +34,67 @@ class AsyncClientBase:
     def __init__(self, api: AsyncTransport) -> None:
         self._api = api
 
-    async def _pages(self, page_at: Callable[[int], Operation[list[ResultT]]]) -> list[ResultT]:
-        items: list[ResultT] = []
-        while True:
-            page = await self._api.send(page_at(len(items)))
-            items += page
-            if len(page) < PAGE_MAX:
-                return items
+
+def operation(
+    make: Callable[ParametersT, Operation[ResultT] | Steps[ResultT]],
+) -> Callable[Concatenate[ClientBase, ParametersT], ResultT]:
+    """A method of `Client` that sends what `make` describes."""
+
+    @functools.wraps(make)
+    def method(self: ClientBase, *args: ParametersT.args, **kwargs: ParametersT.kwargs) -> ResultT:
+        return send(self, make(*args, **kwargs))
+
+    return _signed(method, make)
+
+
+def async_operation(
+    make: Callable[ParametersT, Operation[ResultT] | Steps[ResultT]],
+) -> Callable[Concatenate[AsyncClientBase, ParametersT], Coroutine[Any, Any, ResultT]]:
+    """As `operation`, for `AsyncClient`."""
+
+    @functools.wraps(make)
+    async def method(self: AsyncClientBase, *args: ParametersT.args, **kwargs: ParametersT.kwargs) -> ResultT:
+        return await _send_async(self, make(*args, **kwargs))
+
+    return _signed(method, make)
+
+
+def _signed(method: MethodT, make: Callable[..., Any]) -> MethodT:
+    """Show the method's own parameters and result in `help` and `typing.get_type_hints`."""
+    signature = inspect.signature(make)
+    result = signature.return_annotation.partition("[")[2].removesuffix("]")
+    method.__annotations__ = make.__annotations__ | {"return": result}
+    cast("Any", method).__signature__ = signature.replace(
+        parameters=[_SELF, *signature.parameters.values()], return_annotation=result
+    )
+    return method
+
+
+def send(client: ClientBase, steps: Operation[ResultT] | Steps[ResultT]) -> ResultT:
+    """Send one request or several, also for OceanWay's own commands, whose requests have no method."""
+    api = client._api  # noqa: SLF001  # pyright: ignore[reportPrivateUsage]
+    if isinstance(steps, Operation):
+        return api.send(steps)
+    response = None
+    while True:
+        try:
+            step = steps.send(response)
+        except StopIteration as end:
+            return end.value
+        response = api.send(step) if isinstance(step, Operation) else time.sleep(step)
+
+
+async def _send_async(client: AsyncClientBase, steps: Operation[ResultT] | Steps[ResultT]) -> ResultT:
+    api = transport_of(client)
+    if isinstance(steps, Operation):
+        return await api.send(steps)
+    response = None
+    while True:
+        try:
+            step = steps.send(response)
+        except StopIteration as end:
+            return end.value
+        response = await (api.send(step) if isinstance(step, Operation) else asyncio.sleep(step))
 
 
 def transport_of(client: AsyncClientBase) -> AsyncTransport:
@@ -46,11 +102,18 @@ def transport_of(client: AsyncClientBase) -> AsyncTransport:
     return client._api  # noqa: SLF001  # pyright: ignore[reportPrivateUsage]
 
 
-def send(client: ClientBase, operation: Operation[ResultT]) -> ResultT:
-    """For the requests of OceanWay's own commands, which have no method."""
-    return client._api.send(operation)  # noqa: SLF001  # pyright: ignore[reportPrivateUsage]
+def pages(path: str, page: TypeAdapter[list[ResultT]], **query: str | None) -> Steps[list[ResultT]]:
+    """GET every page of a list."""
+    items: list[ResultT] = []
+    while True:
+        found: list[ResultT] = yield Operation(
+            path, page.validate_json, query=given(offset=len(items), limit=PAGE_MAX, **query)
+        )
+        items += found
+        if len(found) < PAGE_MAX:
+            return items
 
 
 def list_all(client: ClientBase, path: str, page: type[list[ResultT]], **query: str | None) -> list[ResultT]:
     """Every page of a list that only OceanWay's own commands read."""
-    return client._pages(lambda at: get(path, page, offset=at, limit=PAGE_MAX, **query))  # noqa: SLF001  # pyright: ignore[reportPrivateUsage]
+    return send(client, pages(path, TypeAdapter(page), **query))

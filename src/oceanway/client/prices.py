@@ -5,27 +5,60 @@ from __future__ import annotations
 import logging
 from collections.abc import Mapping
 from datetime import date, datetime
-from functools import partial
 from typing import Final
 
 from pydantic import TypeAdapter
 
-from oceanway.client.base import AsyncClientBase, ClientBase
-from oceanway.client.models import (
-    PAGE_MAX,
-    PriceBook,
-)
-from oceanway.client.operations import Amount, Operation, json_body
+from oceanway.client.base import AsyncClientBase, ClientBase, async_operation, operation, pages
+from oceanway.client.models import PriceBook
+from oceanway.client.operations import Amount, Operation, Steps, json_body
 from oceanway.contracts.usage import rules_needed
 
 _PRICE_BOOKS: Final = TypeAdapter(list[PriceBook])
 
 
-def _publish_prices(options: Mapping[str, object], **body: object) -> Operation[PriceBook]:
-    """POST /price-books."""
-    chosen = {name: value for name, value in options.items() if value is not None}
-    parse = PriceBook.model_validate_json if "rules" in chosen else _with_inherited_rules
-    return Operation("price-books", parse, json_body(**body, **chosen))
+def publish_prices(
+    name: str,
+    prices: Mapping[str, Amount],
+    *,
+    per: int = 1,
+    version: str = "1",
+    currency: str = "USD",
+    effective_at: date | None = None,
+    rules: int | None = None,
+    context_tokens: int | None = None,
+) -> Operation[PriceBook]:
+    """Publish a version of a price book, with prices for `per` units.
+
+    It prices usage from `effective_at`, which is a time or a day in UTC. By default it replaces the current prices.
+
+    Args:
+        rules: how usage objects are read. 1 reads their top-level and cache counts, 2 all counts and the tier, and
+            3 also the usage elsewhere in a response. By default the book keeps its rules.
+        context_tokens: the longest prompt. A larger usage record is a sum, and gets no long-context price.
+    """
+    content = json_body(
+        name=name,
+        prices=prices,
+        per=per,
+        version=version,
+        currency=currency,
+        rules=rules,
+        context_tokens=context_tokens,
+        **_time("effective_at", effective_at),
+    )
+    return Operation("price-books", _with_inherited_rules if rules is None else PriceBook.model_validate_json, content)
+
+
+def price_books(name: str | None = None) -> Steps[list[PriceBook]]:
+    """List every version of every price book, or of one, in order of publication."""
+    return pages("price-books", _PRICE_BOOKS, name=name)
+
+
+def price_book(name: str, *, version: str | None = None, at: date | None = None) -> Operation[PriceBook]:
+    """Read a version of a price book, by default the one in effect at `at`, or now."""
+    query = {"name": name} | ({} if version is None else {"version": version}) | _time("at", at)
+    return Operation("price-books/find", PriceBook.model_validate_json, query=query)
 
 
 def _with_inherited_rules(content: bytes) -> PriceBook:
@@ -43,18 +76,6 @@ def _with_inherited_rules(content: bytes) -> PriceBook:
     return book
 
 
-def _price_books(name: str | None, offset: int) -> Operation[list[PriceBook]]:
-    """GET /price-books, one page."""
-    query = {"offset": offset, "limit": PAGE_MAX} | ({} if name is None else {"name": name})
-    return Operation("price-books", _PRICE_BOOKS.validate_json, query=query)
-
-
-def _price_book(name: str, version: str | None, at: date | None) -> Operation[PriceBook]:
-    """GET /price-books/find."""
-    query = {"name": name} | ({} if version is None else {"version": version}) | _time("at", at)
-    return Operation("price-books/find", PriceBook.model_validate_json, query=query)
-
-
 def _time(field: str, value: date | None) -> dict[str, str]:
     if value is None:
         return {}
@@ -64,74 +85,14 @@ def _time(field: str, value: date | None) -> dict[str, str]:
 class PriceMethods(ClientBase):
     """The methods of `Client` for price books."""
 
-    def publish_prices(
-        self,
-        name: str,
-        prices: Mapping[str, Amount],
-        *,
-        per: int = 1,
-        version: str = "1",
-        currency: str = "USD",
-        effective_at: date | None = None,
-        rules: int | None = None,
-        context_tokens: int | None = None,
-    ) -> PriceBook:
-        """Publish a version of a price book, with prices for `per` units.
-
-        It prices usage from `effective_at`, which is a time or a day in UTC. By default it replaces the current prices.
-
-        Args:
-            rules: how usage objects are read. 1 reads their top-level and cache counts, 2 all counts and the tier, and
-                3 also the usage elsewhere in a response. By default the book keeps its rules.
-            context_tokens: the longest prompt. A larger usage record is a sum, and gets no long-context price.
-        """
-        options = _time("effective_at", effective_at) | {"rules": rules, "context_tokens": context_tokens}
-        return self._api.send(
-            _publish_prices(options, name=name, prices=prices, per=per, version=version, currency=currency)
-        )
-
-    def price_books(self, name: str | None = None) -> list[PriceBook]:
-        """List every version of every price book, or of one, in order of publication."""
-        return self._pages(partial(_price_books, name))
-
-    def price_book(self, name: str, *, version: str | None = None, at: date | None = None) -> PriceBook:
-        """Read a version of a price book, by default the one in effect at `at`, or now."""
-        return self._api.send(_price_book(name, version, at))
+    publish_prices = operation(publish_prices)
+    price_books = operation(price_books)
+    price_book = operation(price_book)
 
 
 class AsyncPriceMethods(AsyncClientBase):
     """The methods of `AsyncClient` for price books."""
 
-    async def publish_prices(
-        self,
-        name: str,
-        prices: Mapping[str, Amount],
-        *,
-        per: int = 1,
-        version: str = "1",
-        currency: str = "USD",
-        effective_at: date | None = None,
-        rules: int | None = None,
-        context_tokens: int | None = None,
-    ) -> PriceBook:
-        """Publish a version of a price book, with prices for `per` units.
-
-        It prices usage from `effective_at`, which is a time or a day in UTC. By default it replaces the current prices.
-
-        Args:
-            rules: how usage objects are read. 1 reads their top-level and cache counts, 2 all counts and the tier, and
-                3 also the usage elsewhere in a response. By default the book keeps its rules.
-            context_tokens: the longest prompt. A larger usage record is a sum, and gets no long-context price.
-        """
-        options = _time("effective_at", effective_at) | {"rules": rules, "context_tokens": context_tokens}
-        return await self._api.send(
-            _publish_prices(options, name=name, prices=prices, per=per, version=version, currency=currency)
-        )
-
-    async def price_books(self, name: str | None = None) -> list[PriceBook]:
-        """List every version of every price book, or of one, in order of publication."""
-        return await self._pages(partial(_price_books, name))
-
-    async def price_book(self, name: str, *, version: str | None = None, at: date | None = None) -> PriceBook:
-        """Read a version of a price book, by default the one in effect at `at`, or now."""
-        return await self._api.send(_price_book(name, version, at))
+    publish_prices = async_operation(publish_prices)
+    price_books = async_operation(price_books)
+    price_book = async_operation(price_book)
