@@ -32,7 +32,7 @@ def post_windows(site, pipeline):
 
     def finished():
         for database in pipeline.databases:
-            site.rows(f"oceanway_{database}", "select from seapost.delivery_recover_v1(100)")
+            site.rows(f"oceanway_{database}", "select from seapost.delivery_recover_v2(100, '0', null)")
         is_forwarded = not site.rows("oceanway_billing", busy)
         pipeline.settle()
         return is_forwarded

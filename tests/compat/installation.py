@@ -64,6 +64,12 @@ class Installation:
         with psycopg.connect(self.dsn(database)) as connection:
             return connection.execute(statement, values or None).fetchall()
 
+    def claim(self, database, destination, limit):
+        """Lease deliveries to a dispatcher that has crashed, with the release's own function; give their tenants."""
+        [(name,)] = self.rows(database, "select max(proname) from pg_proc where proname ~ '^delivery_claim_v'")
+        statement = f"select to_jsonb(c) from seapost.{name}(%s, %s, 'crashed', '1 second') as c"  # noqa: S608
+        return [row.get("tenant") for (row,) in self.rows(database, statement, destination, limit)]
+
     def deliveries(self, database, *destinations):
         """How many outbox deliveries have each status, at these destinations or at all."""
         rows = self.rows(database, "select destination, status from seapost.outbox_deliveries")

@@ -152,7 +152,7 @@ def test_oceanway_settles_runs_from_every_stage(release):
 
         with site.pipeline() as pipeline:
             for database in OCEANWAY:  # a dispatcher process does this; the pipeline has no recovery loop
-                site.rows(database, "select from seapost.delivery_recover_v1(100)")
+                site.rows(database, "select from seapost.delivery_recover_v2(100, '0', null)")
             _finish_open_run(site, pipeline)
 
             def step():

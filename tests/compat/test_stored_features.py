@@ -160,7 +160,7 @@ def test_oceanway_bills_the_runs_of_an_api_tenant(release):
 
             def settled():
                 for database in pipeline.databases:
-                    site.rows(f"oceanway_{database}", "select from seapost.delivery_recover_v1(100)")
+                    site.rows(f"oceanway_{database}", "select from seapost.delivery_recover_v2(100, '0', null)")
                 pipeline.settle()
                 return {run.state for run in client.runs(list(expected))} == {"settled"}
 

@@ -25,6 +25,7 @@ PARTS = {
     "relay_data": "0.9.0",
     **dict.fromkeys(["gained_data", "encodings_data"], "0.10.0"),
     "queue_data": "0.12.0",
+    "options_data": "0.13.0",
 }
 """Each writer, and the first release that has its features."""
 COMPAT = Path(__file__).resolve().parents[1]

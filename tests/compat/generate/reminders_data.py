@@ -14,7 +14,6 @@ from tests.compat.installation import empty
 from tests.compat.reminders import ACME, ReminderDue, application, worker
 from tests.kit.eventually import eventually_async
 
-CLAIM = "select tenant from seapost.delivery_claim_v3('mail', 10, 'crashed', '1 second')"
 HOLD = """select seapost.inbox_hold_v1('mail', gen_random_uuid(), array[event_id], '{null}', '1 minute')
 from seapost.delivery_lease"""
 
@@ -43,7 +42,7 @@ def write(site, release):
         connection.commit()
         assert seapost.cancel(connection, name="cancelled")
         assert seapost.replace(connection, ReminderDue(text="replacement"), name="replaced", not_before=soon).previous
-    assert site.rows("outbox", CLAIM) == [("organization/acme",)]
+    assert site.claim("outbox", "mail", 10) == ["organization/acme"]
     if release in since("0.5.0"):  # the crashed process also owned the event's function
         assert len(site.rows("outbox", HOLD)) == 1
 

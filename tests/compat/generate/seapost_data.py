@@ -56,7 +56,7 @@ def write(site, release):
         connection.execute(TERMINATE)
 
     site.run("python shop.py leased")
-    site.rows("outbox", "select from seapost.delivery_claim_v1('billing', 1, 'crashed', '1 second')")
+    site.claim("outbox", "billing", 1)
     site.run("python shop.py pending")
     if tracking:
         tracking.write_backlog(site)

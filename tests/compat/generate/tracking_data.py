@@ -53,7 +53,7 @@ def write_backlog(site):
     """Leave a second move behind each parcel's first, and a replay that has queued one of its two events."""
     site.run("python tracking.py leased:sent")
     for destination in ("moves", "partner"):
-        assert site.rows("outbox", "select from seapost.delivery_claim_v1(%s, 1, 'crashed', '1 second')", destination)
+        assert site.claim("outbox", destination, 1)
     _redeliver(site, "requeued")
     site.run(f"python tracking.py due:sent:600 delayed:sent:{NINE_YEARS}")
     site.run("python tracking.py requarantined:sent requeued:sent leased:sent due:sent delayed:sent")
