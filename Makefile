@@ -6,7 +6,9 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-builtin-rules
 
-PYTHON ?= python3
+# The first of these that can install the locks. If none can, python3, whose check then says what to do.
+PYTHONS := python3 python3.15 python3.14 python3.13 python3.12 python3.11
+PYTHON ?= $(shell for one in $(PYTHONS); do $(call check_python,$$one) 2>/dev/null && echo $$one && exit; done; echo python3)
 VENV := .venv
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check --quiet --quiet
@@ -89,6 +91,7 @@ UV_COMPILE = $(UV) pip compile --quiet --universal --python-version 3.11 \
 USER_EXTRAS := alembic all asyncpg celery django kafka rabbitmq sqlalchemy testing
 NEWEST_COMPILE = $(subst 3.11,3.14,$(UV_COMPILE)) $(addprefix --extra ,$(USER_EXTRAS)) --group build --group newest \
 	pyproject.toml requirements/platforms.in
+# For Python 3.15, `lock` checks glibc 2.39 instead; see check_python.
 PLATFORMS := {x86_64,aarch64}-{manylinux_2_28,apple-darwin}
 
 lock: $(UV) ## Regenerate the pinned, hashed requirement files (UPGRADE=--upgrade)
@@ -105,7 +108,8 @@ lock: $(UV) ## Regenerate the pinned, hashed requirement files (UPGRADE=--upgrad
 	@$(UV_COMPILE) $(UPGRADE) --resolution lowest-direct $(addprefix --extra ,$(USER_EXTRAS)) --group build --group lowest \
 		pyproject.toml -o requirements/lowest.txt
 	@$(NEWEST_COMPILE) $(UPGRADE) -o requirements/newest.txt
-	@for platform in $(PLATFORMS); do for python in 3.11 3.12 3.13 3.14; do for lock in runtime dev; do \
+	@for platform in $(PLATFORMS); do for python in 3.11 3.12 3.13 3.14 3.15; do for lock in runtime dev; do \
+		[[ $$python != 3.15 ]] || platform=$${platform/2_28/2_39}; \
 		$(UV) pip install --quiet --dry-run --target build/wheels --python-platform $$platform --python-version $$python \
 			--require-hashes --no-deps --only-binary :all: -r requirements/$$lock.txt || \
 			{ echo "requirements/$$lock.txt lacks a wheel for Python $$python on $$platform" >&2; exit 1; }; \
@@ -119,15 +123,26 @@ clean: ## Remove all generated files
 
 NO_VENV := "This Python cannot create a virtual environment. On Debian or Ubuntu, run: sudo apt install python3.%d-venv"
 
+OTHER_PYTHON := Install Python 3.11 to 3.14 if you have none, and run make with PYTHON=python3.x or its path.
+
+# $(call check_python,PYTHON,FIRST_STEP): fail, and say what to do, unless the locks have wheels for this Python here.
+check_python = $(1) -c 'import platform, sys; libc, version = platform.libc_ver(); \
+	is_old = libc == "glibc" and tuple(map(int, version.split(".")[:2])) < (2, 39); \
+	fault = sys.version_info < (3, 11) and "Seapost needs 3.11 or newer" or sys.version_info >= (3, 15) and is_old and \
+		"the wheel of orjson for it needs glibc 2.39, but this system has " + version; \
+	sys.exit(fault and "%s is Python %d.%d: %s. %s" % ((sys.argv[1],) + sys.version_info[:2] + (fault, sys.argv[2])))' \
+	$(1) "$(strip $(2) $(OTHER_PYTHON))"
+
 # A failed `venv` leaves the interpreter's link behind, which make would take for a finished environment.
 $(BIN)/python:
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "Seapost needs Python 3.11 or newer; set PYTHON=python3.x")'
+	@$(call check_python,$(PYTHON))
 	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || $(PYTHON) -c 'import sys; sys.exit($(NO_VENV) % sys.version_info[1])'
 	@$(PYTHON) -m venv $(VENV) || { rm -f $@; exit 1; }
 
 # `make demo` needs only the runtime lock; the development lock holds the same pins and more.
 $(VENV)/.runtime: requirements/runtime.txt requirements/demo.txt pyproject.toml | $(BIN)/python
-	@echo "setting up $(VENV) (runtime)"
+	@$(call check_python,$(BIN)/python,Delete the folder $(VENV).)
+	@echo "setting up $(VENV) (runtime, $$($(BIN)/python -V))"
 	@$(PIP) install --require-hashes --no-deps --only-binary :all: -r requirements/runtime.txt
 	@$(PIP) install --require-hashes --no-deps --no-build-isolation -r requirements/demo.txt
 	@$(PIP) install --no-deps --no-build-isolation --editable .

@@ -57,19 +57,23 @@ jobs:
       matrix:
         python: ${{ fromJSON(needs.plan.outputs.pythons) }}
         part: ${{ fromJSON(needs.plan.outputs.parts) }}
+        exclude:
+          - { python: "3.15", part: pg } # its image has no PostgreSQL 15
         include:
           - { python: "3.14", part: newest }
           - { python: "3.11", part: newest } # only the oldest Celery on Django 5.2; the rest needs 3.14
     runs-on: ubuntu-latest
     timeout-minutes: 120
     # Debian 12 packages PostgreSQL 15 and every program that .ci/run installs, which it does only as root.
+    # On Python 3.15, orjson's wheel needs the glibc of Debian 13.
     container:
-      image: python:${{ matrix.python }}-bookworm
+      image: python:${{ matrix.python }}-${{ matrix.python == '3.15' && 'trixie' || 'bookworm' }}
       options: --init --shm-size=2g # reap the processes that tests kill; PostgreSQL needs more than the default 64 MB
     steps:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+          fetch-depth: 0 # tests/compat reads the last release from the history
       - name: Let root use git in the runner's checkout
         run: git config --system --add safe.directory '*'
       - uses: actions/setup-node@v6
