@@ -61,7 +61,7 @@ def _programs():
     return {"seapost": get_command(program()), "orbit": get_command(orbit), "oceanway": get_command(oceanway)}
 
 
-def _command_faults(text):
+def command_faults(text):
     """Shell blocks must hold complete command lines; inline code may leave out arguments."""
     shell = "\n".join(body for language, body in FENCE.findall(text) if language in {"sh", ""})
     lines = [(line, True) for line in re.split(r"\n|&&| \|\|? | > ", shell.replace("\\\n", " "))]
@@ -78,7 +78,7 @@ def _make_fault(words):
     pattern = rf"^{words[0]}:"
     if what and what != "list":
         pattern = rf"^{what}-demo:" if words[0] == "demo" else rf"^(test-|bench-)?{what}:.*##{words[0]} "
-    return None if re.search(pattern, rules, re.MULTILINE) else "unknown target"
+    return None if re.search(pattern, rules, re.MULTILINE) else f"unknown target `{what or words[0]}`"
 
 
 def _fault(line, *, complete):
@@ -87,34 +87,34 @@ def _fault(line, *, complete):
         return _make_fault(words)
     command = _programs()[name]
     while words and hasattr(command, "commands") and not words[0].startswith("-"):
-        command = command.commands.get(words.pop(0))
+        command = command.commands.get(word := words.pop(0))
         if command is None:
-            return "unknown command"
+            return f"unknown command `{word}`"
     options = {flag: one for one in command.params for flag in (*one.opts, *one.secondary_opts)}
     arguments = [one for one in command.params if one.param_type_name == "argument"]
     given = []
     remaining = iter(words)
     for word in remaining:
         if word.startswith("--"):
-            option = options.get(word.split("=")[0])
+            option = options.get(flag := word.split("=")[0])
             if option is None:
-                return "unknown option"
+                return f"unknown option `{flag}`"
             given.append(option)
             if not option.is_flag and "=" not in word:
                 next(remaining, None)
         elif arguments:
             given.append(arguments.pop(0) if arguments[0].nargs == 1 else arguments[0])
         else:
-            return "extra argument"
-    missing = [one.name for one in command.params if one.required and one not in given]
-    return f"missing {missing}" if complete and missing else None
+            return f"extra argument of `{command.name}`"
+    missing = [f"`{one.opts[0]}`" for one in command.params if one.required and one not in given]
+    return f"missing {', '.join(missing)}" if complete and missing else None
 
 
 @pytest.mark.req("F85")
 @each_page
 def test_commands_match_the_cli(page):
     """Every documented command line has a real command, real options and its required arguments."""
-    assert list(_command_faults(page.read_text(encoding="utf-8"))) == []
+    assert list(command_faults(page.read_text(encoding="utf-8"))) == []
 
 
 @pytest.mark.parametrize(
@@ -129,7 +129,7 @@ def test_commands_match_the_cli(page):
 )
 def test_a_wrong_command_is_detected(text, fault):
     """The check finds each kind of mistake, in prose and in blocks."""
-    [found] = _command_faults(text)
+    [found] = command_faults(text)
     assert fault in found
 
 
@@ -158,7 +158,7 @@ def _flags(command):
 def test_messages_recommend_only_what_exists():
     """Commands, flags, variables and extras that an error or a help text names are real."""
     sentences = [text for text in _messages() if " " in text]
-    assert [fault for text in sentences if "`" in text for fault in _command_faults(text)] == []
+    assert [fault for text in sentences if "`" in text for fault in command_faults(text)] == []
     prose = "\n".join(sentences)
     literals = set(_messages())  # what the source itself reads from the environment or passes to other programs
     flags = {"--help", *(flag for command in _programs().values() for flag in _flags(command))}
@@ -198,19 +198,28 @@ def test_declared_names_load():
         assert set(package.__all__) & {path.stem for path in stub.parent.iterdir()} == set()
 
 
+def python_blocks(text):
+    """The code of a page's Python blocks."""
+    return [textwrap.dedent(body) for language, body in FENCE.findall(text) if language == "python"]
+
+
+def used_names(code):
+    """The module and name of each import from the three packages, and of each `seapost.NAME`."""
+    for node in ast.walk(ast.parse(code)):
+        match node:
+            case ast.ImportFrom(module=str(module), level=0) if module.split(".")[0] in _programs():
+                yield from ((module, alias.name) for alias in node.names)
+            case ast.Attribute(value=ast.Name(id="seapost")):
+                yield "seapost", node.attr
+
+
 @each_page
 def test_python_examples_use_real_names(page):
     """Examples that are not executed still parse, and the project names they use exist."""
-    for language, body in FENCE.findall(page.read_text(encoding="utf-8")):
-        if language != "python":
-            continue
-        for node in ast.walk(ast.parse(textwrap.dedent(body))):
-            match node:
-                case ast.ImportFrom(module=str(module)) if module.split(".")[0] in _programs():
-                    assert _is_public(module), module
-                    assert all(pkgutil.resolve_name(f"{module}.{alias.name}") for alias in node.names)
-                case ast.Attribute(value=ast.Name(id="seapost")):
-                    assert pkgutil.resolve_name(f"seapost.{node.attr}")
+    for code in python_blocks(page.read_text(encoding="utf-8")):
+        for module, name in used_names(code):
+            assert _is_public(module), module
+            assert pkgutil.resolve_name(f"{module}.{name}")
 
 
 @each_page

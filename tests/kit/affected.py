@@ -11,7 +11,10 @@ from pathlib import Path
 TESTS = Path(__file__).parents[1]
 OWN_TARGET = ("browser", "prometheus")
 DELIVERY = "conformance contract db/dispatcher db/inbox db/ordering db/runtime db/test_deciding* durability fault"
-DOCUMENTS = "contract e2e/test_basics.py e2e/test_docs.py e2e/test_readme.py orbit/contract/test_manuals.py"
+DOCUMENTS = (
+    "compat/test_released_references.py contract e2e/test_basics.py e2e/test_docs.py e2e/test_readme.py"
+    " orbit/contract/test_manuals.py"
+)
 KERNEL = {
     "adapters": "conformance db/testing e2e/test_django* unit/inbox",
     "alembic.py": "db/test_alembic.py",

@@ -130,6 +130,11 @@ class Running:
         """Process id of the command."""
         return self._process.pid
 
+    @property
+    def is_running(self) -> bool:
+        """Whether the command has not ended."""
+        return self._process.poll() is None
+
     def signal(self, number: signal.Signals) -> None:
         """Send one signal."""
         self._process.send_signal(number)

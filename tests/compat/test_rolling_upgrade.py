@@ -1,0 +1,45 @@
+"""The last release's real processes live through an upgrade and a rollback."""
+
+import httpx
+import pytest
+
+from tests.compat.installation import empty
+from tests.compat.rolling.deployments import OceanWay, OceanWayApart, Orbit, Release, Seapost
+from tests.compat.upgrade_notes import assert_announced
+from tests.kit.tree import ROOT
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+
+
+def _routes(url):
+    paths = httpx.get(f"{url}/openapi.json", trust_env=False).raise_for_status().json()["paths"]
+    return {f"{method.upper()} `{path}`" for path, methods in paths.items() for method in methods}
+
+
+@pytest.mark.parametrize("kind", [Seapost, Orbit, OceanWay, pytest.param(OceanWayApart, marks=pytest.mark.scenario)])
+def test_the_last_release_works_until_post(last_release, kind):
+    """Its processes survive the new `migrate`, restart, work beside new ones, and work after its own `migrate`."""
+    with empty() as site:
+        old, new, deployment = Release(site, last_release), Release(site, ROOT), kind(site)
+        deployment.install(old)
+        with deployment.serving(old) as surviving:
+            deployment.use(old, surviving)
+            deployment.migrate(new)
+            deployment.use(new, surviving)
+
+        with deployment.serving(old) as restarted:
+            deployment.use(old, restarted)
+            with deployment.serving(new) as upgraded:
+                deployment.use(old, restarted, upgraded)
+                if kind is OceanWay:  # no generated page lists its routes
+                    assert_announced(_routes(restarted) - _routes(upgraded))
+
+        deployment.migrate(old)
+        with deployment.serving(old) as rolled_back:
+            deployment.use(old, rolled_back)
+
+        deployment.migrate(new, "--post")
+        with deployment.serving(new) as finished:
+            deployment.use(new, finished)
+        assert deployment.refusals() == set()
+        deployment.assert_refused(old)
