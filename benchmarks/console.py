@@ -29,18 +29,19 @@ EVENTS_MIN: Final = 1_000
 DESTINATION: Final = "one"
 
 _QUARANTINE: Final = """
-    select seapost.delivery_quarantine_v1(%(name)s, array_agg(event_id), array_agg(attempt_id), array_agg(token),
-        array_agg('schema_invalid'::text), array_agg(null::text))
-    from seapost.delivery_claim_v1(%(name)s, 1000, 'bench', '1 minute')"""
+    select seapost.delivery_quarantine_v4(%(name)s, array_agg(event_id), array_agg(attempt_id), array_agg(token),
+        array_agg('schema_invalid'::text), array_agg(null::text), null, null, null, null)
+    from seapost.delivery_claim_v5(%(name)s, 1000, 'bench', '1 minute')"""
 _RETRY: Final = """
-    select seapost.delivery_retry_v1(%(name)s, array_agg(event_id), array_agg(attempt_id), array_agg(token),
+    select seapost.delivery_retry_v3(%(name)s, array_agg(event_id), array_agg(attempt_id), array_agg(token),
         array_agg(interval '1 hour'), array_agg('dependency_unavailable'::text),
-        array_agg('handler-KeyError-' || left(md5(event_id::text), 16)), array_agg(true), array_agg(false))
-    from seapost.delivery_claim_v1(%(name)s, 1000, 'bench', '1 minute')"""
+        array_agg('handler-KeyError-' || left(md5(event_id::text), 16)), array_agg(true), array_agg(false),
+        null, null, null)
+    from seapost.delivery_claim_v5(%(name)s, 1000, 'bench', '1 minute')"""
 _HISTORY: Final = """
     insert into seapost.audit_record (occurred_at, actor, action, subject_ref)
     select now(), 'bench', 'quarantine.acknowledge', n from generate_series(1, 100000) as n;
-    select seapost.projection_register_v1('totals', '1', 'bench');
+    select seapost.projection_register_v2('totals', '1', '{}', '{}', '{}', '{}', 'views@totals@1', 'bench');
     insert into seapost.projection_gap
     select 'totals', '1', 'bench', 'bench', n, 1, 2, now() - n * interval '1 second'
     from generate_series(1, 10000) as n;

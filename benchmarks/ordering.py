@@ -31,9 +31,10 @@ GOAL: Final = 0.7
 UNORDERED: Final = "unordered"
 
 _QUARANTINE_HEAD: Final = """
-    select seapost.delivery_quarantine_v1(
-        %(name)s, array[event_id], array[attempt_id], array[token], '{schema_invalid}', '{null}')
-    from seapost.delivery_claim_v1(%(name)s, 1, 'bench', '1 minute')"""
+    select seapost.delivery_quarantine_v4(
+        %(name)s, array[event_id], array[attempt_id], array[token], '{schema_invalid}', '{null}',
+        null, null, null, null)
+    from seapost.delivery_claim_v5(%(name)s, 1, 'bench', '1 minute')"""
 
 
 def _enable(dsn: str, blocked: int) -> None:

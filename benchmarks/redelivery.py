@@ -21,9 +21,9 @@ from seapost.upkeep.redelivery import Selection, preview_redelivery, run_redeliv
 SLOWDOWN_MAX: Final = 2.0
 
 _QUARANTINE: Final = """
-    select seapost.delivery_quarantine_v1(%(name)s, array_agg(event_id), array_agg(attempt_id), array_agg(token),
-        array_agg('schema_invalid'::text), array_agg(null::text))
-    from seapost.delivery_claim_v1(%(name)s, 1000, 'bench', '1 minute')"""
+    select seapost.delivery_quarantine_v4(%(name)s, array_agg(event_id), array_agg(attempt_id), array_agg(token),
+        array_agg('schema_invalid'::text), array_agg(null::text), null, null, null, null)
+    from seapost.delivery_claim_v5(%(name)s, 1000, 'bench', '1 minute')"""
 
 
 async def _measure(dsn: str, count: int) -> bool:

@@ -26,7 +26,7 @@ class Seapost(Scenario):
     """The store's calls, which the dispatcher makes; both workers have the consumer's receipt in hand."""
 
     packages = ("seapost", "psycopg")
-    calls = "delivery_acknowledge_v1 after delivery_recover_v1"
+    calls = "delivery_acknowledge_v1 after delivery_recover_v2"
 
     def __init__(self) -> None:
         self._writer = ConsumerReceiptWriter(DESTINATION, DESTINATION)

@@ -6,7 +6,7 @@ import seapost
 from seapost import runtime
 from tests.conformance.test_append import Counted
 
-SHOWN = "select kind, destination, events from seapost.delivery_set_differences_v1()"
+SHOWN = "select kind, destination, events from seapost.delivery_set_differences_v2()"
 
 
 def release(*destinations, name="shop"):

@@ -45,8 +45,11 @@ def test_there_is_sql_to_check() -> None:
 
 
 def test_statements_parse() -> None:
-    """PostgreSQL's own parser accepts every statement of every file."""
-    assert not {name: error for name, text in TEXTS.items() if (error := _syntax_error(pglast.parse_sql, text))}
+    """PostgreSQL's own parser accepts every statement of every file. A release's migration can be only a header."""
+    texts = {
+        name: text for name, text in TEXTS.items() if text.splitlines() != _header(text) or "-- rollback:" not in text
+    }
+    assert not {name: error for name, text in texts.items() if (error := _syntax_error(pglast.parse_sql, text))}
 
 
 def test_function_bodies_parse() -> None:

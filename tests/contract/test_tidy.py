@@ -5,8 +5,8 @@ from __future__ import annotations
 import ast
 import re
 import shutil
+from collections import Counter
 from graphlib import TopologicalSorter
-from itertools import groupby
 from pathlib import Path
 
 from tests.kit.tree import (
@@ -27,6 +27,11 @@ SQL_FILES = sql_files(*SQL_ROOTS)
 FILE_LINES_MAX = 400
 FUNCTION_LINES_MAX = 70
 SQL_FUNCTION_LINES_MAX = 150
+IN_TWO_VERSIONS = {
+    "seapost.outbox_append_v": "producers in other languages call both",
+    "seapost.outbox_append_prepared_v": "OceanWay's functions call version 1",
+    "api.record_claim_v": "admissions and usage records need different answers",
+}
 
 CATCH_ALL_NAMES = {"util", "utils", "common", "helper", "helpers", "misc", "shared", "tools"}
 IMPORT = re.compile(r"^ *(?:from ([\w.]+) import (\([^)]*|[^#\n]*)|import ([\w.]+))", re.MULTILINE)
@@ -161,13 +166,11 @@ def test_sql_objects_are_named_after_their_files() -> None:
     assert not {str(one): one.names for one in [*FUNCTIONS, *VIEWS] if one.names != [one.expected_name]}
 
 
-def test_a_version_is_never_skipped() -> None:
-    """The versions of one SQL function are consecutive numbers: a missing one was dropped or never written."""
-    versioned = [re.fullmatch(r"(?P<stem>.+)_v(?P<version>\d+)", item.expected_name) for item in FUNCTIONS]
-    found = sorted((match["stem"], int(match["version"])) for match in versioned if match is not None)
-    for stem, group in groupby(found, key=lambda pair: pair[0]):
-        versions = [version for _, version in group]
-        assert versions == list(range(versions[0], versions[0] + len(versions))), stem
+def test_few_sql_functions_ship_in_two_versions() -> None:
+    """The installer keeps a replaced version for the last release. One that stays says why in its header."""
+    versions = Counter(re.sub(r"_v\d+$", "_v", one.expected_name) for one in FUNCTIONS)
+    assert {stem: count for stem, count in versions.items() if count > 1} == dict.fromkeys(IN_TWO_VERSIONS, 2)
+    assert len(IN_TWO_VERSIONS) <= 10
 
 
 def test_nothing_belongs_to_one_machine() -> None:

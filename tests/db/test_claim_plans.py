@@ -47,7 +47,7 @@ BOUNDED = {
     "claim with a quota": CLAIM.format(", p_others => 4, p_bytes_max => 100000"),
     "poll": "seapost.dispatcher_due_v1(array['billing', 'mail'])",
     "lanes": "seapost.delivery_lanes('billing', false, 1)",
-    "retirement": "seapost.delivery_retire_v1('billing', '2 days', null)",
+    "retirement": "seapost.delivery_retire_v2('billing', '2 days', null, null)",
     "backpressure": "seapost.destination_backlog('billing', 100)",
     "running": "seapost.destination_running_v2('billing')",
     "held": "seapost.destination_held('billing')",

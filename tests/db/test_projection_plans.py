@@ -89,8 +89,9 @@ def _measure(kernel: Kernel, keys: list[AggregateKey], event_ids: list[UUID], re
             (producers, kinds, ids, [revision + 1] * number, [revision + 2] * number),
         ),
         "advance": (
-            "select seapost.projection_advance_v1('parcels', '1', %s, %s, %s, %s::bigint[], %s::bigint[], %s)",
-            (producers, kinds, ids, [revision] * number, [revision + 1] * number, [event_ids[0]] * number),
+            """select seapost.projection_advance_v2(
+                'parcels', '1', %s, %s, %s, %s::bigint[], %s::bigint[], %s, %s::bigint[], %s::bigint[])""",
+            (producers, kinds, ids, *([one] * number for one in (revision, revision + 1, event_ids[0], 0, 0))),
         ),
     }
     return {

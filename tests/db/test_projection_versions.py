@@ -129,7 +129,10 @@ def test_registering_a_version_twice_changes_nothing(kernel: Kernel) -> None:
     ]
     for name, version in (("Parcels", "1"), ("parcels", "1x"), (None, "1"), ("parcels", None)):
         with refused("SP013"):
-            kernel.run("select seapost.projection_register_v1(%s, %s, 'tester')", name, version)
+            kernel.run(
+                "select seapost.projection_register_v2(%s, %s, '{}', '{}', '{}', '{}', %s, 'tester')",
+                *(name, version, f"views@{name}@{version}"),
+            )
 
 
 @pytest.mark.parametrize("make", ["retire", "forget"])

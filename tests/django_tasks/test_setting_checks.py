@@ -140,5 +140,7 @@ def test_deletion_beside_a_projection_gets_one_warning(site):
         return site.manage("check", "--database", "default").count("W011")
 
     assert [warnings(deleting, ""), warnings(deleting, projection)] == [0, 1]
-    site.database.connect(autocommit=True).execute("select seapost.projection_register_v1('totals', '1', 'tester')")
+    site.database.connect(autocommit=True).execute(
+        "select seapost.projection_register_v2('totals', '1', '{}', '{}', '{}', '{}', 'views@totals@1', 'tester')"
+    )
     assert [warnings(deleting, ""), warnings(deleting, projection), warnings(SETTINGS, "")] == [1, 1, 0]

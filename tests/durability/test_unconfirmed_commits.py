@@ -89,7 +89,7 @@ def test_kernel_replays_wait_for_the_standby(database, assert_replays_wait):
         declare=call("delivery_set_declare_v1('shop', '[]', 'tester')"),
         append_one=call("outbox_append_v1(%s)", [builders.envelope()]),
         append_many=call("outbox_append_v1(%s)", [builders.envelope(), builders.envelope()]),
-        projection=call("projection_register_v1('orders', '1', 'tester')"),
+        projection=call("projection_register_v2('orders', '1', '{}', '{}', '{}', '{}', 'views@orders@1', 'tester')"),
         pause=call("projection_pause_v1('orders', '1', 'tester')"),
         observation=call("observation_accept_v1(%s, 'orders', '{}')", uuid4()),
         guards=call("guards_set_v1('strict')"),

@@ -25,9 +25,12 @@ class Verb(StrEnum):
     RENEW = "renew"
 
 
+VERSIONS: Final = {Verb.ACKNOWLEDGE: 1, Verb.RETRY: 3, Verb.QUARANTINE: 4, Verb.RENEW: 1}
+
+
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One call of `seapost.delivery_{verb}_v1` with the types and values of its arguments."""
+    """One call of the verb's SQL function, with the types and values of its arguments."""
 
     verb: Verb
     types: tuple[str, ...]
@@ -36,7 +39,7 @@ class Call:
     @property
     def function(self) -> str:
         """The name of the SQL function."""
-        return f"seapost.delivery_{self.verb}_v1"
+        return f"seapost.delivery_{self.verb}_v{VERSIONS[self.verb]}"
 
     def text(self, placeholder: Callable[[int], str]) -> str:
         """The statement, with a driver's own placeholders, counted from 0."""
@@ -65,11 +68,20 @@ def call_of(verb: Verb, destination: str, claims: Sequence[Claim]) -> Call:
                 [builders.receipt_for(claim) for claim in claims],
             )
         case Verb.RETRY:
-            types = ("interval[]", "text[]", "text[]", "boolean[]", "boolean[]")
-            values = ([LONG] * size, ["timeout"] * size, ["note"] * size, [True] * size, [False] * size)
+            types = ("interval[]", "text[]", "text[]", "boolean[]", "boolean[]", "text[]", "text[]", "text[]")
+            values = (
+                [LONG] * size,
+                ["timeout"] * size,
+                ["note"] * size,
+                [True] * size,
+                [False] * size,
+                None,
+                None,
+                None,
+            )
         case Verb.QUARANTINE:
-            types = ("text[]", "text[]")
-            values = (["schema_invalid"] * size, ["note"] * size)
+            types = ("text[]", "text[]", "text[]", "text[]", "text[]", "bytea[]")
+            values = (["schema_invalid"] * size, ["note"] * size, None, None, None, None)
         case Verb.RENEW:
             types = ("interval",)
             values = (LONG,)

@@ -102,7 +102,8 @@ class Kernel:
     ) -> list[Claim]:
         """Claim due deliveries; `low` alone is the hint of lane 0."""
         found = self.rows(
-            "select * from seapost.delivery_claim_v1(%s, %s::int, %s, %s, %s::timestamptz[], %s, %s::int)",
+            "select * from seapost.delivery_claim_v5(%s, %s::int, %s, %s, %s::timestamptz[], %s, %s::int)"
+            " where event_id is not null",
             destination,
             limit,
             owner,
@@ -114,7 +115,7 @@ class Kernel:
         return [self.claim_of(destination, row) for row in found]
 
     def claim_of(self, destination: str, row: Row) -> Claim:
-        """A claim from a row of delivery_claim_v1."""
+        """A claim from a row of delivery_claim_v5."""
         return Claim(
             destination=destination,
             fence=Fence(*row[:3]),
@@ -173,8 +174,8 @@ class Kernel:
         """Finish claims as retryable; the refused rows."""
         size = len(claims)
         return self.rows(
-            "select * from seapost.delivery_retry_v2(%s, %s, %s, %s, %s::interval[], %s, %s::text[], %s, %s,"
-            " %s::text[], %s::text[])",
+            "select * from seapost.delivery_retry_v3(%s, %s, %s, %s, %s::interval[], %s, %s::text[], %s, %s,"
+            " %s::text[], %s::text[], null)",
             destination or claims[0].destination,
             *_fences(claims),
             [delay] * size,
@@ -198,7 +199,8 @@ class Kernel:
         """Finish claims as non-retryable; the refused rows."""
         size = len(claims)
         return self.rows(
-            "select * from seapost.delivery_quarantine_v2(%s, %s, %s, %s, %s, %s::text[], %s::text[], %s::text[])",
+            "select * from seapost.delivery_quarantine_v4(%s, %s, %s, %s, %s, %s::text[], %s::text[], %s::text[],"
+            " null, null)",
             destination or claims[0].destination,
             *_fences(claims),
             [code] * size,
@@ -219,7 +221,8 @@ class Kernel:
 
     def recover(self, *, limit: int = 1000, delay: timedelta = NO_DELAY) -> dict[str, int]:
         """Recover expired leases; how many per destination."""
-        return dict(self.rows("select * from seapost.delivery_recover_v1(%s::int, %s)", limit, delay))
+        query = "select destination, recovered from seapost.delivery_recover_v2(%s::int, %s, null)"
+        return dict(self.rows(query, limit, delay))
 
     # What the database says -------------------------------------------------------------------------------
 

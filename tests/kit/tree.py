@@ -35,7 +35,7 @@ class SqlObject:
 
     @property
     def expected_name(self) -> str:
-        """The name that the path implies: `functions/delivery/claim_v1.sql` is `seapost.delivery_claim_v1`."""
+        """The name that the path implies: `functions/delivery/claim_v5.sql` is `seapost.delivery_claim_v5`."""
         parts = self.path.relative_to(self.root / f"{self.kind}s").with_suffix("").parts
         return f"{self.root.parent.name}." + "_".join(parts)
 

@@ -30,7 +30,7 @@ FOUND_NOTHING: Final = {
 }
 """What a semantic check says that found nothing."""
 
-_PROVE: Final = "select convert_from(seapost.completeness_prove_v1(%s, '2', %s, %s), 'UTF8')::jsonb ->> 'result'"
+_PROVE: Final = "select convert_from(seapost.completeness_prove_v2(%s, '2', %s, %s, '[]'), 'UTF8')::jsonb ->> 'result'"
 _STATUS: Final = "select seapost.completeness_query_v1(%s, '2', %s) ->> 'snapshotCurrency'"
 REFUSED: Final = (psycopg.errors.IntegrityError, psycopg.errors.DataError)
 

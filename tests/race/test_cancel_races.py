@@ -19,7 +19,7 @@ LATER = datetime.now(UTC) + timedelta(days=1)
 CANCEL = "select seapost.outbox_cancel_v1(%s)"
 CANCEL_NAME = "select seapost.outbox_cancel_v1(p_name => 'n')"
 REPLACE = "select seapost.outbox_append_named_v1(%s, 'n', %s, true)"
-CLAIM = "select event_id from seapost.delivery_claim_v1(%s, 10, 'worker', interval '1 minute')"
+CLAIM = "select event_id from seapost.delivery_claim_v5(%s, 10, 'worker', interval '1 minute')"
 
 
 def begin(session, level):

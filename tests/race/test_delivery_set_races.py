@@ -40,7 +40,7 @@ def _frozen(kernel: Kernel, text: bytes) -> tuple[str, list[str]]:
     [
         "select seapost.outbox_append_v1(%s)",
         "select seapost.outbox_append_prepared_v1(%s)",
-        "select seapost.outbox_append_prepared_v2(%s, null, array[now() + interval '1 day'])",
+        "select seapost.outbox_append_prepared_v4(%s, null, array[now() + interval '1 day'], null, null, null, null)",
     ],
     ids=["sql", "prepared", "delayed"],
 )

@@ -51,7 +51,7 @@ def exports(failures, **options):
 
 def claim_and_die(connection):
     """Leave the call with a lease that expires at once, as a worker does that is killed with it alone."""
-    connection.execute("select * from seapost.delivery_claim_v1('queue-default', 1, 'killed', interval '0.1 s')")
+    connection.execute("select * from seapost.delivery_claim_v5('queue-default', 1, 'killed', interval '0.1 s')")
 
 
 async def test_each_kind_of_failure_has_one_hook(database, column):
@@ -155,7 +155,7 @@ def test_a_stale_worker_enqueues_no_hook_and_none_appends_another_event(database
         export.enqueue(connection, 1, "reject")
     connection, hook = database.connect(autocommit=True), seapost.prepare(export.event(1, "fine")).envelope
     event_id, attempt_id, token = connection.execute(
-        "select event_id, attempt_id, token from seapost.delivery_claim_v1('queue-default', 1, 'w', interval '1 hour')"
+        "select event_id, attempt_id, token from seapost.delivery_claim_v5('queue-default', 1, 'w', interval '1 hour')"
     ).fetchone()
 
     def quarantine(token, hook):

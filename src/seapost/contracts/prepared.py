@@ -12,7 +12,7 @@ GENERATED_TIME: Final = 1
 GENERATED_TRACE: Final = 2
 GENERATED_REVISION: Final = 4
 GENERATED_PRODUCER: Final = 8
-"""The bits of `p_generated` in `seapost.outbox_append_prepared_v2`."""
+"""The bits of `p_generated` in `seapost.outbox_append_prepared_v4`."""
 
 
 class _Marked:
@@ -49,7 +49,7 @@ def marked(event: PreparedEvent, generated: int, header: str | None = None) -> P
 
 
 def write_header(event_id: str, occurred_at: str, revision: int, kind: str, key: str) -> str:
-    """A line of `p_headers` in `seapost.outbox_append_prepared_v3`. Valid identifiers contain no tab or newline."""
+    """A line of `p_headers` in `seapost.outbox_append_prepared_v4`. Valid identifiers contain no tab or newline."""
     return "\t".join((event_id, occurred_at, str(revision), kind, key))  # an f-string would format an enum by its name
 
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, LiteralString, TypeAlias
 
 from seapost.model.route_difference import RouteDifference
 from seapost.store.calls import call, call_async
-from seapost.store.route_differences import EXPECT, EXPECT_VERSION
+from seapost.store.route_differences import EXPECT
 
 if TYPE_CHECKING:
     import psycopg
@@ -53,17 +53,15 @@ def is_due(database: Hashable) -> bool:
 
 
 def compare(database: Hashable, value_of: Callable[[LiteralString, tuple[str, ...]], Any]) -> None:
-    """Compare, with a function that returns a query's only value. A schema that is not yet migrated is left alone."""
-    version = value_of(EXPECT_VERSION, ())
-    _settle(database, value_of(EXPECT[version], (_routes(),)) if version else "[]")
+    """Compare, with a function that returns a query's only value."""
+    _settle(database, value_of(EXPECT, (_routes(),)))
 
 
 async def compare_async(
     database: Hashable, value_of: Callable[[LiteralString, tuple[str, ...]], Awaitable[Any]]
 ) -> None:
     """The same as `compare`, on an async connection."""
-    version = await value_of(EXPECT_VERSION, ())
-    _settle(database, await value_of(EXPECT[version], (_routes(),)) if version else "[]")
+    _settle(database, await value_of(EXPECT, (_routes(),)))
 
 
 def compare_if_due(connection: psycopg.Connection[Any]) -> None:

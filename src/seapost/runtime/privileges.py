@@ -12,7 +12,7 @@ PRODUCER: Final = "seapost_producer"
 DISPATCHER: Final = "seapost_dispatcher"
 CONSUMER: Final = "seapost_consumer"
 
-_FUNCTIONS: Final = {PRODUCER: "outbox_append_v1", DISPATCHER: "delivery_claim_v3", CONSUMER: "inbox_begin_v1"}
+_FUNCTIONS: Final = {PRODUCER: "outbox_append_v1", DISPATCHER: "delivery_claim_v5", CONSUMER: "inbox_begin_v1"}
 """A function of each role. Privileges count rather than membership, which single-role mode does without."""
 _DENIED: Final = """
 select current_user::text, p.proname::text

@@ -39,7 +39,7 @@ _STALLED: Final = (
     " where is_current and stalled_event_id is not null"
 )
 _NEED: Final = "select seapost.projection_need_v1(%b, %b, %b::int)"
-_RETRY: Final = "select seapost.destination_retry_now_v1(%b, null, 1000000, %b)"
+_RETRY: Final = "select seapost.destination_retry_now_v2(%b, null, 1000000, %b)"
 _BACKLOG: Final = (
     "select event_id from seapost.projection_backlog where projection_name = %b and projection_version = %b"
     " order by 1 limit 1000000"

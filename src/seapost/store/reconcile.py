@@ -76,8 +76,3 @@ async def receipts(consumer: Connection, route: RouteRecord, *, after: UUID) -> 
         ("@".join(part for part in route.owner if part is not None), after),  # the key of `Projection`
     )
     return [StoredReceipt(*row) for row in rows]
-
-
-async def can_compare(consumer: Connection) -> bool:
-    """Whether the consumer's schema has the function that a reconciliation needs; an earlier release may have it."""
-    return (await call_async(consumer, "select to_regproc('seapost.inbox_compare_v1') is not null"))[0][0]

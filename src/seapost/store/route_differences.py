@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from typing import TYPE_CHECKING, Final, LiteralString
+from typing import TYPE_CHECKING, Final
 
 from seapost.model.route_difference import RouteDifference, Stranded
 from seapost.store.calls import call_async
@@ -13,14 +13,7 @@ if TYPE_CHECKING:
 
 REPORTED_MAX: Final = 1_000
 LATEST_MAX: Final = 16
-EXPECT_VERSION: Final = (
-    "select max(n) from generate_series(1, 2) as n"
-    " where has_function_privilege(to_regproc('seapost.delivery_set_expect_v' || n), 'execute')"
-)
-EXPECT: Final[dict[int, LiteralString]] = {
-    1: "select seapost.delivery_set_expect_v1(%s)",
-    2: "select seapost.delivery_set_expect_v2(%s)",
-}
+EXPECT: Final = "select seapost.delivery_set_expect_v2(%s)"
 
 
 async def current_candidates(connection: Connection, *, is_outbox: bool) -> list[bytes]:

@@ -1,4 +1,4 @@
-"""`delivery_claim_v1`: due deliveries of one destination, oldest first, leased and started in one statement."""
+"""`delivery_claim_v5`: due deliveries of one destination, oldest first, leased and started in one statement."""
 
 from __future__ import annotations
 
@@ -155,6 +155,6 @@ def test_arguments_are_bounded(shared_lean: Kernel, arguments: LiteralString) ->
     """No destination, owner or lease is missing; batch and lease stay inside their limits."""
     if "infinity" in arguments and shared_lean.connection.info.server_version < 170000:
         pytest.skip("infinite intervals came with PostgreSQL 17")
-    query = "select seapost.delivery_claim_v1(" + arguments + ")"
+    query = "select seapost.delivery_claim_v5(" + arguments + ")"
     with refused("SP013"):
         shared_lean.run(query)

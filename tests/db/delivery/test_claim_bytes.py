@@ -1,4 +1,4 @@
-"""`delivery_claim_v2`: the byte limit of a claim."""
+"""`delivery_claim_v5`: the byte limit of a claim."""
 
 import psycopg
 import pytest
@@ -11,7 +11,7 @@ pytestmark = pytest.mark.req("CLM-01")
 
 def claim(kernel, bytes_max, first_lane=0):
     """Claim up to 500 deliveries within the byte limit."""
-    query = "select * from seapost.delivery_claim_v2(%s, 500, 'test', '1 min', null, false, %s::int, %s::bigint)"
+    query = "select * from seapost.delivery_claim_v5(%s, 500, 'test', '1 min', null, false, %s::int, %s::bigint)"
     rows = kernel.rows(query, builders.BILLING, first_lane, bytes_max)
     return [kernel.claim_of(builders.BILLING, row) for row in rows]
 

@@ -1,4 +1,4 @@
-"""`delivery_claim_v4` with `p_unfailed`: the probe of an open circuit breaker."""
+"""`delivery_claim_v5` with `p_unfailed`: the probe of an open circuit breaker."""
 
 from datetime import timedelta
 
@@ -14,7 +14,7 @@ pytestmark = pytest.mark.req("F29")
 
 def probes(kernel):
     """The events that successive probes lease, until one is empty."""
-    query = "select event_id from seapost.delivery_claim_v4(%s, 1, 'test', '1 min', p_unfailed => true)"
+    query = "select event_id from seapost.delivery_claim_v5(%s, 1, 'test', '1 min', p_unfailed => true)"
     return [event_id for [(event_id,)] in iter(lambda: kernel.rows(query, BILLING), [])]
 
 

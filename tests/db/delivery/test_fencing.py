@@ -133,9 +133,9 @@ def test_a_missing_coordinate_is_refused_and_named(kernel: Kernel) -> None:
     kernel.append_new(PLACED, 2)
     good, bad = kernel.claim()
     rows = kernel.rows(
-        "select event_id, attempt_id, result from seapost.delivery_quarantine_v1("
+        "select event_id, attempt_id, result from seapost.delivery_quarantine_v4("
         "%s, %s, array[%s, null]::bigint[], array[%s, %s], array['schema_invalid', 'schema_invalid'],"
-        " array[null, null]::text[])",
+        " array[null, null]::text[], null, null, null, null)",
         BILLING,
         [good.fence.event_id, bad.fence.event_id],
         good.fence.attempt_id,

@@ -1,4 +1,4 @@
-"""`delivery_quarantine_v1`: what cannot be processed is isolated in sight, for good, and never passed off as done."""
+"""`delivery_quarantine_v4`: what cannot be processed is isolated in sight, for good, and never passed off as done."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`delivery_recover_v1`: the only way back from an expired lease, and what becomes of suspects (F20)."""
+"""`delivery_recover_v2`: the only way back from an expired lease, and what becomes of suspects (F20)."""
 
 from __future__ import annotations
 
@@ -158,9 +158,9 @@ def test_a_suspect_that_is_not_due_yet_is_not_claimed(kernel: Kernel, clock: Clo
     assert len(kernel.claim(suspects=True)) == 1
 
 
-@pytest.mark.parametrize("arguments", ["0", "10001", "null", "1, null", "1, interval '-1 s'", "1, interval '25 hours'"])
+@pytest.mark.parametrize("arguments", ["0, '0'", "10001, '0'", "null, '0'", "1, null", "1, '-1 s'", "1, '25 hours'"])
 def test_arguments_are_bounded(shared_lean: Kernel, arguments: LiteralString) -> None:
     """The batch is 1 to 10,000 and the delay 0 to one day."""
-    query = "select * from seapost.delivery_recover_v1(" + arguments + ")"  # noqa: S608 - literals
+    query = "select * from seapost.delivery_recover_v2(" + arguments + ", null)"  # noqa: S608 - literals
     with refused("SP013"):
         shared_lean.run(query)

@@ -1,4 +1,4 @@
-"""`delivery_retry_v1`: the attempt ends as retryable, and the delivery is pending again after its delay."""
+"""`delivery_retry_v3`: the attempt ends as retryable, and the delivery is pending again after its delay."""
 
 from __future__ import annotations
 
@@ -138,9 +138,9 @@ def test_a_batch_moves_the_held_ones_and_names_the_stale(kernel: Kernel) -> None
     claims = kernel.claim()
     kernel.acknowledge(claims[1])
     rows = kernel.rows(
-        "select * from seapost.delivery_retry_v1(%s, %s, %s, %s, array[interval '1 s', '2 s', '3 s'],"
+        "select * from seapost.delivery_retry_v3(%s, %s, %s, %s, array[interval '1 s', '2 s', '3 s'],"
         " array['timeout', 'timeout', 'owner_unreadable'], array[null, null, 'x'], array[true, true, false],"
-        " array[false, false, false])",
+        " array[false, false, false], null, null, null)",
         BILLING,
         [c.fence.event_id for c in claims],
         [c.fence.attempt_id for c in claims],

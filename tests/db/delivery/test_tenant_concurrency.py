@@ -99,7 +99,7 @@ def test_small_claims_go_round_the_tenants(lean_kernel: Kernel) -> None:
     for name in "abcde":
         append_of(kernel, name, 10)
     assert [sorted(by_tenant(kernel.claim(limit=2))) for _ in range(3)] == [["a", "b"], ["c", "d"], ["a", "e"]]
-    one_byte = "select tenant from seapost.delivery_claim_v3(%s, 500, 'test', '1 min', p_bytes_max => 1)"
+    one_byte = "select tenant from seapost.delivery_claim_v5(%s, 500, 'test', '1 min', p_bytes_max => 1)"
     assert [kernel.value(one_byte, BILLING)[-1] for _ in range(5)] == list("bcdea")
 
 
@@ -132,7 +132,8 @@ def test_an_open_claim_holds_only_its_own_tenants(
     append_of(kernel, "loud", 10)
     kernel.acknowledge(*kernel.claim())
     (other,) = sessions(database, 1)
-    assert len(other.execute("select from seapost.delivery_claim_v2(%s, 1, 'other', '1 min')", [BILLING])) == 1
+    claim = "select from seapost.delivery_claim_v5(%s, 1, 'other', '1 min') where event_id is not null"
+    assert len(other.execute(claim, [BILLING])) == 1
     append_of(kernel, "quiet")
     assert by_tenant(kernel.claim()) == {"quiet": 1}
     other.commit()
@@ -205,7 +206,7 @@ def test_the_tenant_is_its_kind_and_id(lean_kernel: Kernel) -> None:
     ):
         tenant = {"tenantKind": kind, "tenantId": name, "workspaceId": workspace}
         kernel.append(builders.envelope(tenant=tenant, payload=payload))
-    found = kernel.rows("select tenant from seapost.delivery_claim_v3(%s, 9, 'test', '1 min')", BILLING)
+    found = kernel.rows("select tenant from seapost.delivery_claim_v5(%s, 9, 'test', '1 min')", BILLING)
     assert sorted(found) == [("organization/x",), ("user/x",), (f"user/{odd}",)]
 
 

@@ -171,7 +171,7 @@ async def test_routes_are_listed_by_version(lean_kernel, operator):
 async def test_projections_are_read_from_the_consumer_database(strict_database, operator_with):
     """Open gaps are paged, two logins to one database list a version once, and a missing privilege is explained."""
     strict_database.connect(autocommit=True).execute(
-        "select seapost.projection_register_v1('orders', '1', 'ada');"
+        "select seapost.projection_register_v2('orders', '1', '{}', '{}', '{}', '{}', 'views@orders@1', 'ada');"
         "insert into seapost.projection_gap select 'orders', '1', 'shop', 'order', 'a/' || n, 2, 3, now(),"
         " case when n = 3 then now() end from generate_series(1, 6) as n"
     )

@@ -208,14 +208,3 @@ async def test_an_appender_that_goes_idle_stays_reported(database):
     exported = await compare(database, Code(applications=[old], destinations=["stock"]))
     assert values(exported, "seapost_route_differences", destination="billing", state="unapplied") == [1]
     assert await shown(database) == [("unapplied", "billing", ORDERED)]
-
-
-def test_an_append_works_before_the_schema_can_take_its_report(database):
-    """The web process of an upgrade starts before the migration."""
-    runtime.apply_routes(shop("stock"), database.dsn)
-    shop("stock", "billing")
-    with database.connect() as connection:
-        connection.execute("drop function seapost.delivery_set_expect_v1, seapost.delivery_set_expect_v2")
-        seapost.append(connection, Ordered(do="apply"))
-        assert connection.execute("select count(*) from seapost.outbox_events").fetchone() == (1,)
-        connection.rollback()

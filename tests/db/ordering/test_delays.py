@@ -63,8 +63,8 @@ def test_retry_now_ends_only_backoff(lean_kernel):
     _delay(kernel, "c1", clock.now + HOUR)
     a, b = take(kernel, "a1 b1")
     kernel.retry(a, b, delay=HOUR)
-    retry = "select seapost.destination_retry_now_v1('billing', %s::uuid, 10, 'ada')"
-    assert kernel.value(retry, b.fence.event_id) == 1
+    retry = "select seapost.destination_retry_now_v2('billing', %s::uuid[], 10, 'ada')"
+    assert kernel.value(retry, [b.fence.event_id]) == 1
     take(kernel, "b1")
     assert kernel.value(retry, None) == 1
     assert take(kernel, "a1")[0].failure_count == 1

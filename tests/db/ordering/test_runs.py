@@ -15,7 +15,7 @@ from tests.kit.tenants import limit
 pytestmark = pytest.mark.req("KEY-08")
 
 HOUR = timedelta(hours=1)
-CLAIM = """select * from seapost.delivery_claim_v3(
+CLAIM = """select * from seapost.delivery_claim_v5(
     %s, %s::int, 'test', '30 s', p_run_max => %s::int, p_bytes_max => %s::bigint, p_suspects => %s)"""
 
 
@@ -96,7 +96,7 @@ def test_an_expired_run_returns_one_event_at_a_time(ordered):
     clock.advance(60)
     for _ in range(3):
         assert take(ordered, "") == take(ordered, "", suspects=True)
-        assert ordered.rows("select * from seapost.delivery_recover_v1(1)") == [(BILLING, 1)]
+        assert ordered.recover(limit=1) == {BILLING: 1}
     for name in ("a1", "a2", "a3"):
         take(ordered, "")
         ordered.acknowledge(*take(ordered, name, suspects=True))

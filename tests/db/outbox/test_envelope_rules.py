@@ -320,12 +320,12 @@ def test_append_names_the_limit_before_it_writes(shared_kernel, limit):
     envelopes = [builders.envelope(), _with_value(value)]
     _refused_before_writing(shared_kernel, words, "select seapost.outbox_append_v1(%b)", envelopes[1:])
     _refused_before_writing(shared_kernel, words, "select seapost.outbox_append_v2(%b, null, true)", envelopes)
-    _refused_before_writing(shared_kernel, words, "select seapost.outbox_ingest_v1('s', 'm', %b)", envelopes[1])
+    _refused_before_writing(shared_kernel, words, "select seapost.outbox_ingest_v2('s', 'm', %b)", envelopes[1])
 
 
 @pytest.mark.req("REF-02")
 @pytest.mark.parametrize("limit", ["bytes", "parser stack", "numeric overflow"])
-@pytest.mark.parametrize("call", ["v1(%b)", "v2(%b, null, array[now() + interval '1 hour'])"])
+@pytest.mark.parametrize("call", ["v1(%b)", "v4(%b, null, array[now() + interval '1 hour'], null, null, null, null)"])
 def test_prepared_append_names_a_limit_that_it_cannot_store(shared_kernel, call, limit):
     """A client library that missed a limit gets SP006 too."""
     value, words = BEYOND_LIMITS[limit]

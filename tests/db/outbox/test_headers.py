@@ -11,7 +11,7 @@ from seapost.outbox.append import append_many, batch_of, prepare
 from tests.kit.builders import BILLING, SEARCH
 from tests.kit.kernel import Kernel, refused
 
-APPEND = "select seapost.outbox_append_prepared_v3(%s, null, null, %s, '1', %s)"
+APPEND = "select seapost.outbox_append_prepared_v4(%s, null, null, %s, '1', %s, null)"
 TYPE, OTHER = "parcel.weighed@1", "parcel.lost@1"
 
 
@@ -120,14 +120,13 @@ def test_a_wrong_header_is_refused_at_strict_and_audited_at_lean(database, field
     ("call", "revisions", "mismatch"),
     [
         ("v1(%s, %s)", [1, 1], "p_generated must have"),
-        ("v2(%s, %s, null)", [1, 2], "each array of options"),
-        ("v3(%s, %s, null, null, null, null)", [1, 1], "p_generated must have"),
-        ("v3(%s, %s, '{null}', null, null, null)", [1, 2], "each array of options"),
+        ("v4(%s, %s, null, null, null, null, null)", [1, 1], "p_generated must have"),
+        ("v4(%s, %s, '{null}', null, null, null, null)", [1, 2], "each array of options"),
     ],
-    ids=["v1", "v2", "v3", "v3 with times"],
+    ids=["v1", "v4", "v4 with times"],
 )
-def test_each_released_version_reads_its_options_as_before(database, call, revisions, mismatch):
-    """Bit 4 assigns revisions in version 2, and in version 3 with an array of times."""
+def test_a_prepared_append_reads_its_options(database, call, revisions, mismatch):
+    """Bit 4 assigns revisions only with an array of times."""
     kernel, query = routed(database), f"select seapost.outbox_append_prepared_{call}"
     envelopes = [prepare(Weighed(grams=n), key="k", revision=1).envelope for n in range(2)]
     assert [kernel.value(query, [envelope], "{4}") for envelope in envelopes] == [1, 1]

@@ -227,7 +227,7 @@ def test_an_attempt_of_an_earlier_dispatcher_is_distrusted(database, lean_kernel
     [event_id], (error, _, reference) = lean_kernel.append_new(), attempts[0].partition(" ")
     fence = lean_kernel.claim_one().fence
     assert not lean_kernel.rows(
-        "select from seapost.delivery_retry_v1(%s, %s, %s, %s, '{0}', %s, %s::text[], '{t}', '{f}')",
+        "select from seapost.delivery_retry_v3(%s, %s, %s, %s, '{0}', %s, %s::text[], '{t}', '{f}', null, null, null)",
         *(BILLING, [event_id], [fence.attempt_id], [fence.token], [error], [reference or None]),
     )
     assert retire(database, event_id) == code
@@ -238,7 +238,8 @@ def test_the_last_attempt_of_an_earlier_dispatcher_is_distrusted(database, lean_
     [event_id] = lean_kernel.append_new()
     fence = lean_kernel.claim_one().fence
     assert not lean_kernel.rows(
-        "select from seapost.delivery_quarantine_v1(%s, %s, %s, %s, '{policy_max_attempts}', '{null}')",
+        "select from seapost.delivery_quarantine_v4(%s, %s, %s, %s, '{policy_max_attempts}', '{null}',"
+        " null, null, null, null)",
         *(BILLING, [event_id], [fence.attempt_id], [fence.token]),
     )
     assert retire(database, event_id) == 8

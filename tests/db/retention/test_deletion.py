@@ -32,7 +32,7 @@ STEP_DAYS = int(os.environ.get("DELETION_STEP_DAYS", "28"))
 FIRST = "00000000-0000-0000-0000-000000000000"
 DELETE = f"select deleted from seapost.retention_delete_v1('{FIRST}', 1000, 'tester')"  # noqa: S608
 CHOOSE = "select seapost.retention_delete_after_v1(7, 'tester')"
-REGISTER = "select seapost.projection_register_v1('orders', '1', 'tester')"
+REGISTER = "select seapost.projection_register_v2('orders', '1', '{}', '{}', '{}', '{}', 'views@orders@1', 'tester')"
 VIEW = {"state": "required", "projectionName": "orders", "projectionVersion": "1"}
 PROJECTION = f"""
 import seapost
@@ -97,7 +97,7 @@ async def test_a_year_has_flat_storage_and_leaves_no_expired_text(database, lean
         kernel.append(*sent[1:])
         kernel.run("select seapost.outbox_ingest_v2('stripe', %s, %s)", str(day).encode(), sent[0])
         reminder, due = marked(clock, f"secret-{day}-reminder"), clock.now + timedelta(days=400)
-        kernel.run("select seapost.outbox_append_prepared_v2(%s, '{0}', %s)", [reminder], [due])
+        kernel.run("select seapost.outbox_append_v2(%s, %s)", [reminder], [due])
         assert kernel.value("select seapost.outbox_cancel_v1(%s)", builders.event_id_of(reminder)) == "cancelled"
         text = {name: f"secret-{day}-{name}" for name in ("reference", "message", "traceback")}
         kernel.quarantine(*(failed := kernel.claim(limit=3)), **text)
@@ -144,7 +144,7 @@ async def test_what_must_stay_keeps_no_neighbour_and_is_named(each_guard_databas
     receive(kernel, [builders.envelope(eventId=str(builders.event_id_of(plain)))], clock.now)
     kernel.append(events["unfinished"])
     due = clock.now + timedelta(days=90)
-    kernel.run("select seapost.outbox_append_prepared_v2(%s, '{0}', %s)", [events["scheduled"]], [due])
+    kernel.run("select seapost.outbox_append_v2(%s, %s)", [events["scheduled"]], [due])
     hold = "select seapost.retention_hold_v1('event', null, null, null, %s, %s, 'lawsuit', 'tester')"
     kernel.run(hold, builders.event_id_of(events["legal_hold"]), clock.now + timedelta(days=20))
 

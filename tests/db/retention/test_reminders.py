@@ -23,7 +23,8 @@ async def test_more_reminders_than_a_purge_can_carry_over(database, lean_kernel)
         "create or replace function seapost.retention_stay_max() returns int language sql as 'select 10'"
     )
     reminders, due = old_events.envelopes(clock.now, 5_001), clock.now + timedelta(days=365)
-    kernel.run("select seapost.outbox_append_prepared_v2(%s, %s::int[], %s)", reminders, [0] * 5_001, [due] * 5_001)
+    append = "select seapost.outbox_append_prepared_v4(%s, null, %s, null, null, null, null)"
+    kernel.run(append, reminders, [due] * 5_001)
     clock.advance(60)
     kernel.append(marked(clock, "bad"))
     kernel.quarantine(*kernel.claim())

@@ -130,13 +130,14 @@ async def test_a_delivery_waits_for_its_endpoint_also_after_a_crash_or_a_release
         site.answers["dead"] = status(404)
         async with runtime.Worker(declare(LOOKUPS["sync"]), settings=site.settings()):
             await site.failed(site.notify("dead"), "http-404")
-        claim = "select event_id, attempt_id, token from seapost.delivery_claim_v3('hooks', 1, 'a', '1 s', null, %s)"
-        release = """select seapost.delivery_retry_v1(
-            'hooks', array[%s], array[%s::bigint], array[%s], '{0}', '{worker_stopped}', '{null}', '{f}', '{f}')"""
+        claim = "select event_id, attempt_id, token from seapost.delivery_claim_v5('hooks', 1, 'a', '1 s', null, %s)"
+        release = """select seapost.delivery_retry_v3(
+            'hooks', array[%s], array[%s::bigint], array[%s], '{0}', '{worker_stopped}', '{null}', '{f}', '{f}',
+            null, null, null)"""
         clock.advance(3_600)
         assert site.admin.execute(claim, [False]).fetchall()
         clock.advance(2)
-        site.admin.execute("select seapost.delivery_recover_v1(10)")
+        site.admin.execute("select seapost.delivery_recover_v2(10, '0', null)")
         site.admin.execute(release, site.admin.execute(claim, [True]).fetchone())
         listed = site.admin.execute("select endpoint, error_code from seapost.destination_endpoints_v1('hooks')")
         assert listed.fetchall() == [("dead", "worker_stopped")]

@@ -173,7 +173,7 @@ def test_an_added_field_is_recognized_after_the_event_is_purged(connection):
 @pytest.mark.req("STR-06")
 def test_sql_refuses_an_envelope_that_is_not_canonical(kernel):
     """At both guard levels, and the message is not remembered."""
-    ingest, envelope = "select seapost.outbox_ingest_v1('s', 'm', %b)", builders.envelope()
+    ingest, envelope = "select seapost.outbox_ingest_v2('s', 'm', %b)", builders.envelope()
     kernel.route()
     with pytest.raises(psycopg.Error, match="canonical"):
         kernel.run(ingest, envelope + b" ")

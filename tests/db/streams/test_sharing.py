@@ -126,6 +126,6 @@ async def test_a_handler_without_a_route_is_reported(stream):
     """Intake skips the events of its type, although the database has never heard of it."""
     books = await stream.subscriber()
     books.inboxes[0].consumer(Noted)(lambda _transaction, _event: None)
-    query = "select kind, event_type from seapost.delivery_set_differences_v1()"
+    query = "select kind, event_type from seapost.delivery_set_differences_v2()"
     async with books.worker():
         assert await eventually_async(lambda: books.rows(query)) == [("unrouted", "order.noted@1")]

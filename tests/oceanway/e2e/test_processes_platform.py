@@ -147,7 +147,7 @@ def test_a_process_executes_what_its_kind_needs_and_no_more(platform: Platform, 
     """Only a dispatcher moves deliveries; only an owner's functions append; each sees its own owner's functions."""
     kernel = functions_of(platform, process, "seapost")
     owners = functions_of(platform, process, *OWNERS[process.database])
-    assert ("seapost.delivery_claim_v1" in kernel) == (process.kind is Kind.DISPATCH)
+    assert ("seapost.delivery_claim_v5" in kernel) == (process.kind is Kind.DISPATCH)
     assert "seapost.outbox_append_v1" not in kernel
     assert ("seapost.inbox_record_v1" in kernel) == (process.kind is Kind.SERVE)
     if process.kind is Kind.DISPATCH:

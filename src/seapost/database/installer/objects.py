@@ -1,6 +1,6 @@
 """Replaceable objects: functions, views and privileges, one per file, reapplied when the file changes.
 
-The path gives the name: `functions/delivery/claim_v1.sql` is `delivery_claim_v1`. Function bodies are
+The path gives the name: `functions/delivery/claim_v5.sql` is `delivery_claim_v5`. Function bodies are
 validated together at the end, so functions can be created in any order. Views are created after the
 functions, in dependency order.
 """

@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 from datetime import datetime
 from uuid import UUID
 
-from seapost.model.errors import InvalidSetting, SchemaMissing
+from seapost.model.errors import InvalidSetting
 from seapost.model.redelivery import JobKind, Problem, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
 from seapost.runtime.databases import Session, acting, examining
 from seapost.runtime.operator.arguments import check_texts
@@ -178,6 +178,4 @@ class Redelivery:
             return
         # No check of the schema version: migrating would keep a consumer of an earlier release from starting.
         async with examining(self._settings.consumer, "consumer") as consumer:
-            if not await reconcile.can_compare(consumer):
-                raise SchemaMissing(detail="the consumer database lacks the function inbox_compare_v1")
             yield consumer

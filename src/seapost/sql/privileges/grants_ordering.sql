@@ -1,8 +1,6 @@
 -- Purpose: privileges for ordering, delayed delivery and destination controls.
-grant execute on function seapost.outbox_append_v2, seapost.outbox_append_prepared_v2 to seapost_producer;
-grant execute on function seapost.destination_set_ordered_v1, seapost.destination_set_paused_v1,
-    seapost.destination_retry_now_v1
-    to seapost_operator;
+grant execute on function seapost.outbox_append_v2 to seapost_producer;
+grant execute on function seapost.destination_set_ordered_v1, seapost.destination_set_paused_v1 to seapost_operator;
 grant execute on function seapost.ordering_blocked_keys_v1 to seapost_operator, seapost_auditor;
 grant execute on function seapost.destination_tenants to seapost_dispatcher, seapost_operator, seapost_auditor;
 grant execute on function seapost.destination_held to seapost_dispatcher, seapost_operator, seapost_auditor;

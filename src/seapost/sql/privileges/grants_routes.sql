@@ -9,7 +9,7 @@ grant select on seapost.route_declarations, seapost.delivery_set_copies
 grant execute on function seapost.delivery_set_accept_v1 to seapost_consumer;
 grant execute on function seapost.delivery_unhandled_v1 to seapost_dispatcher;
 grant execute on function seapost.delivery_set_report_v1 to seapost_dispatcher, seapost_consumer;
-grant execute on function seapost.delivery_set_expect_v1, seapost.delivery_set_expect_v2 to seapost_producer;
-grant execute on function seapost.delivery_set_differences_v1, seapost.delivery_set_differences_v2
+grant execute on function seapost.delivery_set_expect_v2 to seapost_producer;
+grant execute on function seapost.delivery_set_differences_v2
     to seapost_dispatcher, seapost_consumer, seapost_operator, seapost_auditor;
 grant select on seapost.destination_settings to seapost_dispatcher;

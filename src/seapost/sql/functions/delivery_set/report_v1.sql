@@ -30,7 +30,7 @@ begin
     delete from seapost.route_difference as d where d.ctid = any (array(
         select o.ctid from seapost.route_difference as o
         where o.seen_at < v_now - interval '7 days' and (o.kind not in ('unapplied', 'unrouted') or o.destination
-            not in (select m.destination from seapost.delivery_set_differences_v1() as m where m.kind = 'missed'))
+            not in (select m.destination from seapost.delivery_set_differences_v2() as m where m.kind = 'missed'))
            or o.reporter > 0 and o.ctid in (
             select a.ctid from (
                 select a.ctid, lag(true) over w and lead(true) over w as is_between

@@ -1,8 +1,8 @@
 -- Purpose: appends one event under a name, by which outbox_cancel_v1 finds it. If an event of that name is waiting,
 -- `p_replace` cancels it; otherwise the call fails. Returns what became of the name's previous event, as
 -- outbox_cancel_v1 does. The envelope is validated as by outbox_append_v1, unless `p_prepared` says that a client
--- library has done so. `p_generated` is as in outbox_append_prepared_v2: 4 assigns the next revision (DLY-02).
--- Locks: the advisory lock "delivery set", shared; those of outbox_take_name; those of outbox_append_prepared_v2.
+-- library has done so. `p_generated` is as in outbox_append_prepared_v4: 4 assigns the next revision (DLY-02).
+-- Locks: the advisory lock "delivery set", shared; those of outbox_take_name; those of outbox_append_prepared_v4.
 -- Errors: SP002 a waiting event has the name; those of outbox_append_v1 and outbox_cancel_v1.
 create or replace function seapost.outbox_append_named_v1(
     p_envelope bytea, p_name text, p_not_before timestamptz default null, p_replace boolean default false,

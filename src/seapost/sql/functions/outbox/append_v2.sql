@@ -1,7 +1,7 @@
 -- Purpose: like outbox_append_v1. `p_not_before` has for each envelope null or the earliest time to deliver it.
 -- `p_next_revision` replaces each envelope's revision with its aggregate's next one, if that is higher (KEY-07,
 -- DLY-01).
--- Locks: those of outbox_append_prepared_v2.
+-- Locks: those of outbox_append_prepared_v4.
 -- Errors: those of outbox_append_v1.
 create or replace function seapost.outbox_append_v2(
     p_envelopes bytea[], p_not_before timestamptz[] default null, p_next_revision boolean default false
@@ -15,10 +15,13 @@ declare
     v_lean constant boolean := (select g.level = 'lean' from seapost.guard_level as g);
     v_generated constant int[] :=
         case when p_next_revision then array_fill(4, array[coalesce(cardinality(p_envelopes), 0)]) end;
+    -- outbox_append_prepared_v4 assigns revisions only if it gets an array of times.
+    v_times constant timestamptz[] :=
+        coalesce(p_not_before, array_fill(null::timestamptz, array[coalesce(cardinality(p_envelopes), 0)]));
     v_envelope bytea;
     v_document jsonb;
 begin
-    -- outbox_append_prepared_v2 rejects other arrays.
+    -- outbox_append_prepared_v4 rejects other arrays.
     if cardinality(p_envelopes) <= 10000 and array_ndims(p_envelopes) = 1 then
         begin
             foreach v_envelope in array p_envelopes loop
@@ -40,12 +43,12 @@ begin
             -- Repeating an append succeeds even if the stored events break a rule, as those of release 0.1.0 may.
             if v_document is not null and (select seapost.outbox_is_known(h.event_id)
                                            from seapost.outbox_envelope_headers(array[v_envelope]) as h) then
-                if seapost.outbox_append_prepared_v2(p_envelopes, v_generated, p_not_before) = 0 then
+                if seapost.outbox_append_prepared_v4(p_envelopes, v_generated, v_times, null, null, null, null) = 0 then
                     return 0;
                 end if;
             end if;
             raise;
         end;
     end if;
-    return seapost.outbox_append_prepared_v2(p_envelopes, v_generated, p_not_before);
+    return seapost.outbox_append_prepared_v4(p_envelopes, v_generated, v_times, null, null, null, null);
 end $$;

@@ -1,5 +1,5 @@
 -- Purpose: replaces each envelope by the stored one of the same event ID if the two differ only in fields that the
--- client generated (see outbox_append_prepared_v1). Bit 8 marks a default producer name, which matches `app`, the
+-- client generated (see outbox_append_prepared_v4). Bit 8 marks a default producer name, which matches `app`, the
 -- default without an Application and in release 0.1.0. A purged event has only its digest left, so it may differ only
 -- in that name.
 -- Locks: none.

@@ -1,12 +1,12 @@
 -- Purpose: appends the event of a message from another sender, unless that message has been ingested before. Returns
 -- the event's ID, or null for a repeat. A new envelope is validated as by outbox_append_v1. Unless `p_compare_content`
 -- is false, a repeat must have the same type, payload, tenant and key. `p_generated` and `p_not_before` are as in
--- outbox_append_prepared_v2. `p_fields` is null, or describes the payload's class, so that a repeat may differ in
+-- outbox_append_prepared_v4. `p_fields` is null, or describes the payload's class, so that a repeat may differ in
 -- fields that a release has added or removed. It is an object with up to three members: `defaulted` lists the fields
 -- that hold their default, `declared` lists all fields if others are ignored, and `in` maps member names or array
 -- indexes to objects of the same form. `p_prepared` is for client libraries that have validated the envelope, and skips
--- the checks that outbox_append_prepared_v2 skips (STR-06).
--- Locks: the ingested_message row, so that a concurrent repeat waits; those of outbox_append_prepared_v2.
+-- the checks that outbox_append_prepared_v4 skips (STR-06).
+-- Locks: the ingested_message row, so that a concurrent repeat waits; those of outbox_append_prepared_v4.
 -- Errors: SP002 the message was ingested with different content, SP013 invalid argument; those of outbox_append_v1.
 create or replace function seapost.outbox_ingest_v2(
     p_source text, p_message_id bytea, p_envelope bytea, p_generated int default 0,
@@ -51,7 +51,8 @@ begin
             seapost.outbox_ingest_digest(v_document, v_document -> 'payload'))
         on conflict do nothing;
         if found then
-            perform seapost.outbox_append_prepared_v2(array[p_envelope], array[p_generated], array[p_not_before]);
+            perform seapost.outbox_append_prepared_v4(
+                array[p_envelope], array[p_generated], array[p_not_before], null, null, null, null);
             return v_event_id;
         end if;
     end loop;

@@ -1,6 +1,6 @@
 -- Purpose: checks that a projection version accepts writes, locks or creates a batch's aggregates, and returns their
 -- last applied revisions (0 if none). `place` is the 1-based index into the arguments. Record the outcome with
--- projection_advance_v1 and projection_wait_v1 in the same transaction (OPS-03, OPS-04, ORD-02).
+-- projection_advance_v2 and projection_wait_v1 in the same transaction (OPS-03, OPS-04, ORD-02).
 -- Locks: those of projection_enter; the projection_aggregate rows of the batch, new ones first, each in the order of
 -- their key.
 -- Errors: SP013 invalid argument; those of projection_enter.

@@ -16,6 +16,12 @@ declare
     v_state text;
     v_taken seapost.projection_table;
 begin
+    perform seapost.audit_check_actor(p_actor);
+    if p_name is null or p_name !~ '^[a-z][a-z0-9_.-]{0,99}$'
+       or p_version is null or length(p_version) > 32 or p_version !~ '^[0-9]+(\.[0-9]+)*$' then
+        raise exception using errcode = 'SP013',
+            message = 'p_name and p_version must name a projection and its version';
+    end if;
     if cardinality(p_event_types) is distinct from cardinality(p_schema_versions) or cardinality(p_event_types) > 1000
        or cardinality(p_schemas) is distinct from cardinality(p_tables) or cardinality(p_tables) > 1000 then
         raise exception using errcode = 'SP013',
@@ -25,7 +31,25 @@ begin
        or p_receipt_key <> split_part(p_receipt_key, '@', 1) || '@' || p_name || '@' || p_version then
         raise exception using errcode = 'SP013', message = 'p_receipt_key must be consumer@projection@version';
     end if;
-    v_state := seapost.projection_register_v1(p_name, p_version, p_actor);
+    perform pg_advisory_xact_lock(hashtextextended('seapost.projection.register', 0));
+    select v.state into v_state from seapost.projection_version as v
+    where v.projection_name = p_name and v.projection_version = p_version;
+    if found then
+        perform seapost.durability_barrier();
+    else
+        insert into seapost.projection_version (projection_name, projection_version, state, registered_at,
+            counts_receipts)
+        values (p_name, p_version,
+            case when exists (select from seapost.projection_version as v where v.projection_name = p_name)
+                then 'building' else 'active' end,
+            seapost.clock_now(), true)
+        returning state into v_state;
+        if v_state = 'active' then
+            insert into seapost.projection_pointer (projection_name, projection_version, switched_at)
+            values (p_name, p_version, seapost.clock_now());
+        end if;
+        perform seapost.audit_append(p_actor, 'projection.register', p_name || '@' || p_version, null);
+    end if;
     update seapost.projection_version as v set receipt_key = p_receipt_key
     where v.projection_name = p_name and v.projection_version = p_version and v.receipt_key is null;
     if not exists (select from seapost.projection_support as u

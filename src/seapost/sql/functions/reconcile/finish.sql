@@ -1,7 +1,7 @@
 -- Purpose: releases the destination of a reconcile job that has compared everything, and records the newest receipt
 -- that the consumer still had, for dispatchers to check. Returns false while a held destination has leases, because
 -- their deliveries could overtake the queued ones.
--- Locks: those of delivery_recover_v1 and reconcile_release.
+-- Locks: those of delivery_recover_v2 and reconcile_release.
 -- Errors: none.
 create or replace function seapost.reconcile_finish(p_job seapost.redelivery_job)
 returns boolean
@@ -17,7 +17,7 @@ begin
     if exists (select from seapost.destination_setting as s join seapost.delivery_lease as l
                    on l.destination = s.destination
                where s.destination = v_destination and s.ordered and s.receipts_lost_at is not null) then
-        perform seapost.delivery_recover_v1(10000);  -- the dispatcher may have died
+        perform seapost.delivery_recover_v2(10000, '0', null);  -- the dispatcher may have died
         return false;
     end if;
     perform seapost.reconcile_release(v_destination, p_job.as_of);

@@ -30,7 +30,7 @@ begin
     where j.state = 'running';
     update seapost.delivery_lease as l set expires_at = seapost.clock_now();
     while exists (select from seapost.delivery_lease) loop
-        perform seapost.delivery_recover_v1(10000);
+        perform seapost.delivery_recover_v2(10000, '0', null);
     end loop;
     for v_page in
         select o.destination, array_agg(o.event_id) as event_ids,

@@ -47,7 +47,7 @@ begin
         if v_job.kind = 'retire' and not v_is_whole and v_count < cardinality(p_event_ids)
            and exists (
                select from seapost.redelivery_candidates_v1(v_job.kind, v_job.selection, v_job.as_of, p_event_ids)) then
-            perform seapost.delivery_recover_v1(10000);
+            perform seapost.delivery_recover_v2(10000, '0', null);
             p_last := p_after;
         end if;
         update seapost.redelivery_job as j set last_event_id = p_last, processed = j.processed + v_count
@@ -55,7 +55,7 @@ begin
     elsif v_job.kind = 'retire' and v_is_whole
         and (exists (select from seapost.delivery_queue as w where w.destination = v_destination)
             or exists (select from seapost.outbox_quarantine as q where q.destination = v_destination)) then
-        perform seapost.delivery_recover_v1(10000);  -- the destination's dispatcher may be gone permanently
+        perform seapost.delivery_recover_v2(10000, '0', null);  -- the destination's dispatcher may be gone permanently
         update seapost.redelivery_job as j set last_event_id = default where j.job_id = p_job_id;
     elsif (case v_job.kind when 'reconcile' then seapost.reconcile_finish(v_job) else true end) then
         update seapost.redelivery_job as j set state = 'finished', ended_at = seapost.clock_now()
