@@ -12,6 +12,6 @@ begin
     return (
         select count(*) from seapost.delivery_attempt_start as s
         join seapost.delivery_attempt_finish as f on f.event_id = p_event_id and f.attempt_id = s.attempt_id
-        where s.event_id = p_event_id and s.destination = p_destination and f.error_code = 'worker_stopped'
-          and f.failure in ('none may_have_applied', 'consumer may_have_applied'));
+        where s.event_id = p_event_id and s.destination = p_destination
+          and seapost.delivery_is_cut_off(f.error_code, f.failure));
 end $$;

@@ -1,5 +1,5 @@
--- Purpose: returns a task of Django, and no other event, with its delivery's status and its return value. A receipt
--- counts as the acknowledgement that will follow it. `attempts` is a JSON array of those that were tried, in order.
+-- Purpose: returns a task of Django, and no other event, with its delivery's status and its return value.
+-- `attempts` is a JSON array of those that were tried, in order.
 -- A retryable failure of the consumer's database without a traceback came before the task started.
 -- Locks: none.
 -- Errors: none.
@@ -16,14 +16,13 @@ set jit = off
 as $$
 begin
     return query
-    select e.envelope, d.destination::text, case when i.event_id is null then d.status else 'acknowledged' end,
-        coalesce(d.delivered_at, i.committed_at, case when d.status not in ('pending', 'leased') then greatest(
+    select e.envelope, d.destination, d.status,
+        coalesce(d.succeeded_at, case when d.status not in ('pending', 'leased') then greatest(
             a.finished_at, (select max(g.finished_at) from seapost.delivery_generation as g
                             where g.event_id = p_event_id and g.destination = d.destination), e.created_at) end),
         coalesce(a.attempts, '[]')::text, r.value, r.problem
     from seapost.event as e
-    join seapost.outbox_deliveries as d on d.event_id = e.event_id
-    left join seapost.inbox_receipt as i on i.consumer = d.consumer_name and i.event_id = e.event_id
+    cross join seapost.task_delivery(p_event_id) as d
     left join seapost.task_result as r on r.event_id = e.event_id
     cross join lateral (
         select max(f.finished_at) as finished_at, json_agg(json_build_object(
