@@ -325,30 +325,19 @@ def _sql_functions() -> Iterator[str]:
     yield "# SQL functions and views"
     yield ""
     yield (
-        "Any client with `EXECUTE` privilege can call these functions. "
-        "A released `_vN` keeps its signature and meaning. Errors are SQLSTATEs of class `SP`; "
-        "see [errors](errors.md). Functions without a version are internal to the schema and not listed."
+        "Any client with `EXECUTE` privilege can call these functions. Errors are SQLSTATEs of class `SP`; see "
+        "[errors](errors.md). The schema's other functions are internal: any release may change or remove them."
     )
-    others: list[str] = []
-    for path in sorted((SQL / "functions").rglob("*_v*.sql")):
-        text = path.read_text(encoding="utf-8")
+    paths = {f"{path.parent.name}_{path.stem}": path for path in (SQL / "functions").glob("*/*.sql")}
+    for name in DESCRIPTIONS["sql"]["described"]:
+        text = paths[name].read_text(encoding="utf-8")
         match = _SIGNATURE.search(text)
         if match is None:
-            raise ValueError(f"{path.name} has no signature that this page can read")
-        name = match["name"].removeprefix("seapost.")
+            raise ValueError(f"{name} has no signature that this page can read")
         arguments = " ".join(match["arguments"].split())
         returns = " ".join(match["returns"].split()).replace("( ", "(").replace(" )", ")")
-        if name in DESCRIPTIONS["sql"]["described"]:
-            yield from ("", f"## {name}", "", f"```sql\n{match['name']}({arguments})\nreturns {returns}\n```", "")
-            yield from _header(text)
-        else:
-            others.append(f"{match['name']}({arguments}) returns {returns}")
-    yield from ("", "## Other functions", "")
-    yield (
-        "Seapost's own processes and commands call these. The header of each function's file, under "
-        "`src/seapost/sql/functions`, gives its purpose, locks and errors."
-    )
-    yield from ("", "```sql", *others, "```")
+        yield from ("", f"## {name}", "", f"```sql\n{match['name']}({arguments})\nreturns {returns}\n```", "")
+        yield from _header(text)
     yield ""
     yield "## Views"
     for path in sorted((SQL / "views").glob("*.sql")):

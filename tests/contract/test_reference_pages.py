@@ -52,7 +52,7 @@ def test_the_reference_pages_are_current(reference: ModuleType) -> None:
 
 
 def test_the_pages_name_everything(reference: ModuleType) -> None:
-    """No SQLSTATE, error code, metric, setting or versioned function is missing from its page."""
+    """No SQLSTATE, error code, metric, setting or described function is missing from its page."""
     pages = reference.pages()
     assert set(pages) == set(PAGES)
     for code, error in REGISTRY.items():
@@ -65,13 +65,15 @@ def test_the_pages_name_everything(reference: ModuleType) -> None:
         assert f"`{field.variable}`" in pages["settings.md"]
     for function in sql_objects("function"):
         name = function.expected_name.removeprefix("seapost.")
-        assert (f"\nseapost.{name}(" in pages["sql-functions.md"]) == (re.search(r"_v\d+$", name) is not None)
+        assert (f"\nseapost.{name}(" in pages["sql-functions.md"]) == (
+            name in reference.DESCRIPTIONS["sql"]["described"]
+        )
     for view in sql_objects("view"):
         assert f"### {view.expected_name}\n" in pages["sql-functions.md"]
 
 
 def test_a_sql_function_that_the_manual_names_is_described(reference):
-    """Add it to `described` in descriptions.toml. The other functions have only a signature."""
+    """Add it to `described` in descriptions.toml. The other functions are internal."""
     written = [page.read_text(encoding="utf-8") for page in ROOT.glob("docs/**/*.md")]
     named = set(re.findall(r"\w+_v\d+\b", " ".join(text for text in written if not text.startswith(reference.NOTICE))))
     functions = {one.expected_name.removeprefix("seapost.") for one in sql_objects("function")}
