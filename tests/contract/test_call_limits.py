@@ -110,8 +110,8 @@ async def test_an_invalid_timeout_is_refused_by_name():
 
 
 @pytest.mark.req("REF-07")
-async def test_optional_codes_reach_only_callers_that_list_them():
-    """A caller that sends no header gets older codes with the same consequence, and no message."""
+async def test_every_caller_gets_the_same_codes_and_failures():
+    """Only a message needs a header."""
     said = [DEFERRED, NonRetryable(ErrorCode.HANDLER_REJECTED, message="no address")]
 
     async def receive(_request):
@@ -121,7 +121,8 @@ async def test_optional_codes_reach_only_callers_that_list_them():
     async with transport_to(app) as transport, client_of(app) as client:
         assert await transport.deliver(claims, timeout_seconds=20) == said
         answer = await client.post(wire.PATH, content=wire.encode_request(request_of(claims)))
-    assert [one["code"] for one in answer.json()["results"]] == ["worker_stopped", "version_unsupported"]
+    assert [one["code"] for one in answer.json()["results"]] == ["deferred", "handler_rejected"]
+    assert [one["failure"] for one in answer.json()["results"]] == [str(one.failure) for one in said]
     assert "no address" not in answer.text
 
 

@@ -10,7 +10,7 @@ from nats.js.api import DiscardPolicy
 
 from seapost.dispatcher import DestinationSettings, policy
 from seapost.model import ErrorCode, NonRetryable, Retryable
-from seapost.model.causes import is_in_doubt, typed
+from seapost.model.causes import is_in_doubt
 from seapost.testing import transport_checks
 from seapost.transport import encode_response
 from seapost.transport.deadline import RUNNING
@@ -42,9 +42,7 @@ class Held(Recorder):
 
 def is_free(outcome):
     """Whether the outcome neither uses up the only attempt nor makes the event a suspect."""
-    decision = policy.decide(
-        DestinationSettings(name="billing", max_attempts=1), claim(), typed(outcome), random.Random(1)
-    )
+    decision = policy.decide(DestinationSettings(name="billing", max_attempts=1), claim(), outcome, random.Random(1))
     return isinstance(decision, policy.RetryDecision) and not decision.counted and not decision.lost
 
 
@@ -253,8 +251,8 @@ async def test_a_failures_text_goes_only_to_a_dispatcher_that_accepts_it(deploym
 
 @pytest.mark.req("RTY-01")
 @pytest.mark.parametrize("note", ["", "x" * 200_000], ids=["inline", "in parts"])
-async def test_failures_and_last_attempts_go_only_to_a_peer_that_accepts_them(deployment, monkeypatch, note):
-    """The subjects of release 0.4.0 have no such mark."""
+async def test_failures_and_last_attempts_reach_the_peer(deployment, note):
+    """Also beside a body that travels in parts."""
     seen, claims = [], [claim(), replace(claim(payload={"note": note}), is_last_attempt=True)]
 
     async def receive(request):
@@ -263,7 +261,5 @@ async def test_failures_and_last_attempts_go_only_to_a_peer_that_accepts_them(de
 
     async with deployment.connected(receive) as transport:
         new, _ = await transport.deliver(claims, timeout_seconds=30)
-        monkeypatch.setattr(channel, "TYPED_MARK", "")
-        old, _ = await transport.deliver(claims, timeout_seconds=30)
-    assert (new, new.failure, old, old.failure) == (RUNNING, RUNNING.failure, RUNNING, None)
-    assert seen == [[False, True], [False, False]]
+    assert (new, new.failure) == (RUNNING, RUNNING.failure)
+    assert seen == [[False, True]]

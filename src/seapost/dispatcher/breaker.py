@@ -15,8 +15,8 @@ from enum import StrEnum
 from typing import Final
 
 from seapost.dispatcher.policy import is_consumer_failure
-from seapost.model.answer import Answer
 from seapost.model.delivery import Claim
+from seapost.model.outcome import Outcome
 
 OPEN_JITTER: Final = 0.5
 EARLY_PROBES_PER_PAUSE: Final = 5
@@ -121,7 +121,7 @@ class Breaker:
         self._probing = self._open_until is not None
         return self._epoch
 
-    def record(self, epoch: int, claims: Sequence[Claim], answers: Sequence[Answer]) -> None:
+    def record(self, epoch: int, claims: Sequence[Claim], answers: Sequence[Outcome]) -> None:
         """Record a finished call. Retries say nothing against a consumer that has just answered others."""
         if not all(map(is_consumer_failure, answers)):
             self.succeeded(epoch)

@@ -16,9 +16,10 @@ from typing import Final
 
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.settings import DestinationSettings
-from seapost.model.causes import SENT, STALLED, failure_of, is_in_doubt
+from seapost.model.causes import is_in_doubt
 from seapost.model.failure import Blame, Failure
 from seapost.model.latest_receipt import LatestReceipt
+from seapost.model.marks import SENT, STALLED
 from seapost.model.outcome import ErrorCode, Retryable
 from seapost.store import reconcile as store
 from seapost.telemetry.catalog import LogEvent
@@ -125,16 +126,15 @@ class ReceiptCheck:
         current = None if first.is_repeat else first
         earlier, self._earlier = self._earlier, self._earlier or current  # kept until it has been checked
         if earlier is not None and _is_comparable(earlier, first):
-            latest.append(replace(earlier, read_at=first.read_at))
+            latest.append(earlier)
         for receipt in latest:
-            # Without the envelope no lookup can send the event again, which a paused destination must not get.
-            found = await self._ask(replace(receipt, envelope=None) if is_idle else receipt, deadline)
+            found = await self._ask(receipt, deadline)
             if isinstance(found, Retryable):
-                # Only the lookup was sent, so the delivery is not in doubt, also for releases that read the reference.
+                # Only the lookup was sent, so the delivery is not in doubt, also in an archive.
                 reference = found.reference and found.reference.replace(f"{SENT}-", "-")
                 if is_in_doubt(Retryable(UNANSWERED.code, reference)):
                     reference = UNANSWERED.reference
-                return replace(UNANSWERED, reference=reference, failure=Failure(failure_of(found).blame))
+                return replace(UNANSWERED, reference=reference, failure=Failure(found.failure.blame))
             if found is None and not is_idle and not self._has_warned:
                 self._has_warned = True
                 reason = "the consumer does not answer receipt reads, so a restore of its database is not detected"

@@ -16,11 +16,10 @@ from uuid import UUID
 from seapost.contracts.receipt_registry import ReceiptRegistry
 from seapost.contracts.verification import LocalVerifier, verify_acknowledgement
 from seapost.dispatcher.policy import SKIPPED
-from seapost.model.answer import Answer
-from seapost.model.causes import is_in_doubt, is_skipped, typed
+from seapost.model.causes import is_in_doubt, is_skipped
 from seapost.model.delivery import Claim
-from seapost.model.failure import Contact, Want
-from seapost.model.outcome import Acknowledged, Retryable
+from seapost.model.failure import Want
+from seapost.model.outcome import Acknowledged, Outcome, Retryable
 from seapost.transport.deadline import NOT_SENT, UNFINISHED
 
 TARGET_SECONDS: Final = 0.1
@@ -34,7 +33,7 @@ class RunLength:
         self._length_max = length_max
         self.limit = 1
 
-    def observe(self, outcomes: Sequence[tuple[Claim, Answer]], seconds: float) -> None:
+    def observe(self, outcomes: Sequence[tuple[Claim, Outcome]], seconds: float) -> None:
         """Adjust the limit to a call that took `seconds`."""
         applied = [claim.run for claim, outcome in outcomes if isinstance(outcome, Acknowledged)]
         longest = max(Counter(filter(None, applied)).values(), default=0) + bool(applied)
@@ -46,7 +45,7 @@ class RunLength:
             self.limit = max(self.limit, min(fitting, 2 * self.limit, self._length_max))
 
 
-def want_of(outcome: Answer) -> Want | None:
+def want_of(outcome: Outcome) -> Want | None:
     """What a retry asks of the dispatcher, if anything."""
     return outcome.failure.wants if isinstance(outcome, Retryable) else None
 
@@ -62,7 +61,7 @@ def next_round(claims: list[Claim], keeps_order: Callable[[Claim], bool]) -> tup
     return [one for run, cut in cuts for one in run[:cut]], [one for run, cut in cuts for one in run[cut:]]
 
 
-def in_order(sent: Sequence[Claim], answers: Mapping[UUID, Answer]) -> Iterator[tuple[Claim, Answer]]:
+def in_order(sent: Sequence[Claim], answers: Mapping[UUID, Outcome]) -> Iterator[tuple[Claim, Outcome]]:
     """The outcomes of a round so far. Only the first failure of a run counts; later events had no turn."""
     unanswered: set[UUID] = set()
     failed: set[UUID] = set()
@@ -72,15 +71,15 @@ def in_order(sent: Sequence[Claim], answers: Mapping[UUID, Answer]) -> Iterator[
             unanswered.add(run or event_id)
             continue
         if not isinstance(answer, Acknowledged):
-            may_have_crashed = isinstance(answer, Retryable) and Contact.ANSWERED not in answer.failure.contact
+            may_have_crashed = isinstance(answer, Retryable) and not answer.answered
             if run is not None and not may_have_crashed and (run in failed or answer == NOT_SENT):
-                answer = typed(UNFINISHED) if is_in_doubt(answer) else SKIPPED
+                answer = UNFINISHED if is_in_doubt(answer) else SKIPPED
             failed.add(run or event_id)
         yield claim, answer
 
 
 def continuing(
-    sent: Sequence[Claim], rest: Sequence[Claim], outcomes: Mapping[UUID, Answer], receipts: ReceiptRegistry
+    sent: Sequence[Claim], rest: Sequence[Claim], outcomes: Mapping[UUID, Outcome], receipts: ReceiptRegistry
 ) -> list[Claim]:
     """The unsent claims of those runs whose sent events all have a valid receipt."""
     runs, verifier = {claim.run for claim in rest}, LocalVerifier(receipts)

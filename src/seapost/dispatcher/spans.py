@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING
 
 from seapost.contracts.envelope_head import head_of
-from seapost.model.causes import failure_of, has_failed
+from seapost.model.causes import has_failed
 from seapost.model.outcome import Acknowledged, ErrorCode
 from seapost.telemetry import tracing
 from seapost.telemetry.tracing import Operation
@@ -47,8 +47,7 @@ async def deliver(call: ConsumerCall, delivering: Awaitable[Outcomes]) -> Outcom
         failures = [
             outcome.code
             for _, outcome in call.outcomes
-            if not isinstance(outcome, Acknowledged)
-            and has_failed(outcome.code, outcome.reference, failure_of(outcome))
+            if not isinstance(outcome, Acknowledged) and has_failed(outcome.code, outcome.reference, outcome.failure)
         ]
         failures += [ErrorCode.LEASE_EXPIRED] * (len(call.claims) - len(call.outcomes))
         if failures:

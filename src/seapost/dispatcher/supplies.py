@@ -1,6 +1,6 @@
 """Finds what a consumer asks for: a delivery set's definition (REF-11), or a projection's unrouted revisions (OPS-11).
 
-A consumer that does not ask gets neither, so earlier releases and other implementations see no new field.
+A consumer that does not ask gets neither, so other implementations see no new field.
 """
 
 from __future__ import annotations
@@ -11,15 +11,15 @@ from typing import Final
 
 from seapost.contracts.envelope import read_envelope
 from seapost.dispatcher.context import Context
-from seapost.model.answer import TypedRetry
 from seapost.model.delivery import Claim, UnroutedRevision
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.failure import Want
+from seapost.model.outcome import Retryable
 from seapost.store import delivery_set, projections
 from seapost.store.projections import AggregateKey, Gap
 from seapost.transport.protocol import DEFINITIONS_MAX, REVISIONS_MAX
 
-Requests = Sequence[tuple[Claim, TypedRetry]]
+Requests = Sequence[tuple[Claim, Retryable]]
 
 
 async def _definitions(context: Context, requests: Requests) -> list[Claim]:

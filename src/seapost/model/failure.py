@@ -1,13 +1,13 @@
 """What a failed attempt means: who is to blame, whether it may have taken effect, and what it asks for.
 
-The code in which a failure arises sets this. `seapost.model.causes.failure_of` reads it from an outcome.
+The code in which a failure arises sets this. An outcome that is made without one infers it from its other fields.
 """
 
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, field
-from enum import Flag, StrEnum, auto
+from dataclasses import dataclass
+from enum import StrEnum
 from typing import Final, Self
 
 
@@ -47,14 +47,6 @@ class Want(StrEnum):
     """End the delivery."""
 
 
-class Contact(Flag):
-    """How far a call got. Only its dispatcher knows that, so it is neither sent nor stored."""
-
-    REACHED = auto()
-    ANSWERED = auto()
-    BOTH = REACHED | ANSWERED
-
-
 _TEXT: Final = re.compile(
     rf"({'|'.join(Blame)})( may_have_applied)?(?: ({'|'.join(Want)})(?:=([0-9]{{1,16}}))?)?(?: [a-z0-9_= ]*)?"
 )
@@ -68,7 +60,6 @@ class Failure:
     may_have_applied: bool = False
     wants: Want | None = None
     revision: int | None = None
-    contact: Contact = field(default=Contact.BOTH, compare=False, repr=False)
 
     @property
     def is_general(self) -> bool:
@@ -87,6 +78,9 @@ class Failure:
         blame, doubt, wants, revision = match.groups()
         return cls(Blame(blame), bool(doubt), Want(wants) if wants else None, int(revision) if revision else None)
 
+
+INFERRED: Final = Failure(Blame.EVENT)
+"""As an outcome's argument, this very object makes the outcome infer its failure."""
 
 INVALID_ANSWER: Final = Failure(Blame.CONSUMER, may_have_applied=True)
 """The consumer has answered, but the answer does not say what became of the event."""

@@ -16,9 +16,10 @@ from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving
 from seapost.inbox.versions import by_place
-from seapost.model.causes import ROLLED_BACK, is_in_doubt
+from seapost.model.causes import is_in_doubt
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.failure import Blame, Failure
+from seapost.model.marks import ROLLED_BACK
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
 from seapost.projections.projection import Projection
 from seapost.runtime.assembly import opened_inboxes, wait_for_database, warn_of_remote_limits

@@ -35,16 +35,10 @@ _HEADERS: Final = (
         "Deadline in milliseconds. The receiver responds before it with the results that are ready.",
     ),
     (
-        headers.ACCEPT_CODES,
-        "string",
-        f"The optional error codes that the caller supports, from: {headers.OPTIONAL_CODES}.",
-    ),
-    (
         headers.ERROR_TEXT_BYTES,
         "integer",
         "Capacity for `message` and `traceback` in each failed result, in bytes. Without it, results have neither.",
     ),
-    (headers.FAILURE, "integer", "With the value 1, each failed result says in `failure` what it means."),
     (headers.LAST_ATTEMPTS, "string", "Hexadecimal. Bit N is set if a failure quarantines the delivery at position N."),
 )
 

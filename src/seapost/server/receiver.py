@@ -47,16 +47,13 @@ from seapost.transport import token, wire
 from seapost.transport.capacity import Capacity, Slot
 from seapost.transport.deadline import ANSWER_SECONDS_MIN, Deadline
 from seapost.transport.headers import (
-    ACCEPT_CODES,
     DELIVERIES_MAX,
     ERROR_TEXT_BYTES,
-    FAILURE,
     LAST_ATTEMPTS,
     NOT_STARTED,
     PROGRESS,
     TENANT_LIMIT,
     TIMEOUT,
-    downgrade,
     positive_integer,
     with_last_attempts,
 )
@@ -211,14 +208,11 @@ class _Receiver:
         if TIMEOUT in headers:
             seconds = min(seconds, _caller_seconds(headers[TIMEOUT], arrived_at))
         request = with_last_attempts(request, headers.get(LAST_ATTEMPTS, ""))
-        codes, is_typed = headers.get(ACCEPT_CODES, ""), headers.get(FAILURE) == "1"
         capacity = positive_integer(headers.get(ERROR_TEXT_BYTES)) or 0
 
         def report(send: Send, progress: Progress) -> None:
             slot.observe(request, progress)
-            finished = dict(zip(progress.finished, downgrade(list(progress.finished.values()), codes), strict=True))
-            progress = progress._replace(finished=finished)
-            for line in encode_progress(request, progress, text_bytes_max=capacity, is_typed=is_typed):
+            for line in encode_progress(request, progress, text_bytes_max=capacity):
                 send(line)
 
         on_progress = None if send is None else partial(report, send)
@@ -226,7 +220,7 @@ class _Receiver:
         outcomes = await receiving.receive(
             replace(request, timeout_seconds=seconds, on_progress=on_progress, has_tenant_limit=is_limited)
         )
-        return wire.encode_response(request, downgrade(outcomes, codes), text_bytes_max=capacity, is_typed=is_typed)
+        return wire.encode_response(request, outcomes, text_bytes_max=capacity)
 
     async def _read(self, _slot: Slot, claims: TokenClaims | None, body: bytes) -> bytes:
         try:

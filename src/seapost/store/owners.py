@@ -11,8 +11,7 @@ from uuid import UUID
 import orjson
 from psycopg import AsyncConnection
 
-from seapost.model.causes import failure_of
-from seapost.model.failure import Failure
+from seapost.model.failure import INFERRED, Failure
 from seapost.model.outcome import ErrorCode, NonRetryable, Retryable
 from seapost.store.arrays import TextArray, UuidArray
 from seapost.store.calls import call_async
@@ -49,12 +48,12 @@ async def find(
 def _encoded(outcome: Failed) -> str:
     values = {field.name: getattr(outcome, field.name) for field in fields(outcome)}
     kind = "retryable" if isinstance(outcome, Retryable) else "non_retryable"
-    return orjson.dumps(values | {"kind": kind, "failure": str(failure_of(outcome))}).decode()
+    return orjson.dumps(values | {"kind": kind, "failure": str(outcome.failure)}).decode()
 
 
 def _decoded(text: str) -> Failed:
     """Ignores the fields of later releases."""
     found = orjson.loads(text)
     kind = _KINDS[found["kind"]]
-    found |= {"code": ErrorCode(found["code"]), "failure": Failure.parse(found["failure"])}
+    found |= {"code": ErrorCode(found["code"]), "failure": Failure.parse(found["failure"]) or INFERRED}
     return kind(**{field.name: found[field.name] for field in fields(kind) if field.name in found})

@@ -11,8 +11,8 @@ from uuid import UUID
 from psycopg import AsyncConnection
 from psycopg.types.json import Jsonb
 
-from seapost.model.causes import IN_DOUBT, IN_DOUBT_IF_OLD
 from seapost.model.errors import InvalidArgument, UnknownDelivery
+from seapost.model.marks import IN_DOUBT, IN_DOUBT_IF_OLD
 from seapost.model.outcome import RETRYABLE_CODES
 from seapost.model.redelivery import JobKind, Problem, RedeliveryJob
 from seapost.store.calls import call_async, records_async

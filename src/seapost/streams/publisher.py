@@ -16,9 +16,9 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from seapost.contracts.receipt_registry import PUBLISH_RECEIPT
 from seapost.dispatcher.session import Pool
-from seapost.model.causes import SENT
 from seapost.model.delivery import Claim
 from seapost.model.failure import Blame, Failure
+from seapost.model.marks import SENT
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
 from seapost.store import streams as store
 from seapost.store.streams import Purpose

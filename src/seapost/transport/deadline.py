@@ -7,8 +7,8 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Final
 
-from seapost.model.causes import NO_RESULTS
 from seapost.model.failure import Blame, Failure, Want
+from seapost.model.marks import NO_RESULTS
 from seapost.model.outcome import ErrorCode, Retryable
 
 MARGIN_SHARE: Final = 0.1

@@ -1,32 +1,24 @@
 """Optional HTTP headers of `seapost.delivery.v1`.
 
-Both ends refuse unknown fields in a body, so additions to the protocol travel in headers, which an older peer ignores.
+Both ends refuse unknown fields in a body, so additions to the protocol travel in headers, which a peer may ignore.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from seapost.model.outcome import Acknowledged, ErrorCode, Outcome
 from seapost.transport.protocol import DeliveryRequest
 
 TIMEOUT: Final = "seapost-timeout-ms"
 """Request: the receiver answers within this many milliseconds, with whatever it has finished."""
-
-ACCEPT_CODES: Final = "seapost-accept-codes"
-"""Request: the optional error codes that the caller understands, separated by commas."""
 
 PROGRESS: Final = "seapost-progress"
 """Request: with the value 1, the caller accepts a streamed response that starts with progress reports."""
 
 ERROR_TEXT_BYTES: Final = "seapost-error-text-bytes"
 """Request: the caller accepts a `message` and a `traceback` of this many bytes of JSON in each failed result."""
-
-FAILURE: Final = "seapost-failure"
-"""Request: with the value 1, the caller accepts a `failure` in each failed result."""
 
 LAST_ATTEMPTS: Final = "seapost-last-attempts"
 """Request: a hexadecimal number whose bit N is set if the delivery at position N is on its last attempt."""
@@ -40,13 +32,8 @@ DELIVERIES_MAX: Final = "seapost-deliveries-max"
 NOT_STARTED: Final = "seapost-not-started"
 """Response: with the value 1, the receiver itself refused the request. A proxy may answer 503 after forwarding it."""
 
-_FALLBACKS: Final = {
-    ErrorCode.DEFERRED: ErrorCode.WORKER_STOPPED,  # also uncounted and due at once
-    ErrorCode.EVENT_TOO_LARGE: ErrorCode.DEPENDENCY_UNAVAILABLE,
-    ErrorCode.HANDLER_REJECTED: ErrorCode.VERSION_UNSUPPORTED,
-}
-
-OPTIONAL_CODES: Final = ", ".join(_FALLBACKS)
+ACCEPTED: Final = {"seapost-accept-codes": "deferred, event_too_large, handler_rejected", "seapost-failure": "1"}
+"""Request: a receiver of 0.13.0, or one that follows its manual, sends these codes and `failure` only if asked."""
 
 _MASK: Final = re.compile(r"[0-9a-f]{1,2500}")
 _POSITIVE: Final = re.compile(r"[1-9][0-9]{0,11}")
@@ -70,15 +57,3 @@ def with_last_attempts(request: DeliveryRequest, text: str) -> DeliveryRequest:
     mask = int(text, 16)
     marked = (one._replace(is_last_attempt=bool(mask >> at & 1)) for at, one in enumerate(request.deliveries))
     return replace(request, deliveries=tuple(marked))
-
-
-def downgrade(outcomes: Sequence[Outcome], accept_codes: str) -> list[Outcome]:
-    """Replace each optional code that the caller did not list by the closest code that every caller knows."""
-    accepted = {name.strip() for name in accept_codes.split(",")}
-    unknown = _FALLBACKS.keys() - accepted
-    return [
-        replace(outcome, code=_FALLBACKS[outcome.code])
-        if not isinstance(outcome, Acknowledged) and outcome.code in unknown
-        else outcome
-        for outcome in outcomes
-    ]

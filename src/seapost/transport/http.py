@@ -20,11 +20,11 @@ from typing import TYPE_CHECKING, Final, Self
 from urllib.parse import urlsplit
 
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
-from seapost.model.causes import ROLLED_BACK, SENT, STALLED
 from seapost.model.delivery import Claim
 from seapost.model.errors import AddressRefused, ContractError, InvalidSetting
 from seapost.model.extras import require_extras
 from seapost.model.failure import Blame, Failure
+from seapost.model.marks import ROLLED_BACK, SENT, STALLED
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
@@ -34,13 +34,11 @@ from seapost.transport.causes import is_exhaustion, network_cause, unreachable_l
 from seapost.transport.deadline import NOT_SENT, Deadline
 from seapost.transport.exchange import Client, Post, Response, Unreachable
 from seapost.transport.headers import (
-    ACCEPT_CODES,
+    ACCEPTED,
     DELIVERIES_MAX,
     ERROR_TEXT_BYTES,
-    FAILURE,
     LAST_ATTEMPTS,
     NOT_STARTED,
-    OPTIONAL_CODES,
     PROGRESS,
     TENANT_LIMIT,
     TIMEOUT,
@@ -256,8 +254,7 @@ class HttpTransport:
             "accept": MEDIA_TYPE,
             "accept-encoding": "identity",
             "user-agent": "seapost",
-            ACCEPT_CODES: OPTIONAL_CODES,
-            FAILURE: "1",
+            **ACCEPTED,
         }
         if mask := last_attempts(request):
             headers[LAST_ATTEMPTS] = mask

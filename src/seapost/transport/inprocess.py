@@ -6,9 +6,9 @@ import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from seapost.model.causes import NO_RESULTS
 from seapost.model.delivery import Claim
 from seapost.model.failure import INVALID_ANSWER, NO_ANSWER
+from seapost.model.marks import NO_RESULTS
 from seapost.model.outcome import OUTCOMES, ErrorCode, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference

@@ -22,9 +22,7 @@ FINISHED_MAX: Final = 100
 """Results per line, so that a line usually fits into one message of a broker."""
 
 
-def encode_progress(
-    request: DeliveryRequest, progress: Progress, *, text_bytes_max: int = 0, is_typed: bool = False
-) -> Iterator[bytes]:
+def encode_progress(request: DeliveryRequest, progress: Progress, *, text_bytes_max: int = 0) -> Iterator[bytes]:
     """The lines of a report, without line ends."""
     deliveries = request.deliveries
     positions = {delivery.event_id: position for position, delivery in enumerate(deliveries)}
@@ -35,7 +33,7 @@ def encode_progress(
         share = replace(request, deliveries=tuple(deliveries[position] for position in part))
         outcomes = [progress.finished[delivery.event_id] for delivery in share.deliveries]
         head = orjson.dumps({"started": [] if offset else started, "finished": part})
-        response = encode_response(share, outcomes, text_bytes_max=text_bytes_max, is_typed=is_typed) if part else b""
+        response = encode_response(share, outcomes, text_bytes_max=text_bytes_max) if part else b""
         yield head + b"\t" + response
 
 

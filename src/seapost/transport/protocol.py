@@ -22,9 +22,6 @@ from seapost.model.delivery_set import DefinitionQuad
 from seapost.model.outcome import Outcome
 from seapost.transport.progress import OnProgress
 
-DEFINITION_REQUESTED: Final = "delivery_set_requested"
-"""The reference of a retry by which a consumer asks for the definition of the delivery's set."""
-
 DEFINITIONS_MAX: Final = 4
 REVISIONS_MAX: Final = 2_000
 

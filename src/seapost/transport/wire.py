@@ -25,11 +25,11 @@ from seapost.contracts.canonical import Limits, parse, write_plain
 from seapost.contracts.contract import Contract, refusal
 from seapost.contracts.fields import Digest, EventId, EventType, Label, Name, Version
 from seapost.contracts.identifiers import uuid_of
-from seapost.model.causes import NO_RESULTS, NOT_STARTED, failure_of
 from seapost.model.delivery_set import DefinitionQuad
 from seapost.model.error_text import bounded_traceback
 from seapost.model.errors import ContractError
-from seapost.model.failure import INVALID_ANSWER, Blame, Failure, Want
+from seapost.model.failure import INFERRED, INVALID_ANSWER, Blame, Failure, Want
+from seapost.model.marks import NO_RESULTS, NOT_STARTED
 from seapost.model.outcome import (
     NON_RETRYABLE_CODES,
     RETRYABLE_CODES,
@@ -268,27 +268,30 @@ def _read_request(body: bytes, body_bytes_max: int) -> tuple[WireRequest, list[_
 
 
 def encode_response(
-    request: DeliveryRequest, outcomes: Sequence[Outcome], *, text_bytes_max: int = 0, is_typed: bool = False
+    request: DeliveryRequest,
+    outcomes: Sequence[Outcome],
+    *,
+    text_bytes_max: int = 0,
+    is_typed: bool = True,  # noqa: ARG001 - see below
 ) -> bytes:
     """Write the body of the answer to `request`.
 
     Args:
-        text_bytes_max: capacity in each result for a failure's message and traceback. Give some only if the dispatcher
-            has asked for them: releases up to 0.3 refuse such a response.
-        is_typed: add each `failure`. The same holds for that, up to release 0.4.
+        text_bytes_max: capacity in each result for a failure's message and traceback.
+        is_typed: ignored; the manual of 0.13.0 passes it.
     """
     return write_plain(
         {
             "protocol": PROTOCOL,
             "results": [
-                _result_document(delivery.event_id, outcome, text_bytes_max, is_typed=is_typed)
+                _result_document(delivery.event_id, outcome, text_bytes_max)
                 for delivery, outcome in zip(request.deliveries, outcomes, strict=True)
             ],
         }
     )
 
 
-def _result_document(event_id: UUID, outcome: Outcome, text_bytes_max: int, *, is_typed: bool) -> dict[str, object]:
+def _result_document(event_id: UUID, outcome: Outcome, text_bytes_max: int) -> dict[str, object]:
     match outcome:
         case Acknowledged():
             return {
@@ -301,14 +304,11 @@ def _result_document(event_id: UUID, outcome: Outcome, text_bytes_max: int, *, i
             document: dict[str, object] = {"eventId": str(event_id), "outcome": "retryable", "code": code.value}
             if retry_after_seconds is not None:
                 document["retryAfterSeconds"] = min(retry_after_seconds, RETRY_AFTER_SECONDS_MAX)
-            if code is ErrorCode.DEFERRED and not is_typed:
-                reference = reference or NOT_STARTED
         case NonRetryable(code, reference):
             document = {"eventId": str(event_id), "outcome": "non_retryable", "code": code.value}
     if reference is not None:
         document["reference"] = reference
-    if is_typed:
-        document["failure"] = str(failure_of(outcome))
+    document["failure"] = str(outcome.failure)
     return document | _text_fields(outcome, text_bytes_max) if text_bytes_max else document
 
 
@@ -367,13 +367,13 @@ def _read_acknowledged(body: bytes, request: DeliveryRequest) -> list[Outcome] |
 def _outcome(result: WireAcknowledged | WireRetryable | WireNonRetryable) -> Outcome:
     if isinstance(result, WireAcknowledged):
         return Acknowledged(result.receipt.encode(), result.ack.encode())
-    reference, failure = _reference(result.reference), Failure.parse(result.failure)
-    if failure is not None and (failure.blame is Blame.DISPATCHER or failure.wants is Want.TURN):
-        failure = None  # only the dispatcher can know that
+    reference, failure = _reference(result.reference), Failure.parse(result.failure) or INFERRED
+    if failure.blame is Blame.DISPATCHER or failure.wants is Want.TURN:
+        failure = INFERRED  # only the dispatcher can know that
     match result:
         case WireRetryable() if result.code in RETRYABLE_CODES:
             wait = _wait(result.retry_after_seconds)
-            if result.code == ErrorCode.DEFERRED and failure is None:
+            if result.code == ErrorCode.DEFERRED and failure is INFERRED:
                 reference = None if reference == NOT_STARTED else reference or NO_RESULTS
             outcome = Retryable(ErrorCode(result.code), reference, wait, failure=failure)
         case WireNonRetryable() if result.code in NON_RETRYABLE_CODES:

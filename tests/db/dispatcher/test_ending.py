@@ -14,7 +14,6 @@ from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.settle import Settler
 from seapost.inbox.failures import outcome_of
-from seapost.model.causes import typed
 from seapost.model.failure import Blame, Failure
 from seapost.model.outcome import ErrorCode, Retryable
 from seapost.transport.deadline import BUSY, NOT_SENT, RUNNING, UNFINISHED
@@ -32,7 +31,7 @@ pytestmark = pytest.mark.req("RTY-06")
 DAY = 86_400
 ENDED = outcome_of(Retire("the customer has left"), "handler-Retire-0123456789abcdef")
 FAILED = Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, "http-404-0123456789abcdef", failure=Failure(Blame.ENDPOINT))
-DOWN = typed(Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, reached=False, failure=Failure(Blame.NETWORK)))
+DOWN = Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, reached=False, failure=Failure(Blame.NETWORK))
 
 
 @pytest.fixture

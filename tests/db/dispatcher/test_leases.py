@@ -15,7 +15,6 @@ from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.renew import Renewer
 from seapost.dispatcher.settle import Settled, Settler
-from seapost.model.causes import typed
 from seapost.model.delivery import Claim
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.telemetry.metrics import Metrics
@@ -93,7 +92,7 @@ async def test_a_late_settle_changes_nothing(database: TestDatabase, lean_kernel
         newer = lean_kernel.claim_one()
         outcomes: dict[str, Outcome] = {
             "acknowledged": acknowledged(batch.claims[0]),
-            "retryable": typed(Retryable(ErrorCode.TIMEOUT)),
+            "retryable": Retryable(ErrorCode.TIMEOUT),
             "non_retryable": NonRetryable(ErrorCode.SCHEMA_INVALID),
         }
         metrics = Metrics()

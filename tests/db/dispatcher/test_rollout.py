@@ -7,7 +7,6 @@ import pytest
 from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.settle import Settler
-from seapost.model.causes import typed
 from seapost.model.outcome import ErrorCode, NonRetryable, Retryable
 from tests.kit.builders import PLACED
 from tests.kit.clock import Clock
@@ -40,7 +39,7 @@ async def attempt(database, lean_kernel):
 
 async def test_the_time_counts_from_the_first_refusal(attempt, lean_kernel, database):
     """Neither an earlier outage nor an earlier quarantine uses it up."""
-    assert await attempt(0, typed(Retryable(ErrorCode.TIMEOUT))) == "pending"
+    assert await attempt(0, Retryable(ErrorCode.TIMEOUT)) == "pending"
     assert await attempt(86_400, NO_HANDLER) == "pending"
     assert await attempt(3_599, NO_HANDLER) == "pending"
     assert await attempt(1, NO_HANDLER) == "quarantined"

@@ -11,7 +11,7 @@ import pytest
 
 from seapost import Inbox, Reject
 from seapost.inbox import effects
-from seapost.model.causes import cause_of, failure_of, is_in_doubt
+from seapost.model.causes import cause_of, is_in_doubt
 from seapost.model.errors import InvalidSetting
 from tests.kit.consumer import NAME, Ordered, claim, consumer, request_of
 from tests.kit.eventually import eventually_async
@@ -93,7 +93,7 @@ async def test_a_failure_leaves_doubt_unless_it_is_a_rejection(mailer):
     async with mailer() as mail:
         failed, rejected = await mail.running.receiving.receive(request_of([claim(do="exit"), claim(do="reject")]))
     assert (is_in_doubt(failed), cause_of(None, failed.reference)) == (True, "handler-SystemExit")
-    assert not failure_of(rejected).may_have_applied
+    assert not rejected.failure.may_have_applied
 
 
 async def test_an_effect_that_outlives_its_call_is_not_repeated(mailer):

@@ -9,7 +9,6 @@ import pytest
 
 from seapost.dispatcher.breaker import Breaker, BreakerState, is_early
 from seapost.dispatcher.settings import DestinationSettings
-from seapost.model.causes import typed
 from seapost.model.outcome import ErrorCode, Retryable
 from tests.kit.consumer import claim
 from tests.kit.monotonic import ManualClock
@@ -205,7 +204,5 @@ def test_failed_retries_open_it_only_when_nothing_has_succeeded_for_a_while() ->
     for seconds, state in ((9, BreakerState.CLOSED), (2, BreakerState.OPEN)):
         clock.advance(seconds)
         for _ in range(5):
-            breaker.record(
-                breaker.begin(), retries, [typed(Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, reached=False))] * 2
-            )
+            breaker.record(breaker.begin(), retries, [Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, reached=False)] * 2)
         assert breaker.state is state

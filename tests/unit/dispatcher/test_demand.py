@@ -8,7 +8,6 @@ import pytest
 from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.demand import Demand
 from seapost.dispatcher.settings import DestinationSettings
-from seapost.model.causes import typed
 from seapost.model.delivery import Fence
 from seapost.model.outcome import Acknowledged, ErrorCode, Retryable
 from seapost.transport.deadline import BUSY
@@ -56,7 +55,7 @@ class Backlog:
     def end(self, batch, claims, outcome, after=0):
         """Give these claims an outcome."""
         self.clock.advance(after)
-        self.demand.ended(batch, [(one, typed(outcome)) for one in claims])
+        self.demand.ended(batch, [(one, outcome) for one in claims])
 
 
 def test_quick_calls_reach_full_batches_and_an_idle_type_starts_afresh():

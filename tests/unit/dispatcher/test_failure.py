@@ -1,4 +1,4 @@
-"""The type of a failure: its text, its derivation for older peers, its wire form, and what the policy makes of it."""
+"""The type of a failure: its text, its inference, its wire form, and what the policy makes of it."""
 
 import itertools
 import json
@@ -10,7 +10,6 @@ import pytest
 from seapost import Retry
 from seapost.dispatcher import DestinationSettings, policy
 from seapost.inbox.failures import outcome_of
-from seapost.model.causes import failure_of
 from seapost.model.failure import Blame, Failure, Want
 from seapost.model.outcome import RETRYABLE_CODES, ErrorCode, NonRetryable, Retryable
 from seapost.runtime import load_settings
@@ -59,18 +58,19 @@ def test_every_failure_survives_its_text():
         (Retryable(ErrorCode.WORKER_STOPPED), "none"),
     ],
 )
-def test_a_failure_is_derived_for_older_peers_and_custom_transports(outcome, meaning):
+def test_a_failure_is_inferred_for_other_languages_and_custom_transports(outcome, meaning):
     """A failure that is set wins over any mark."""
-    assert str(failure_of(outcome)) == meaning
-    assert str(failure_of(replace(outcome, failure=Failure(Blame.ENDPOINT)))) == "endpoint"
+    assert str(outcome.failure) == meaning
+    assert str(replace(outcome, failure=Failure(Blame.ENDPOINT)).failure) == "endpoint"
 
 
-def test_the_wire_has_the_failure_only_for_a_dispatcher_that_accepts_it():
-    """Release 0.4.0 refuses unknown fields, and reads the references."""
+def test_the_wire_always_has_the_failure():
+    """It needs no reference to say that an event was not started."""
     request, outcomes = request_of([claim(), claim()]), [RUNNING, BUSY]
-    old = json.loads(encode_response(request, outcomes))["results"]
-    assert [(one["reference"], "failure" in one) for one in old] == [("no_results", False), ("not_started", False)]
-    new = decode_response(encode_response(request, outcomes, is_typed=True), request, body_bytes_max=1_000)
+    body = encode_response(request, outcomes)
+    assert json.loads(body)["results"][1].keys() == {"eventId", "outcome", "code", "failure"}
+    assert encode_response(request, outcomes, is_typed=True) == body
+    new = decode_response(body, request, body_bytes_max=1_000)
     assert [(one, one.failure) for one in new] == [(one, one.failure) for one in outcomes]
 
 
@@ -78,8 +78,8 @@ def test_the_wire_has_the_failure_only_for_a_dispatcher_that_accepts_it():
 def test_a_peer_cannot_speak_for_the_dispatcher(failure):
     """That would fail `/livez`, or hide attempts."""
     request = request_of([claim()])
-    body = encode_response(request, [Retryable(ErrorCode.DEFERRED, failure=failure)], is_typed=True)
-    assert failure_of(decode_response(body, request, body_bytes_max=1_000)[0]).blame is Blame.CONSUMER
+    body = encode_response(request, [Retryable(ErrorCode.DEFERRED, failure=failure)])
+    assert decode_response(body, request, body_bytes_max=1_000)[0].failure.blame is Blame.CONSUMER
 
 
 def test_the_last_attempts_travel_as_a_mask():

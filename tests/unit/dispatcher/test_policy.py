@@ -12,7 +12,6 @@ from hypothesis import strategies as st
 from seapost.dispatcher import policy
 from seapost.dispatcher.policy import QuarantineDecision, RetryDecision
 from seapost.dispatcher.settings import DestinationSettings
-from seapost.model.causes import typed
 from seapost.model.delivery import Claim
 from seapost.model.outcome import (
     NON_RETRYABLE_CODES,
@@ -42,7 +41,7 @@ def _claim(*, attempt_number: int = 1, failure_count: int = 0, lost_count: int =
 def _decide(
     settings: DestinationSettings, claim: Claim, outcome: Retryable | NonRetryable
 ) -> RetryDecision | QuarantineDecision:
-    return policy.decide(settings, claim, typed(outcome), random.Random(1))
+    return policy.decide(settings, claim, outcome, random.Random(1))
 
 
 @pytest.mark.req("F26")
@@ -207,7 +206,7 @@ def test_a_reference_that_is_no_opaque_id_is_dropped(reference: str) -> None:
 )
 def test_which_outcomes_accuse_the_consumer(outcome: Outcome, *, accuses: bool) -> None:
     """Only what speaks of the consumer or the way to it can open the breaker."""
-    assert policy.is_consumer_failure(typed(outcome)) is accuses
+    assert policy.is_consumer_failure(outcome) is accuses
 
 
 @pytest.mark.req("F20")

@@ -9,7 +9,6 @@ import seapost
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
 from seapost.contracts.verification import verify_acknowledgement
 from seapost.dispatcher import DestinationSettings, policy
-from seapost.model.causes import typed
 from seapost.model.errors import ContractError, InvalidSetting, InvalidToken
 from seapost.runtime import register_transport, transports
 from seapost.runtime.assembly import opened_destinations
@@ -73,12 +72,10 @@ async def test_channel_joins_only_consecutive_parts_of_its_peer():
 async def test_outage_uses_up_no_attempt():
     """Even with `max_attempts = 1` the delivery is retried, and the circuit breaker sees the failure."""
     outcome = Connection(Address.of("billing", URL, NatsSettings())).unpublished(None)
-    decision = policy.decide(
-        DestinationSettings(name="billing", max_attempts=1), claim(), typed(outcome), random.Random(1)
-    )
+    decision = policy.decide(DestinationSettings(name="billing", max_attempts=1), claim(), outcome, random.Random(1))
     assert isinstance(decision, policy.RetryDecision)
     assert decision.reference.startswith("broker_unavailable-")
-    assert policy.is_consumer_failure(typed(outcome))
+    assert policy.is_consumer_failure(outcome)
 
 
 @pytest.mark.req("BRK-06")

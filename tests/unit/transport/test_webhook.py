@@ -18,7 +18,7 @@ from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
 from seapost.contracts.verification import verify_acknowledgement
 from seapost.dispatcher import policy
 from seapost.dispatcher.settings import DestinationSettings
-from seapost.model.causes import is_in_doubt, typed
+from seapost.model.causes import is_in_doubt
 from seapost.model.errors import ContractError, InvalidSetting
 from seapost.model.outcome import Acknowledged
 from seapost.transport.address import AddressPolicy
@@ -125,8 +125,8 @@ async def test_every_status_does_what_the_guide_says():
     async with endpoint(answer) as (url, _):
         for code in (one.value for one in HTTPStatus if one >= 300):
             [outcome] = await _deliver(url)
-            is_last = isinstance(policy.decide(settings, HOOK, typed(outcome), Random(0)), policy.QuarantineDecision)
-            found.setdefault((is_last, policy.is_consumer_failure(typed(outcome)), outcome.gone), set()).add(code)
+            is_last = isinstance(policy.decide(settings, HOOK, outcome, Random(0)), policy.QuarantineDecision)
+            found.setdefault((is_last, policy.is_consumer_failure(outcome), outcome.gone), set()).add(code)
     assert found.pop((False, False, False)) == {429}
     assert found.pop((True, True, False)) == {300, 301, 302, 303, 304, 305, 307, 308, 401, 405, 407, 503}
     assert list(found) == [(True, False, False)]
@@ -181,7 +181,7 @@ async def test_many_events_that_get_502_never_keep_a_good_one_from_being_tried()
     bad = _hooks(*"abcdefghij")
     async with endpoint(answer) as (url, _), WebhookTransport(url, secrets=[NEW], policy=LOOPBACK) as transport:
         outcomes = [one for _ in range(5) for one in await transport.deliver(bad, timeout_seconds=10)]
-        assert {(one.holds_destination, policy.is_consumer_failure(typed(one)), one.counted) for one in outcomes} == {
+        assert {(one.holds_destination, policy.is_consumer_failure(one), one.counted) for one in outcomes} == {
             (False, True, False)
         }
         assert _codes(await transport.deliver(_hooks("ok"), timeout_seconds=10)) == ["ok"]

@@ -19,7 +19,7 @@ from seapost.inbox.scheduling.backlog import Call, Pending
 from seapost.inbox.scheduling.pacing import CHANGED_PARAMETER, STALLED, UNSHARED_EVENTS_AFTER_ROLLBACK, BatchPace, Pace
 from seapost.inbox.scheduling.workers import Ended
 from seapost.inbox.transaction import HandlerTransaction
-from seapost.model.causes import NO_RESULTS
+from seapost.model.marks import NO_RESULTS
 from seapost.telemetry import metrics
 
 STALL_SECONDS: Final = 2.0

@@ -60,7 +60,7 @@ class Address:
     def inbox_prefix(self) -> str:
         """The prefix of this destination's reply subjects, so that permissions can separate destinations (BRK-07).
 
-        It is under `_INBOX`, because 0.2.0 answers a probe only on such a subject.
+        It is under `_INBOX`, as the permissions in the guide require.
         """
         return f"_INBOX.{self.subject('replies')}"
 

@@ -14,8 +14,8 @@ from nats.js import JetStreamContext
 from nats.js.errors import APIError, NoStreamResponseError
 
 from seapost.database.cancellation import keeping_cancellation
-from seapost.model.causes import SENT
 from seapost.model.failure import Blame, Failure
+from seapost.model.marks import SENT
 from seapost.model.outcome import ErrorCode, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference

@@ -28,8 +28,6 @@ from seapost.transport.nats.messages import (
     PROGRESS_SUFFIX,
     READ_PREFIX,
     TEXT_BYTES_MAX,
-    TEXT_MARK,
-    TYPED_MARK,
     Keys,
     Kind,
     Message,
@@ -188,25 +186,24 @@ class NatsListener:
             try:
                 async with asyncio.timeout(seconds):
                     return await self._read(body.removeprefix(READ_PREFIX))
-            except Exception as error:  # noqa: BLE001 - FAILED would mean that this release cannot read receipts
+            except Exception as error:  # noqa: BLE001 - the dispatcher asks again
                 _log.warning(LogEvent.REQUEST_FAILED, destination=self._connection.address.destination, exc_info=error)
                 self._has_failed = True
                 return b"{}"
         marks = channel.peer.result().rpartition(".")[2]
         request = replace(decode_request(body, body_bytes_max=BODY_BYTES_MAX), has_tenant_limit=LIMIT_MARK in marks)
         request = with_last_attempts(request, mask)
-        capacity, is_typed = TEXT_BYTES_MAX if TEXT_MARK in marks else 0, TYPED_MARK in marks
 
         def report(progress: Progress) -> None:
             slot.observe(request, progress)
-            for line in encode_progress(request, progress, text_bytes_max=capacity, is_typed=is_typed):
+            for line in encode_progress(request, progress, text_bytes_max=TEXT_BYTES_MAX):
                 self._spawn(self._send(channel, Kind.PROGRESS, line))
 
         on_progress = report if channel.peer.result().endswith(PROGRESS_SUFFIX) else None
         async with asyncio.timeout(seconds + MARGIN_SECONDS_MAX):
             outcomes = await self._receive(replace(request, timeout_seconds=seconds, on_progress=on_progress))
         self._has_failed |= all(isinstance(outcome, Retryable) for outcome in outcomes)
-        return encode_response(request, outcomes, text_bytes_max=capacity, is_typed=is_typed)
+        return encode_response(request, outcomes, text_bytes_max=TEXT_BYTES_MAX)
 
     async def _send(self, channel: Channel, kind: Kind, body: bytes = b"") -> None:
         try:

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import math
-import time
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
@@ -13,20 +11,19 @@ from typing import Final
 import orjson
 
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
-from seapost.model.causes import NO_RESULTS, SENT
 from seapost.model.delivery import Claim
 from seapost.model.errors import ContractError
 from seapost.model.failure import INVALID_ANSWER, NO_ANSWER
 from seapost.model.latest_receipt import LatestReceipt
+from seapost.model.marks import NO_RESULTS, SENT
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
 from seapost.transport.deadline import NOT_SENT, Deadline
 from seapost.transport.headers import last_attempts
 from seapost.transport.lookup import UNANSWERED, Presence, presence_in, read_request
-from seapost.transport.nats import resend
 from seapost.transport.nats.address import Address
 from seapost.transport.nats.channel import Channel, Channels
 from seapost.transport.nats.connection import API_SECONDS, HEADER_BYTES_MAX, RETRY_SECONDS, describe
-from seapost.transport.nats.messages import BODY_BYTES_MAX, LAST_PREFIX, READ_PREFIX, TYPED_MARK, Keys, Kind, Message
+from seapost.transport.nats.messages import BODY_BYTES_MAX, LAST_PREFIX, READ_PREFIX, Keys, Kind, Message
 from seapost.transport.nats.streams import Stream
 from seapost.transport.progress import OnProgress
 from seapost.transport.progress_wire import decode_progress
@@ -35,8 +32,6 @@ from seapost.transport.tasks import cancel
 from seapost.transport.wire import decode_response, encode_request
 
 OFFER_SECONDS_MAX: Final = 15.0
-OLDER_RELEASE_SECONDS: Final = 600.0
-"""How long receipt reads are not tried after a consumer failed one, which it logs as an error."""
 ENVELOPE_BYTES_MAX: Final = 600_000
 """Envelopes per request. With escaping and metadata, this usually fits the default `max_payload` of 1 MiB."""
 
@@ -47,7 +42,6 @@ class NatsTransport:
     def __init__(self, address: Address, keys: Keys) -> None:
         self._channels = Channels(address, keys, "dispatchers")
         self._stream = Stream(self._channels.connection)
-        self._read_refused_at = -math.inf
 
     async def aclose(self) -> None:
         """Disconnect."""
@@ -73,25 +67,13 @@ class NatsTransport:
 
     async def has_receipt(self, receipt: LatestReceipt, timeout_seconds: float) -> Presence:
         """Ask a consumer process whether it has this receipt."""
-        deadline = Deadline(timeout_seconds)
-        if time.monotonic() - self._read_refused_at > OLDER_RELEASE_SECONDS:
-            body = READ_PREFIX + orjson.dumps(read_request(receipt))
-            with self._channels.open() as channel:
-                exchange = _Exchange(self._channels, self._stream, channel, body, deadline)
-                answer = await exchange.find_consumer() or await exchange.results()
-            if isinstance(answer, bytes):
-                return UNANSWERED if (found := presence_in(answer)) is None else found
-            if not channel.answer.done() or channel.answer.result().kind is not Kind.FAILED:
-                return answer
-            self._read_refused_at = time.monotonic()
-        if receipt.envelope is None:
-            return None
-        if resend.is_too_recent(receipt):
-            return True
-        (outcome,) = await self._call(resend.duplicate_of(receipt, receipt.envelope), deadline)
-        if isinstance(outcome, Retryable) and outcome.code is ErrorCode.DEFERRED:
-            return outcome
-        return resend.had_receipt(receipt, outcome)
+        body = READ_PREFIX + orjson.dumps(read_request(receipt))
+        with self._channels.open() as channel:
+            exchange = _Exchange(self._channels, self._stream, channel, body, Deadline(timeout_seconds))
+            answer = await exchange.find_consumer() or await exchange.results()
+        if isinstance(answer, bytes):
+            return UNANSWERED if (found := presence_in(answer)) is None else found
+        return answer
 
     async def _call(
         self, request: DeliveryRequest, deadline: Deadline, on_progress: OnProgress | None = None
@@ -183,7 +165,7 @@ class _Exchange:
     async def _start(self, mask: str) -> Message | None:
         timeout_ms = round(self._deadline.answer_seconds() * 1000)
         body = b"" if self._is_inline else self._body
-        if mask and TYPED_MARK in self._channel.peer.result().rpartition(".")[2]:
+        if mask:
             body = LAST_PREFIX + mask.encode() + b"\n" + body
         await self._channels.send(self._channel, Kind.START, body, timeout_ms)
         return await self._channels.receive(self._channel)
