@@ -105,7 +105,7 @@ async def _dispatch(order: Order, points: Points) -> None:
 
 
 def _destination(order: Order, line: DestinationSettings, transport: Transport, points: Points) -> Destination:
-    lookup = Destination(line, transport).lookup if order.checks_receipts else None
+    lookup = transport.lookup if order.checks_receipts else None
     return Destination(line, PointedTransport(transport, points), lookup=lookup)
 
 

@@ -20,7 +20,7 @@ class Destination:
     """A destination's settings and transport. The caller must close the transport.
 
     Attributes:
-        lookup: asks the consumer for a receipt, to detect a restore. By default the transport's `has_receipt`, if any.
+        lookup: asks the consumer for a receipt, to detect a restore. By default the transport's own, if any.
         reopen: builds the destination anew, with a fresh transport, when no request gets out. The dispatcher closes
             the transports that it replaces or builds.
         on_outcome: as for `Worker`.
@@ -31,10 +31,6 @@ class Destination:
     lookup: ReceiptLookup | None = None
     reopen: Callable[[], Destination] | None = None
     on_outcome: Observer | None = field(default=None, kw_only=True)
-
-    def __post_init__(self) -> None:
-        """Keep the transport's lookup, also if the transport is wrapped later."""
-        object.__setattr__(self, "lookup", self.lookup or getattr(self.transport, "has_receipt", None))
 
     @classmethod
     def replaceable(cls, settings: DestinationSettings, open_transport: Callable[[], Transport]) -> Destination:

@@ -1,8 +1,8 @@
 """Delivers runs: consecutive events of one ordered key that were leased together (KEY-08).
 
 A run saves a claim and an acknowledgement per event. Its events are still sent in order: each round of a call carries
-the next event of every run whose last one has a valid receipt. A transport that keeps the order itself says so with a
-method `keeps_order(claim)`, and gets all such events of a run in one round. What a run does not reach is `SKIPPED`.
+the next event of every run whose last one has a valid receipt. A transport that keeps the order itself says so in
+`keeps_order`, and gets all such events of a run in one round. What a run does not reach is `SKIPPED`.
 """
 
 from __future__ import annotations

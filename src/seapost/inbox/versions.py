@@ -19,6 +19,7 @@ from seapost.inbox.read import NOT_FOUND, ReceiptReadRequest, ReceiptReadResult,
 from seapost.model.delivery_set import Member
 from seapost.model.errors import InvalidSetting
 from seapost.transport.inprocess import InProcessTransport
+from seapost.transport.occupancy import Occupancy
 
 if TYPE_CHECKING:
     from seapost.inbox.receive import Receiving
@@ -42,11 +43,14 @@ class Versions:
     def transport(self) -> InProcessTransport:
         """For a dispatcher in this process, which it tells the limits of the functions."""
         transport, first = InProcessTransport(self.receive, keeps_order=self.keeps_order), self._receivings[0]
+        sizes: dict[str, int] = {}
+        occupancies: dict[tuple[str, str], partial[Occupancy]] = {}
         for key, handler in first.inbox.handlers.items():
             if handler.batch_max and not handler.prepare:
-                transport.batch_sizes[key[0]] = handler.batch_max
+                sizes[key[0]] = handler.batch_max
             elif len(self._receivings) == 1:
-                transport.occupancies[key] = partial(first.occupancy, handler)
+                occupancies[key] = partial(first.occupancy, handler)
+        transport.batch_sizes, transport.occupancies = sizes, occupancies
         return transport
 
     async def ready(self) -> None:

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from uuid import UUID
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from typing_extensions import override
 
 from seapost.contracts.receipt_registry import PUBLISH_RECEIPT
 from seapost.dispatcher.session import Pool
@@ -26,8 +27,10 @@ from seapost.streams.messages import Entry, Writer
 from seapost.streams.session import Runner
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
+from seapost.transport.base import BaseTransport
 from seapost.transport.brokers.interface import Broker, BrokerUnavailable, Confirmed, Message, Unconfirmed
 from seapost.transport.deadline import NOT_SENT, RUN_SECONDS_MAX
+from seapost.transport.progress import OnProgress
 from seapost.transport.publish_receipt import published
 
 MANIFEST_EVENTS_MAX: Final = 200
@@ -48,11 +51,13 @@ class PublisherOptions(NamedTuple):
     heartbeat_seconds: float
 
 
-class Publisher:
+class Publisher(BaseTransport):
     """Completes a delivery once the broker has confirmed its event and the database has recorded a manifest with it.
 
     A background task sends the manifests and heartbeats. Create it in a running event loop. It closes the broker.
     """
+
+    reports = False
 
     def __init__(self, pool: Pool, broker: Broker, key: Ed25519PrivateKey, options: PublisherOptions) -> None:
         self._broker = broker
@@ -63,6 +68,7 @@ class Publisher:
         self._is_open = self._is_closing = False
         self._task = asyncio.create_task(self._send_manifests(), name=f"seapost-manifests-{options.destination}")
 
+    @override
     async def aclose(self) -> None:
         """Send the last manifests if that is quick, and disconnect. Another dispatcher sends any that are left."""
         self._is_closing = True
@@ -72,11 +78,15 @@ class Publisher:
         finally:
             await self._broker.close()
 
+    @override
     def keeps_order(self, claim: Claim) -> bool:
         """A run shares the database calls; each of its messages still waits for the confirmation of the one before."""
         return claim.member.receipt_type == PUBLISH_RECEIPT.name
 
-    async def deliver(self, claims: Sequence[Claim], *, timeout_seconds: float) -> Sequence[Outcome]:
+    @override
+    async def deliver(
+        self, claims: Sequence[Claim], *, timeout_seconds: float, on_progress: OnProgress | None = None
+    ) -> Sequence[Outcome]:
         """Return one outcome per claim. An outage backs off without counting towards `max_attempts`."""
         routed = [claim for claim in claims if claim.member.receipt_type == PUBLISH_RECEIPT.name]
         results = await self._publish(routed, timeout_seconds)

@@ -19,6 +19,8 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Final, Self
 from urllib.parse import urlsplit
 
+from typing_extensions import override
+
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
 from seapost.model.delivery import Claim
 from seapost.model.errors import AddressRefused, ContractError, InvalidSetting
@@ -30,6 +32,7 @@ from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport import progress_wire, token
 from seapost.transport.address import PUBLIC_ONLY, AddressPolicy
+from seapost.transport.base import BaseTransport
 from seapost.transport.causes import is_exhaustion, network_cause, unreachable_label
 from seapost.transport.deadline import NOT_SENT, Deadline
 from seapost.transport.exchange import Client, Post, Response, Unreachable
@@ -101,7 +104,7 @@ class _TooLarge(Exception):
         super().__init__()
 
 
-class HttpTransport:
+class HttpTransport(BaseTransport):
     """Posts batches to one receiver.
 
     Args:
@@ -150,7 +153,7 @@ class HttpTransport:
             from seapost.transport.http_supplied import SuppliedClient  # noqa: PLC0415 - loads httpx
 
             self._client = SuppliedClient(transport)
-        self.has_receipt = HttpLookup(self._url, signer, self._client)
+        self.lookup = HttpLookup(self._url, signer, self._client)
 
     async def __aenter__(self) -> Self:
         return self
@@ -158,10 +161,12 @@ class HttpTransport:
     async def __aexit__(self, *_exception: object) -> None:
         await self.aclose()
 
+    @override
     async def aclose(self) -> None:
         """Close the connections."""
         await self._client.aclose()
 
+    @override
     async def deliver(
         self, claims: Sequence[Claim], *, timeout_seconds: float, on_progress: OnProgress | None = None
     ) -> Sequence[Outcome]:

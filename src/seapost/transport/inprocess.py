@@ -6,21 +6,23 @@ import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
+from typing_extensions import override
+
 from seapost.model.delivery import Claim
 from seapost.model.failure import INVALID_ANSWER, NO_ANSWER
 from seapost.model.marks import NO_RESULTS
 from seapost.model.outcome import OUTCOMES, ErrorCode, Outcome, Retryable
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
+from seapost.transport.base import BaseTransport
 from seapost.transport.deadline import NOT_SENT, Deadline
-from seapost.transport.occupancy import Occupancies
 from seapost.transport.progress import OnProgress
 from seapost.transport.protocol import DeliveryRequest, Receiver, pack
 
 _log = get_logger("seapost.transport.inprocess")
 
 
-class InProcessTransport:
+class InProcessTransport(BaseTransport):
     """Calls a receiver in the same process, such as `Receiving.receive` (DLV-14).
 
     A timeout cannot interrupt a handler's thread. If its transaction later commits, the redelivery finds the receipt.
@@ -29,12 +31,14 @@ class InProcessTransport:
         keeps_order: whether the receiver obeys `DeliveryRequest.runs` for a claim.
     """
 
-    def __init__(self, receiver: Receiver, *, keeps_order: Callable[[Claim], bool] | None = None) -> None:
-        self._receiver = receiver
-        self.keeps_order = keeps_order
-        self.batch_sizes: dict[str, int] = {}  # of the receiver's batch handlers, by event type
-        self.occupancies: Occupancies = {}
+    def __init__(self, receiver: Receiver, *, keeps_order: Callable[[Claim], bool] = lambda _: False) -> None:
+        self._receiver, self._keeps_order = receiver, keeps_order
 
+    @override
+    def keeps_order(self, claim: Claim) -> bool:
+        return self._keeps_order(claim)
+
+    @override
     async def deliver(
         self, claims: Sequence[Claim], *, timeout_seconds: float, on_progress: OnProgress | None = None
     ) -> Sequence[Outcome]:
@@ -50,6 +54,7 @@ class InProcessTransport:
                 break
         return outcomes
 
+    @override
     async def aclose(self) -> None:
         """Do nothing; the caller closes the receiver."""
 

@@ -20,7 +20,7 @@ Presence = bool | Retryable | None
 """Whether the consumer has the receipt. `Retryable` if it cannot be asked now, and None if it has no such read."""
 
 ReceiptLookup = Callable[[LatestReceipt, float], Awaitable[Presence]]
-"""Takes a receipt and a timeout in seconds. A transport offers one as its attribute `has_receipt`."""
+"""Takes a receipt and a timeout in seconds."""
 
 ReceiptReader = Callable[[bytes], Awaitable[bytes]]
 """The consumer's side: takes the body of a read request and returns the body of its result."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
 
@@ -14,5 +14,5 @@ class Occupancy(NamedTuple):
     seconds: float | None
 
 
-Occupancies = dict[tuple[str, str], Callable[[], Occupancy]]
+Occupancies = Mapping[tuple[str, str], Callable[[], Occupancy]]
 """By event type and version."""

@@ -14,12 +14,15 @@ from dataclasses import replace
 from typing import Final, Self, TypeVar
 from uuid import UUID
 
+from typing_extensions import override
+
 from seapost.contracts.receipt_registry import WEBHOOK_RECEIPT
 from seapost.model.delivery import Claim
 from seapost.model.errors import InvalidSetting
 from seapost.model.failure import Blame, Failure
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
 from seapost.transport.address import PUBLIC_ONLY, AddressPolicy
+from seapost.transport.base import BaseTransport
 from seapost.transport.deadline import NOT_SENT, Deadline
 from seapost.transport.progress import OnProgress, reporting
 from seapost.transport.webhook_message import MEDIA_TYPES, Format, Request, WebhookSigner
@@ -35,7 +38,7 @@ _WAITING: Final = Retryable(
 )
 
 
-class WebhookTransport:
+class WebhookTransport(BaseTransport):
     """Posts each event to one URL with a Standard Webhooks signature (WHK-01..06).
 
     Args:
@@ -86,6 +89,7 @@ class WebhookTransport:
 
         self._client = CheckedClient(url, policy, idle_max=concurrency, ssl_context=ssl_context, proxy=proxy)
         self._peer = Peer(self._client, on_gone)
+        self.on_resend = self._note_resend
 
     async def __aenter__(self) -> Self:
         return self
@@ -93,15 +97,17 @@ class WebhookTransport:
     async def __aexit__(self, *_exception: object) -> None:
         await self.aclose()
 
+    @override
     async def aclose(self) -> None:
         """Close the connections."""
         await self._client.aclose()
 
-    def note_resend(self) -> None:
+    def _note_resend(self) -> None:
         """Stop relying on earlier failures, because an operator has asked for deliveries to be sent again."""
         self._hung.clear()
         self._peer.note_resend()
 
+    @override
     async def deliver(
         self, claims: Sequence[Claim], *, timeout_seconds: float, on_progress: OnProgress | None = None
     ) -> Sequence[Outcome]:

@@ -11,6 +11,7 @@ import pytest
 from seapost.dispatcher.policy import SKIPPED
 from seapost.dispatcher.runs import RunLength
 from seapost.model.outcome import ErrorCode, NonRetryable, Retryable
+from seapost.transport.base import BaseTransport
 from seapost.transport.progress import Progress
 from tests.kit import builders
 from tests.kit.consumer import claim as any_claim
@@ -88,7 +89,7 @@ async def test_a_slow_event_does_not_hold_the_run_of_another_key(database, order
     """Its call reports progress, so the unsent events are released."""
     released = asyncio.Event()
 
-    class Reporting(ScriptedTransport):
+    class Reporting(ScriptedTransport, BaseTransport):
         async def deliver(self, claims, *, timeout_seconds, on_progress=None):
             outcomes = await super().deliver(claims, timeout_seconds=timeout_seconds)
             if slow := [claim.fence.event_id for claim in claims if name_of(claim) == "a1"]:

@@ -68,7 +68,9 @@ async def consumer(database, lean_kernel):
     lean_kernel.run(ORDER)
     made = Consumer(lean_kernel)
     async with dispatching.open_context(database) as context:
-        made.link = TransportLink(replace(context, clock=lambda: made.now), Destination(dispatching.QUICK, made))
+        made.link = TransportLink(
+            replace(context, clock=lambda: made.now), Destination(dispatching.QUICK, made, made.has_receipt)
+        )
         await made.call()
         yield made
 
@@ -119,7 +121,7 @@ async def test_only_a_receipt_result_over_http_counts_as_an_answer(database, lea
             serving.peer(serving.always(serving.response(body, status=f"{status} X"))) as url,
             HttpTransport(url, policy=AddressPolicy.allowing("127.0.0.1")) as transport,
         ):
-            assert await transport.has_receipt(receipt, 20) == expected
+            assert await transport.lookup(receipt, 20) == expected
 
 
 async def test_a_duplicate_does_not_replace_the_latest_new_receipt(database, lean_kernel):

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Final
 
 import orjson
+from typing_extensions import override
 
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
 from seapost.model.delivery import Claim
@@ -17,6 +18,7 @@ from seapost.model.failure import INVALID_ANSWER, NO_ANSWER
 from seapost.model.latest_receipt import LatestReceipt
 from seapost.model.marks import NO_RESULTS, SENT
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
+from seapost.transport.base import BaseTransport
 from seapost.transport.deadline import NOT_SENT, Deadline
 from seapost.transport.headers import last_attempts
 from seapost.transport.lookup import UNANSWERED, Presence, presence_in, read_request
@@ -36,17 +38,20 @@ ENVELOPE_BYTES_MAX: Final = 600_000
 """Envelopes per request. With escaping and metadata, this usually fits the default `max_payload` of 1 MiB."""
 
 
-class NatsTransport:
+class NatsTransport(BaseTransport):
     """Delivers to the consumer processes of one destination. It connects on first use."""
 
     def __init__(self, address: Address, keys: Keys) -> None:
         self._channels = Channels(address, keys, "dispatchers")
         self._stream = Stream(self._channels.connection)
+        self.lookup = self._has_receipt
 
+    @override
     async def aclose(self) -> None:
         """Disconnect."""
         await self._channels.connection.aclose()
 
+    @override
     async def deliver(
         self, claims: Sequence[Claim], *, timeout_seconds: float, on_progress: OnProgress | None = None
     ) -> Sequence[Outcome]:
@@ -65,7 +70,7 @@ class NatsTransport:
                 outcomes[sent[position]] = answer
         return outcomes
 
-    async def has_receipt(self, receipt: LatestReceipt, timeout_seconds: float) -> Presence:
+    async def _has_receipt(self, receipt: LatestReceipt, timeout_seconds: float) -> Presence:
         """Ask a consumer process whether it has this receipt."""
         body = READ_PREFIX + orjson.dumps(read_request(receipt))
         with self._channels.open() as channel:
