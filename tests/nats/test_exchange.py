@@ -42,7 +42,9 @@ class Held(Recorder):
 
 def is_free(outcome):
     """Whether the outcome neither uses up the only attempt nor makes the event a suspect."""
-    decision = policy.decide(DestinationSettings(name="billing", max_attempts=1), claim(), outcome, random.Random(1))
+    decision = policy.decide(
+        DestinationSettings(name="billing", max_attempts=1).resolved(), claim(), outcome, random.Random(1)
+    )
     return isinstance(decision, policy.RetryDecision) and not decision.counted and not decision.lost
 
 

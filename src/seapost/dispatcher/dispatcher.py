@@ -73,7 +73,8 @@ class Dispatcher:
         is_busy: Callable[[], bool] = lambda: False,
         on_stop: Callable[[], object] = lambda: None,
     ) -> None:
-        names = [destination.settings.name for destination in destinations]
+        served = [destination.settings.resolved() for destination in destinations]
+        names = [one.name for one in served]
         if not names or len(set(names)) != len(names):
             raise InvalidSetting("destinations: must have at least one destination and no duplicate names.")
         if owner is not None and not 1 <= len(owner) <= OWNER_LENGTH_MAX:
@@ -88,7 +89,7 @@ class Dispatcher:
             stopping=self._stopping,
             metrics=metrics,
             clock=clock,
-            claim_bytes_max=min(CLAIM_BYTES_MAX, PROCESS_BYTES_MAX // sum(one.settings.lanes for one in destinations)),
+            claim_bytes_max=min(CLAIM_BYTES_MAX, PROCESS_BYTES_MAX // sum(one.lanes for one in served)),
         )
         self._listener: Listener | None = None
         if listen_dsn is not None:
@@ -100,12 +101,12 @@ class Dispatcher:
                 withdraw=sleep_store.wake,
                 role=listen_role,
             )
-        self._renewer = Renewer(self._context, min(one.settings.renew_every_seconds for one in destinations))
+        self._renewer = Renewer(self._context, min(one.renew_every_seconds for one in served))
         self._loops = {
             one.settings.name: DestinationLoop(self._context, one, renewer=self._renewer, listener=self._listener)
             for one in destinations
         }
-        self._recoverer = Recoverer(self._context, [one.settings for one in destinations], self._nudge)
+        self._recoverer = Recoverer(self._context, served, self._nudge)
         self._poller = Poller(self._context, self._loops)
         self._drained: asyncio.TimerHandle | None = None
         self._stopping.is_busy, self._on_stop = is_busy, on_stop

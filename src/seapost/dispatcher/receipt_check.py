@@ -15,7 +15,7 @@ from datetime import timedelta
 from typing import Final
 
 from seapost.dispatcher.context import Context
-from seapost.dispatcher.settings import DestinationSettings
+from seapost.dispatcher.settings import ResolvedSettings
 from seapost.model.causes import is_in_doubt
 from seapost.model.failure import Blame, Failure
 from seapost.model.latest_receipt import LatestReceipt
@@ -47,7 +47,7 @@ class _LookupHung(TimeoutError):
 class ReceiptCheck:
     """The checks of one destination. One runs at a time, as `task`, and all calls share its result."""
 
-    def __init__(self, context: Context, settings: DestinationSettings) -> None:
+    def __init__(self, context: Context, settings: ResolvedSettings) -> None:
         self._context, self._destination = context, settings.name
         self._optional_seconds = max(settings.timeout_seconds / 4, WAIT_SECONDS_MAX)
         self.lookup: ReceiptLookup | None = None

@@ -13,7 +13,7 @@ from typing import Final
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.session import backoff_seconds
-from seapost.dispatcher.settings import DestinationSettings
+from seapost.dispatcher.settings import ResolvedSettings
 from seapost.store import delivery
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -27,7 +27,7 @@ class Recoverer:
     """The recovery loop. It calls `on_recovered` for each destination that has due deliveries again."""
 
     def __init__(
-        self, context: Context, served: Sequence[DestinationSettings], on_recovered: Callable[[str], None]
+        self, context: Context, served: Sequence[ResolvedSettings], on_recovered: Callable[[str], None]
     ) -> None:
         self._context = context
         self._backoff = {

@@ -12,7 +12,7 @@ from typing import Final
 from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.liveness import LoopHeartbeat
-from seapost.dispatcher.settings import DestinationSettings
+from seapost.dispatcher.settings import ResolvedSettings
 
 SLOW_CALLS_MAX: Final = 500
 """Each can have a socket."""
@@ -25,7 +25,7 @@ class CallSlots:
         heartbeats: of all batches that are not settled, by the lowest number that was unused when each was claimed.
     """
 
-    def __init__(self, context: Context, settings: DestinationSettings) -> None:
+    def __init__(self, context: Context, settings: ResolvedSettings) -> None:
         self._context, self._settings = context, settings
         self.heartbeats: dict[int, LoopHeartbeat] = {}
         self._slow: dict[int, int] = {}  # with the batch's bytes

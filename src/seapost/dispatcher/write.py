@@ -18,7 +18,7 @@ from seapost.dispatcher.batch import Batch
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.session import BACKOFF_MAX_SECONDS, Connection, backoff_seconds, is_transient
-from seapost.dispatcher.settings import DestinationSettings
+from seapost.dispatcher.settings import ResolvedSettings
 from seapost.model.delivery import Refusal
 from seapost.model.errors import InvalidArgument
 from seapost.store.delivery import QuarantineRequest, RetryRequest, Settlement
@@ -49,7 +49,7 @@ class Settled:
 class Writer:
     """Writes outcomes of one batch, and counts the stale and abandoned ones in `settled`."""
 
-    def __init__(self, context: Context, settings: DestinationSettings, heartbeat: LoopHeartbeat, batch: Batch) -> None:
+    def __init__(self, context: Context, settings: ResolvedSettings, heartbeat: LoopHeartbeat, batch: Batch) -> None:
         self._context = context
         self._settings = settings
         self._heartbeat = heartbeat

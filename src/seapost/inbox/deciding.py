@@ -39,7 +39,7 @@ from seapost.contracts.events import Event
 from seapost.contracts.receipts import Receipt
 from seapost.inbox.deciding_receipts import DecidedReceipts
 from seapost.inbox.handler import ARGUMENTS_MAX, Handler, count_arguments, is_async
-from seapost.inbox.inbox import HANDLER_TIMEOUT_SECONDS, EventT, Function, Inbox, ResultT, TakesSecond
+from seapost.inbox.inbox import EventT, Function, Inbox, ResultT, TakesSecond
 from seapost.inbox.signatures import require_event_class
 from seapost.model.errors import InvalidSetting, Reject, Retry
 from seapost.model.outcome import ErrorCode
@@ -178,7 +178,7 @@ class DecidingInbox(Inbox):
         projection: ProjectionTarget | None = None,
         key: str | None = None,
         transaction_per_event: bool = False,
-        handler_timeout_seconds: float = HANDLER_TIMEOUT_SECONDS,
+        handler_timeout_seconds: float | None = None,
     ) -> None:
         kind = receipts.get(receipt.__name__, receipt.schema_version)
         super().__init__(

@@ -80,7 +80,7 @@ async def endpoints_of(
         raise InvalidSetting(f"destinations.{name}.{error.message}") from None
     by_type = {(one.event_type, one.event_schema_version): (one, finders[lookup]) for one, lookup in lookups.items()}
     options = EndpointOptions(address.webhook_format, address.webhook_concurrency, address.webhook_gone, size)
-    return EndpointsTransport(entry.worker, by_type, client, options)
+    return EndpointsTransport(entry.worker.resolved(), by_type, client, options)
 
 
 async def _pooled(stack: AsyncExitStack, settings: Settings, *, awaits: bool) -> Open:

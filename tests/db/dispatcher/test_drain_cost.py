@@ -71,7 +71,7 @@ async def drain(context: Context, claimer: Claimer, receiving: Receiving) -> Set
     assert batch is not None
     assert len(batch.claims) == EVENTS
     outcomes = await call_of(context, InProcessTransport(receiving.receive), batch).run()
-    return await Settler(context, QUICK, LoopHeartbeat("lane", context.clock)).run_once(batch, outcomes)
+    return await Settler(context, QUICK.resolved(), LoopHeartbeat("lane", context.clock)).run_once(batch, outcomes)
 
 
 async def test_a_delivery_costs_what_is_written_down(
@@ -84,7 +84,7 @@ async def test_a_delivery_costs_what_is_written_down(
         open_pool(database.dsn, part="inbox", role="seapost_consumer", size_max=1) as pool,
         Receiving(quiet_inbox(), pool) as receiving,
     ):
-        claimer = Claimer(context, QUICK)
+        claimer = Claimer(context, QUICK.resolved())
         first = await drain(context, claimer, receiving)  # learns members and registry, and that there are no suspects
         assert first == Settled(acknowledged=EVENTS)
         counting = Counting(monkeypatch)

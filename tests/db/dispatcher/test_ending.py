@@ -43,9 +43,9 @@ async def line(database, lean_kernel):
         async def attempt(outcome, after_seconds=1, *, probing=False, **changes):
             clock.advance(after_seconds)
             settings = replace(QUICK, **{"retire_after_seconds": 3 * DAY} | changes)
-            batch = await Claimer(context, settings).run_once(1)
+            batch = await Claimer(context, settings.resolved()).run_once(1)
             (claim,), batch.probing = batch.claims, probing
-            settler = Settler(context, settings, LoopHeartbeat("test", context.clock))
+            settler = Settler(context, settings.resolved(), LoopHeartbeat("test", context.clock))
             await settler.run_once(batch, [(claim, outcome or acknowledged(claim))])
             return lean_kernel.status(claim.fence.event_id)
 

@@ -51,7 +51,7 @@ async def one_call(database, outcome, *, seconds=0):
     async with open_context(database, clock=clock) as context:
         target = Destination(LONG_BACKOFF, ScriptedTransport(answer))
         loop = DestinationLoop(context, target, renewer=Renewer(context, 20), listener=None)
-        await loop.process(await Claimer(context, LONG_BACKOFF).run_once(10), loop.slots.take())
+        await loop.process(await Claimer(context, LONG_BACKOFF.resolved()).run_once(10), loop.slots.take())
     return loop.breaker, clock
 
 

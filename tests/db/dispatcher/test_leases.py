@@ -86,7 +86,7 @@ async def test_a_late_settle_changes_nothing(database: TestDatabase, lean_kernel
     """After recovery and a new claim, whatever the old worker says is refused as stale, counted and dropped."""
     lean_kernel.append_new()
     async with open_context(database) as context:
-        batch = await Claimer(context, QUICK).run_once(10)
+        batch = await Claimer(context, QUICK.resolved()).run_once(10)
         assert batch is not None
         _expire(lean_kernel)
         newer = lean_kernel.claim_one()
@@ -96,7 +96,7 @@ async def test_a_late_settle_changes_nothing(database: TestDatabase, lean_kernel
             "non_retryable": NonRetryable(ErrorCode.SCHEMA_INVALID),
         }
         metrics = Metrics()
-        settler = Settler(replace(context, metrics=metrics), QUICK, LoopHeartbeat("lane", context.clock))
+        settler = Settler(replace(context, metrics=metrics), QUICK.resolved(), LoopHeartbeat("lane", context.clock))
         settled = await settler.run_once(batch, [(batch.claims[0], outcomes[outcome])])
         assert settled == Settled(stale=1)
         counted = f'seapost_settles_stale_total{{destination="{BILLING}"}} 1.0'
@@ -115,10 +115,10 @@ async def test_an_expired_lease_that_nobody_recovered_is_still_ours(
     """Time does not decide: a late acknowledgement that comes before recovery is accepted."""
     lean_kernel.append_new()
     async with open_context(database) as context:
-        batch = await Claimer(context, QUICK).run_once(10)
+        batch = await Claimer(context, QUICK.resolved()).run_once(10)
         assert batch is not None
         lean_kernel.run("update seapost.delivery_lease set expires_at = seapost.clock_now() - interval '1 h'")
-        settler = Settler(context, QUICK, LoopHeartbeat("lane", context.clock))
+        settler = Settler(context, QUICK.resolved(), LoopHeartbeat("lane", context.clock))
         settled = await settler.run_once(batch, [(batch.claims[0], acknowledged(batch.claims[0]))])
         assert settled == Settled(acknowledged=1)
 
@@ -130,12 +130,12 @@ async def test_what_only_the_database_finds_invalid_is_postponed_alone(
     """The database compares with its frozen facts once more; the wrong row ends with ack_invalid, the rest is done."""
     lean_kernel.append_new(count=3)
     async with open_context(database) as context:
-        batch = await Claimer(context, QUICK).run_once(10)
+        batch = await Claimer(context, QUICK.resolved()).run_once(10)
         assert batch is not None
         first, *others = batch.claims
         # As a worker would see it whose cache of members was wrong: it believes what the database must refuse.
         deceived = replace(first, member=replace(first.member, consumer_name="search_consumer"))
-        settler = Settler(context, QUICK, LoopHeartbeat("lane", context.clock))
+        settler = Settler(context, QUICK.resolved(), LoopHeartbeat("lane", context.clock))
         settled = await settler.run_once(batch, [(claim, acknowledged(claim)) for claim in (deceived, *others)])
         assert settled == Settled(acknowledged=2, invalid=1, retried=1)
     assert lean_kernel.status(first.fence.event_id) == "pending"
@@ -151,13 +151,13 @@ async def test_a_worker_that_slept_through_its_lease_calls_nobody(database: Test
     (event_id,) = lean_kernel.append_new()
     transport = ScriptedTransport()
     async with open_context(database, clock=clock) as context:
-        batch = await Claimer(context, QUICK).run_once(10)
+        batch = await Claimer(context, QUICK.resolved()).run_once(10)
         assert batch is not None
         clock.advance(0.95 * QUICK.lease_seconds)
         call = call_of(context, transport, batch)
         outcomes = await call.run()
         assert transport.calls == call.answers == []
-        settled = await Settler(context, QUICK, LoopHeartbeat("lane", clock)).run_once(batch, outcomes)
+        settled = await Settler(context, QUICK.resolved(), LoopHeartbeat("lane", clock)).run_once(batch, outcomes)
         assert settled == Settled(retried=1)
     assert lean_kernel.row("select failure_count, lost_count from seapost.delivery_ready") == (0, 0)
     assert lean_kernel.status(event_id) == "pending"
@@ -171,13 +171,13 @@ async def test_an_envelope_that_is_not_what_was_appended_is_not_delivered(
     (event_id,) = lean_kernel.append_new()
     transport = ScriptedTransport()
     async with open_context(database) as context:
-        batch = await Claimer(context, QUICK).run_once(10)
+        batch = await Claimer(context, QUICK.resolved()).run_once(10)
         assert batch is not None
         forged = [replace(claim, envelope=claim.envelope + b" ") for claim in batch.claims]
         batch = Batch(forged, batch.sent_at, batch.lease_seconds, batch.renew_every_seconds)
         outcomes = await call_of(context, transport, batch).run()
         assert transport.calls == []
-        await Settler(context, QUICK, LoopHeartbeat("lane", context.clock)).run_once(batch, outcomes)
+        await Settler(context, QUICK.resolved(), LoopHeartbeat("lane", context.clock)).run_once(batch, outcomes)
     assert lean_kernel.row("select event_id, reason from seapost.delivery_quarantine") == (
         event_id,
         "envelope_invariant_broken",
@@ -191,7 +191,7 @@ async def test_a_renewal_names_what_is_lost(database: TestDatabase, lean_kernel:
     lean_kernel.append_new(count=3)
     async with open_context(database, clock=clock) as context:
         renewer = Renewer(context, QUICK.renew_every_seconds)
-        batch = await Claimer(context, QUICK).run_once(10)
+        batch = await Claimer(context, QUICK.resolved()).run_once(10)
         assert batch is not None
         lost = batch.claims[0]
         assert lean_kernel.retry(lost) == []
@@ -204,7 +204,7 @@ async def test_a_renewal_names_what_is_lost(database: TestDatabase, lean_kernel:
         assert batch.lost == {lost.fence.event_id}
         assert batch.cancelled is None
         assert batch.expires_at == pytest.approx(clock() + QUICK.lease_seconds)
-        settler = Settler(context, QUICK, LoopHeartbeat("lane", clock))
+        settler = Settler(context, QUICK.resolved(), LoopHeartbeat("lane", clock))
         settled = await settler.run_once(batch, [(claim, acknowledged(claim)) for claim in batch.claims])
         assert settled == Settled(acknowledged=2)
 
@@ -215,7 +215,7 @@ async def test_a_renewal_without_a_database_loses_nothing(database: TestDatabase
     lean_kernel.append_new()
     async with open_context(database, clock=clock) as context:
         renewer = Renewer(context, QUICK.renew_every_seconds)
-        batch = await Claimer(context, QUICK).run_once(10)
+        batch = await Claimer(context, QUICK.resolved()).run_once(10)
         assert batch is not None
         await context.pool.close()
         clock.advance(QUICK.renew_every_seconds)

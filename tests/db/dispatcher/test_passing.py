@@ -27,7 +27,7 @@ async def test_a_stalled_claim_delays_other_types_by_seconds_at_most(
         "select exists (select from pg_locks where not granted and relation = 'seapost.delivery_ready'::regclass)"
     )
     async with open_context(database, clock=clock) as context:
-        claimer = Claimer(context, QUICK)
+        claimer = Claimer(context, QUICK.resolved())
         member_id = (await claimer.run_once(1)).claims[0].member.member_id
         full = Quota({member_id: 0}, 8)
         blocker.execute("lock table seapost.delivery_ready")
@@ -45,7 +45,7 @@ async def test_a_claim_that_its_size_in_bytes_has_ended_is_followed_at_once(data
     """Large events drain beside a full type without pauses. Each reading of the clock is a second later."""
     lean_kernel.append_new(count=3)
     async with open_context(database) as context:
-        claimer = Claimer(replace(context, claim_bytes_max=1, clock=count().__next__), QUICK)
+        claimer = Claimer(replace(context, claim_bytes_max=1, clock=count().__next__), QUICK.resolved())
         other_is_full = Quota({-1: 0}, 8)
         assert len((await claimer.run_once(8, other_is_full)).claims) == 1
         assert claimer.wait_seconds(other_is_full) <= 0
@@ -59,7 +59,7 @@ async def test_a_suspect_is_claimed_at_the_first_free_place_of_its_type(database
     lean_kernel.run("update seapost.delivery_lease set expires_at = seapost.clock_now() - interval '1 s'")
     lean_kernel.recover()
     async with open_context(database, clock=ManualClock()) as context:
-        claimer = Claimer(context, QUICK)
+        claimer = Claimer(context, QUICK.resolved())
         assert await claimer.run_once(8, Quota({member_id: 0}, 8)) is None
         batch = await claimer.run_once(8, Quota({member_id: 1}, 8))
         assert (batch.suspects, [one.fence.event_id for one in batch.claims]) == (True, [lost])
@@ -70,7 +70,7 @@ async def test_types_that_are_full_in_turn_cause_one_more_look_for_suspects(data
     looks, claim = [], delivery.claim
     monkeypatch.setattr(delivery, "claim", lambda *a, **given: looks.append(given["suspects"]) or claim(*a, **given))
     async with open_context(database, clock=ManualClock()) as context:
-        claimer = Claimer(context, QUICK)
+        claimer = Claimer(context, QUICK.resolved())
         for number in range(6):
             await claimer.run_once(8, Quota({1: number % 2, 2: 1 - number % 2}, 8))
     assert looks.count(True) == 2

@@ -28,9 +28,9 @@ async def attempt(database, lean_kernel):
         async def run(after_seconds, outcome, **changes):
             clock.advance(after_seconds)
             settings = replace(QUICK, **changes)
-            batch = await Claimer(context, settings).run_once(1)
+            batch = await Claimer(context, settings.resolved()).run_once(1)
             (claim,) = batch.claims
-            settler = Settler(context, settings, LoopHeartbeat("test", context.clock))
+            settler = Settler(context, settings.resolved(), LoopHeartbeat("test", context.clock))
             await settler.run_once(batch, [(claim, outcome or acknowledged(claim))])
             return lean_kernel.status(event_id)
 

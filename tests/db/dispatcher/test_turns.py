@@ -21,7 +21,7 @@ async def test_suspects_and_the_backlog_take_turns(database, lean_kernel, empty_
     clock.advance(1)
     lean_kernel.recover()
     async with open_context(database, clock=ManualClock()) as context:
-        claimer, order = Claimer(context, QUICK), []
+        claimer, order = Claimer(context, QUICK.resolved()), []
         for _ in range(10):
             batch = await claimer.run_once(QUICK.batch_size, Quota({member: 1}, 1))
             order += [claim.lost_count for claim in batch.claims]

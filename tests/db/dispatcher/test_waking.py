@@ -170,7 +170,7 @@ async def test_a_late_commit_below_the_hint_is_claimed_by_the_next_sweep(
     writer = database.connect()
     writer.execute("select seapost.outbox_append_v1(%s)", ([late],))
     async with open_context(database, clock=clock) as context:
-        claimer = Claimer(context, settings)
+        claimer = Claimer(context, settings.resolved())
         lean_kernel.append_new(PLACED, 3)
         first = await claimer.run_once(100)
         assert first is not None
@@ -190,7 +190,7 @@ async def test_a_sweep_that_is_forced_during_a_sweep_follows_it(database, lean_k
     writer.execute("select seapost.outbox_append_v1(%s)", ([builders.envelope()],))
     lean_kernel.append_new(PLACED, 3)
     async with open_context(database) as context:
-        claimer = Claimer(context, QUICK)
+        claimer = Claimer(context, QUICK.resolved())
         claim = claimer._claim
 
         async def overtaken(*arguments, suspects):
@@ -257,7 +257,7 @@ async def test_suspects_and_ordinary_deliveries_take_turns(database: TestDatabas
     lean_kernel.append_new(PLACED, 4)
     kinds: list[bool] = []
     async with open_context(database) as context:
-        claimer = Claimer(context, QUICK)
+        claimer = Claimer(context, QUICK.resolved())
         for _ in range(8):
             batch = await claimer.run_once(2)
             if batch is None:
@@ -275,7 +275,7 @@ async def test_one_batch_of_suspects_is_out_at_a_time(database: TestDatabase, le
     lean_kernel.append_new(PLACED, 4)
     lean_kernel.retry(*lean_kernel.claim(limit=4), lost=True)
     async with open_context(database) as context:
-        claimer = Claimer(context, QUICK)
+        claimer = Claimer(context, QUICK.resolved())
         first = await claimer.run_once(2)
         assert first is not None
         assert first.suspects
@@ -291,7 +291,7 @@ async def test_suspects_that_end_during_an_empty_claim_are_followed_at_once(data
     lean_kernel.append_new(PLACED, 4)
     lean_kernel.retry(*lean_kernel.claim(limit=4), lost=True)
     async with open_context(database) as context:
-        claimer = Claimer(context, QUICK)
+        claimer = Claimer(context, QUICK.resolved())
         first, claim = await claimer.run_once(2), claimer._claim
 
         async def overtaken(*arguments, suspects):

@@ -70,7 +70,7 @@ def handling(request, database, lean_kernel):
                 async def deliver(*steps):
                     script[:] = steps
                     lean_kernel.append_new()
-                    batch = await Claimer(context, QUICK).run_once(1)
+                    batch = await Claimer(context, QUICK.resolved()).run_once(1)
                     return (await InProcessTransport(receiving.receive).deliver(batch.claims, timeout_seconds=60))[0]
 
                 async def elsewhere(statement):

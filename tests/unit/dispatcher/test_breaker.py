@@ -158,7 +158,7 @@ def test_who_waits_for_the_probe_hears_of_its_answer(answer: str) -> None:
 
 
 def _shipped(clock: ManualClock) -> Breaker:
-    settings = DestinationSettings(name="billing")
+    settings = DestinationSettings(name="billing").resolved()
     return Breaker(
         failures_max=settings.breaker_failures,
         open_seconds=settings.breaker_open_seconds,

@@ -31,7 +31,7 @@ class Backlog:
         sizes = {CLAIM.member.event_type: batch_size} if batch_size else {}
         self.occupancy, key = occupancy, (CLAIM.member.event_type, CLAIM.member.schema_version)
         known = {key: lambda: self.occupancy} if occupancy else {}
-        settings = DestinationSettings(name="billing")
+        settings = DestinationSettings(name="billing").resolved()
         self.demand = Demand(settings, sizes, known, self.clock, lambda: self.woken.append(1), reports=reports)
 
     @property

@@ -21,7 +21,7 @@ from tests.kit.consumer import claim, request_of
 pytestmark = pytest.mark.req("RTY-01")
 
 DAY, ID = 86_400, "0123456789abcdef"
-SHIPPED = DestinationSettings(name="billing")
+SHIPPED = DestinationSettings(name="billing").resolved()
 
 
 def own(**arguments):
@@ -114,7 +114,7 @@ def test_work_that_runs_or_waits_for_capacity_costs_nothing(outcome, least, most
 def test_only_a_limit_that_was_set_shortens_a_handler_s_delay(seconds):
     """Setting it to its default counts. A third party's `Retry-After` is always limited."""
     loaded = [
-        load_settings({"destinations": {"billing": given}}, environment={}).destinations["billing"].worker
+        load_settings({"destinations": {"billing": given}}, environment={}).destinations["billing"].worker.resolved()
         for given in ({"max_attempts": 5}, {"retry_after_max_seconds": 3_600})
     ]
     outcome, hook = own(after_seconds=seconds), replace(claim().member, receipt_type="WebhookReceipt")

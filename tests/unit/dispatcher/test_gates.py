@@ -13,7 +13,7 @@ pytestmark = pytest.mark.req("WHK-05")
 
 
 def _capacity(running_max=100):
-    return Capacity(DestinationSettings(name="hooks"), running_max=running_max, window_first=2, window_max=4)
+    return Capacity(DestinationSettings(name="hooks").resolved(), running_max=running_max, window_first=2, window_max=4)
 
 
 async def _turns():

@@ -27,7 +27,7 @@ from tests.kit import contracts
 
 SETTINGS = DestinationSettings(
     name="billing", backoff_min_seconds=0.5, backoff_base_seconds=1.0, backoff_max_seconds=60.0
-)
+).resolved()
 LIMITED = replace(SETTINGS, max_attempts=5)
 CLAIM = contracts.claim()
 

@@ -12,7 +12,7 @@ from seapost.model.errors import InvalidSetting
 
 def test_defaults_are_legal() -> None:
     """The defaults keep their own rules, and no maximum of attempts is among them."""
-    settings = DestinationSettings(name="billing")
+    settings = DestinationSettings(name="billing").resolved()
     assert settings.max_attempts is None
     assert settings.renew_every_seconds == pytest.approx(20.0)
     assert DispatcherSettings().role_timeouts.statement_seconds == 30.0

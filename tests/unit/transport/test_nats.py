@@ -72,7 +72,9 @@ async def test_channel_joins_only_consecutive_parts_of_its_peer():
 async def test_outage_uses_up_no_attempt():
     """Even with `max_attempts = 1` the delivery is retried, and the circuit breaker sees the failure."""
     outcome = Connection(Address.of("billing", URL, NatsSettings())).unpublished(None)
-    decision = policy.decide(DestinationSettings(name="billing", max_attempts=1), claim(), outcome, random.Random(1))
+    decision = policy.decide(
+        DestinationSettings(name="billing", max_attempts=1).resolved(), claim(), outcome, random.Random(1)
+    )
     assert isinstance(decision, policy.RetryDecision)
     assert decision.reference.startswith("broker_unavailable-")
     assert policy.is_consumer_failure(outcome)

@@ -117,7 +117,7 @@ async def test_only_the_status_decides(answer, expected):
 @pytest.mark.req("WHK-03", "WHK-05", "WHK-06")
 async def test_every_status_does_what_the_guide_says():
     """For one event: whether it uses the last attempt, counts towards the breaker, and pauses the destination."""
-    settings, found = DestinationSettings(name=HOOK.destination, max_attempts=1), {}
+    settings, found = DestinationSettings(name=HOOK.destination, max_attempts=1).resolved(), {}
 
     async def answer(_request):
         return status(code)
