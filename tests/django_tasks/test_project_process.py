@@ -45,7 +45,7 @@ def test_a_web_process_loads_no_part_of_a_worker(site):
     done = finished(PYTHON, ["-c", program], folder=site.folder, env=site.env | {"PYTHONPATH": str(ROOT)})
     loaded = {one.removeprefix("seapost.") for one in done.stdout.split()}
     assert "jobs.tasks" in loaded, done.stderr
-    assert not loaded & {"dispatcher", "database.installer", "projections", "upkeep", "prometheus_client", "structlog"}
+    assert not loaded & {"dispatcher", "database.installer", "projections", "upkeep", "prometheus_client"}
 
 
 def test_migrate_loads_no_feature_that_the_project_lacks(site):
@@ -56,7 +56,7 @@ def test_migrate_loads_no_feature_that_the_project_lacks(site):
     done = finished(PYTHON, ["-c", MIGRATE], folder=site.folder, env=site.env | {"PYTHONPATH": str(ROOT)})
     loaded = [one.removeprefix("seapost.") for one in done.stdout.split()]
     assert "runtime.deploy" in loaded, done.stderr
-    assert {"runtime.unregistered", "runtime.operator", "prometheus_client", "structlog", "rich"} & {*loaded} == set()
+    assert {"runtime.unregistered", "runtime.operator", "prometheus_client", "rich"} & {*loaded} == set()
     assert [one.endswith("/delivery/renew_v1.sql") for one in loaded].count(True) == 1
 
     site.write(settings, inbox="import seapost\nsales = seapost.Projection('sales', '1')")

@@ -29,4 +29,4 @@ def test_a_worker_of_tasks_loads_no_cryptography_or_http_client(database, tmp_pa
     done = finished(Path(sys.executable), ("-c", PROGRAM, database.dsn), folder=tmp_path, env=None)
     loaded = set(done.stdout.split())
     assert "seapost.dispatcher.loop" in loaded, done.stderr
-    assert loaded & {"cryptography", "jwt", "aiohttp", "structlog", "rich", "seapost.streams.publisher"} == set()
+    assert loaded & {"cryptography", "jwt", "aiohttp", "rich", "seapost.streams.publisher"} == set()

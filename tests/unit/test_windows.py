@@ -8,7 +8,7 @@ import pytest
 WINDOWS = """
 import os, select, signal, sys
 import aiohttp, asyncpg, concurrent.futures.thread, django.db, django.urls, psycopg_pool, pydantic
-import prometheus_client, rich.console, sqlalchemy.ext.asyncio, structlog, typer, uuid_utils
+import prometheus_client, rich.console, sqlalchemy.ext.asyncio, typer, uuid_utils
 del os.fork, os.register_at_fork, select.poll, signal.SIGHUP
 sys.modules.update(fcntl=None, pwd=None)
 sys.platform = "win32"

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
-from typing import ClassVar
 
 from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember
 from seapost.model.route_difference import TYPE_ITSELF, RouteDifference
@@ -35,11 +34,6 @@ class OldTypes:
         routed = {one.event_key() for one in self.routes}
         unrouted = [(*pair, TYPE_ITSELF) for pair in self.events if pair not in routed]
         return [*(one.key()[:3] for one in self.routes), *unrouted]
-
-    # Names of release 0.6.0.
-    kept = entries
-    postponed: ClassVar[tuple[()]] = ()
-    is_rollback: ClassVar[bool] = False
 
     def added_to(self, declaration: Declaration) -> Declaration:
         """The application stays their owner, so that `routes apply` removes them."""

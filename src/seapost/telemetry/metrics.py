@@ -192,23 +192,10 @@ class Metrics(Gauges):
 PROCESS: Final = Metrics()
 """The process-wide set that this module's functions update."""
 
-backlog = PROCESS.backlog
-set_aside = PROCESS.set_aside
-backpressure = PROCESS.backpressure
-retention = PROCESS.retention
-claimed = PROCESS.claimed
-settled = PROCESS.settled
-recovered = PROCESS.recovered
-stale = PROCESS.stale
-refused = PROCESS.refused
-delivery_seconds = PROCESS.delivery_seconds
 apply_seconds = PROCESS.apply_seconds
 received = PROCESS.received
 schema_reject = PROCESS.schema_reject
 receipts_missing = PROCESS.receipts_missing
 revision_gaps = PROCESS.revision_gaps
-listener = PROCESS.listener
-breaker = PROCESS.breaker
 worker = PROCESS.worker
-healthy = PROCESS.healthy
 exposition = PROCESS.exposition

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import io
 import json
 from collections.abc import Iterator
@@ -172,12 +171,9 @@ def test_credentials_are_masked_in_messages(stream, text):
         (lambda log: log.info(event="a b", order=2), "info", {"order": 2}),
         (lambda log: log.log(30, "a b"), "warning", {"order": 1}),
         (lambda log: log.warning("a b"), "warning", {"order": 1}),
-        (lambda log: log.critical("a %s", "b"), "error", {"order": 1}),
-        (lambda log: log.unbind("order").info("a b", token=3), "info", {"token": logging.WITHHELD}),
-        (lambda log: asyncio.run(log.ainfo("a b")), "info", {"order": 1}),
     ],
 )
-def test_a_logger_keeps_the_methods_that_structlog_gave_it(stream, call, level, fields):
-    """Programs got one of its loggers from `get_logger`."""
+def test_each_form_of_call_writes_the_bound_fields(stream, call, level, fields):
+    """A call's own field wins."""
     call(_log.bind(order=1))
     assert only(stream) | {"at": ""} == {"at": "", "level": level, "event": "a b", "logger": "seapost.test", **fields}
