@@ -51,7 +51,7 @@ def _enable(dsn: str, blocked: int) -> None:
 async def _drain(dsn: str, count: int, *, ordered: bool) -> float:
     """Deliveries per second; raises if one is missing or out of order."""
     arrived: list[tuple[int, float]] = []
-    defaults = DestinationSettings(name=drain.DESTINATION)
+    defaults = DestinationSettings(name=drain.DESTINATION).resolved()
     async with drain.inbox_transport(dsn, drain.consumer(arrived)) as transport:
         counted = drain.CountingTransport(transport)
         async with drain.dispatching(

@@ -85,9 +85,8 @@ def in_a_thread():
     thread.join()
 """
 SOON_OVERDUE = """
-from seapost.django import _inboxes
-from seapost.inbox import permits
-_inboxes.HANDLER_TIMEOUT_SECONDS = type(_inboxes.HANDLER_TIMEOUT_SECONDS)(1)
+from seapost.inbox import permits, selecting
+selecting.HANDLER_TIMEOUT_SECONDS = 1
 permits.WARN_SECONDS = 3
 """
 SESSIONS = "select pid from pg_stat_activity where application_name = 'tasks' and datname = current_database()"

@@ -237,18 +237,16 @@ async def test_consumer_without_its_database_stops_pulling(deployment):
 
 
 @pytest.mark.req("SEC-17")
-async def test_a_failures_text_goes_only_to_a_dispatcher_that_accepts_it(deployment, monkeypatch):
-    """The subjects of releases up to 0.3 have no mark, and they would refuse the fields."""
+async def test_a_failures_text_reaches_the_dispatcher(deployment):
+    """Both its message and its traceback."""
 
     async def receive(_request):
         return [NonRetryable(ErrorCode.HANDLER_REJECTED, message="no address", traceback="line 1\nline 2")]
 
     async with deployment.connected(receive) as transport:
         [new] = await transport.deliver([claim()], timeout_seconds=30)
-        monkeypatch.setattr(channel, "TEXT_MARK", "")
-        [old] = await transport.deliver([claim()], timeout_seconds=30)
-    assert new == old == NonRetryable(ErrorCode.HANDLER_REJECTED)
-    assert [(one.message, one.traceback) for one in (new, old)] == [("no address", "line 1\nline 2"), (None, None)]
+    assert new == NonRetryable(ErrorCode.HANDLER_REJECTED)
+    assert (new.message, new.traceback) == ("no address", "line 1\nline 2")
 
 
 @pytest.mark.req("RTY-01")

@@ -272,7 +272,7 @@ def encode_response(
     outcomes: Sequence[Outcome],
     *,
     text_bytes_max: int = 0,
-    is_typed: bool = True,  # noqa: ARG001 - see below
+    is_typed: bool = True,  # noqa: ARG001 - ignored
 ) -> bytes:
     """Write the body of the answer to `request`.
 
