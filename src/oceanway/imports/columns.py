@@ -219,7 +219,8 @@ class Columns:
         for option, prefix, chosen in (("--column", "", options.columns), ("--tag", TAG, options.tags)):
             for name, heading in chosen.items():
                 if prefix + name not in found and (prefix or name not in rest):
-                    problems[f"{option} {name}"] = f"{option} {name}: the file has no column {heading!r}."
+                    advice = "" if heading.isascii() else " If it has, pass its --encoding, such as cp1252."
+                    problems[f"{option} {name}"] = f"{option} {name}: the file has no column {heading!r}.{advice}"
         if options.price_version is not None and "price_book_version" in found:
             problems["--price-version"] = (
                 "The file has its own price version column; omit --price-version, or --ignore the column."

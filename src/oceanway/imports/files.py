@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import codecs
+import csv
 import io
 import json
 import re
+import threading
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from decimal import Decimal
 from functools import lru_cache
-from importlib.util import find_spec, module_from_spec
-from itertools import count, islice
+from itertools import islice
 from pathlib import Path
 from typing import Any, Final, NamedTuple, cast
 
@@ -23,24 +22,11 @@ from oceanway.imports.options import UnreadableFile
 FILE_BYTES_MAX: Final = 64 * 2**20
 HEADER_LENGTH_MAX: Final = 65_536
 DEFAULTED: Final = frozenset({"time", "price_book_version"})
-_MARKS: Final = {codecs.BOM_UTF8: "utf-8", codecs.BOM_UTF16_LE: "utf-16", codecs.BOM_UTF16_BE: "utf-16"}
 _ONE_OBJECT: Final = (
     "The file is one JSON object, such as a page of an API's response. Rows must be an array of flat objects, an "
     "object on each line, or CSV; download the export as CSV, or save only its list of rows."
 )
-_ARRAY_GAP: Final = re.compile(r"\s*(?:,\s*|(?P<end>\]\s*\Z))")
-
-
-def _own_csv() -> Any:  # noqa: ANN401
-    """A second instance of the module behind `csv`, whose limit on a cell's size would be that of the whole process."""
-    spec = cast("Any", find_spec("_csv"))
-    module = module_from_spec(spec)
-    spec.loader.exec_module(module)
-    module.field_size_limit(FILE_BYTES_MAX)
-    return module
-
-
-_CSV: Final = _own_csv()
+_CELL_LIMIT_LOCK: Final = threading.Lock()
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,10 +42,10 @@ Cells = tuple[int, dict[str, Any]]
 
 
 class Text(NamedTuple):
-    """A file's content. If it `is_guessed` to be cp1252, only its ASCII is certain."""
+    """A file's content. If it `is_damaged`, some bytes did not fit its encoding, and only its ASCII is certain."""
 
     content: str
-    is_guessed: bool = False
+    is_damaged: bool = False
     sheet: workbooks.Sheet | None = None
 
 
@@ -77,28 +63,18 @@ def read_text(path: Path, encoding: str | None, columns: Columns) -> Text:
         return Text(text, sheet=sheet)
     if content.startswith((b"\xd0\xcf\x11\xe0", b"\x1f\x8b")):
         raise UnreadableFile("The file is an archive, or an old or encrypted workbook; extract or save it as CSV.")
-    encoding = encoding or next((name for mark, name in _MARKS.items() if content.startswith(mark)), None)
-    if encoding is not None:
-        return Text(_decoded(content, encoding))
-    try:
-        return Text(_decoded(content, "utf-8"))
-    except UnreadableFile as error:
-        with suppress(UnreadableFile):
-            return Text(_decoded(content, "cp1252"), is_guessed=True)
-        raise error from None
+    return _decoded(content, encoding or json.detect_encoding(content))
 
 
-def _decoded(content: bytes, encoding: str) -> str:
+def _decoded(content: bytes, encoding: str) -> Text:
     try:
-        text = content.decode(encoding)
-    except LookupError:
+        text = content.decode(encoding, errors="replace")
+    except (LookupError, UnicodeError):
         raise UnreadableFile(f"--encoding: {encoding} is unknown.") from None
-    except UnicodeDecodeError as error:
-        line = content.count(b"\n", 0, error.start) + 1
-        raise UnreadableFile(f"Line {line} is not {encoding}; pass --encoding, such as cp1252.") from None
     if "\0" in text:
         raise UnreadableFile("The file contains NUL characters; if it is text, pass --encoding, such as utf-16-le.")
-    return text.replace("\ufeff", "").replace("\r\n", "\n").replace("\r", "\n").rstrip("\x1a")
+    is_damaged = text != content.decode(encoding, errors="ignore")  # a sound file can contain U+FFFD too
+    return Text(text.replace("\ufeff", "").replace("\r\n", "\n").replace("\r", "\n").rstrip("\x1a"), is_damaged)
 
 
 def split(file: Text, columns: Columns) -> Iterator[Cells | BadRow]:
@@ -115,18 +91,12 @@ def split(file: Text, columns: Columns) -> Iterator[Cells | BadRow]:
 
 def _array(text: str) -> Iterator[tuple[int, object]]:
     """The elements, numbered from 1 because they can share a line."""
-    position = text.index("{")
-    for number in count(1):
-        try:
-            document, position = _JSON.raw_decode(text, position)
-        except (ValueError, ArithmeticError, RecursionError):
-            raise UnreadableFile(f"Element {number} of the array must be JSON, without repeated keys.") from None
-        if (gap := _ARRAY_GAP.match(text, position)) is None:
-            raise UnreadableFile(f"The array must continue after element {number}, or end with the file.")
-        yield number, document
-        if gap["end"]:
-            return
-        position = gap.end()
+    try:
+        return enumerate(cast("list[object]", _JSON.decode(text)), start=1)
+    except json.JSONDecodeError as error:
+        raise UnreadableFile(f"The array must be valid JSON. {error}.") from None
+    except (ValueError, ArithmeticError, RecursionError):
+        raise UnreadableFile("The array must be valid JSON, without repeated keys.") from None
 
 
 def _lines(text: str) -> Iterator[tuple[int, object]]:
@@ -202,7 +172,7 @@ def _fill(cells: list[str], merged: Mapping[int, str], positions: Mapping[str, i
 def _find_header(text: str, columns: Columns) -> tuple[int, str]:
     """The number of title lines and the delimiter, from the first line with the most known headings."""
     scores = {
-        (skipped, delimiter): len(columns.known(next(_CSV.reader([line], delimiter=delimiter), ())))
+        (skipped, delimiter): len(columns.known(_next_row(csv.reader([line], delimiter=delimiter)) or ()))
         for skipped, line in enumerate(text[:HEADER_LENGTH_MAX].split("\n")[:TITLE_LINES_MAX])
         for delimiter in ",;\t|"
     }
@@ -214,11 +184,21 @@ def _find_header(text: str, columns: Columns) -> tuple[int, str]:
 
 def _csv_rows(text: str, skipped: int, delimiter: str) -> Iterator[tuple[int, list[str]]]:
     lines = (line.rstrip(" \n") + "\n" for line in islice(io.StringIO(text), skipped, None))
-    reader = _CSV.reader(lines, delimiter=delimiter, skipinitialspace=True, strict=True)
+    reader = csv.reader(lines, delimiter=delimiter, skipinitialspace=True, strict=True)
     line = skipped + 1
     try:
-        for cells in reader:
+        while (cells := _next_row(reader)) is not None:
             yield line, [cell.strip() for cell in cells]
             line = skipped + reader.line_num + 1
-    except _CSV.Error as error:  # after a stray quote, the boundaries of the remaining rows are unknown
+    except csv.Error as error:  # after a stray quote, the boundaries of the remaining rows are unknown
         raise UnreadableFile(f"Line {line} is not valid CSV: {error}.") from None
+
+
+def _next_row(reader: Iterator[list[str]]) -> list[str] | None:
+    """A cell can have any length. The limit is that of the whole process, so it is lifted for one row at a time."""
+    with _CELL_LIMIT_LOCK:
+        limit = csv.field_size_limit(FILE_BYTES_MAX)
+        try:
+            return next(reader, None)
+        finally:
+            csv.field_size_limit(limit)

@@ -4,11 +4,12 @@ import asyncio
 import inspect
 from contextlib import suppress
 from decimal import Decimal
+from typing import get_type_hints
 
 import pytest
 
 from oceanway.api.keys import Scope
-from oceanway.client import AsyncClient, Client, Conflict, InsufficientFunds, InvalidRequest, NotFound, Unavailable
+from oceanway.client import AsyncClient, Client, Conflict, InsufficientFunds, InvalidRequest, NotFound, Run, Unavailable
 
 USAGE = {"input_tokens": 1000}
 COST = Decimal("0.00015")
@@ -139,9 +140,18 @@ def test_both_clients_have_the_same_methods():
     """With the same parameters."""
 
     def methods(kind):
-        return {name: inspect.signature(one).parameters for name, one in vars(kind).items() if name[0] != "_"}
+        return {name: inspect.signature(one).parameters for name, one in inspect.getmembers(kind) if name[0] != "_"}
 
     assert methods(AsyncClient) == methods(Client)
+
+
+@pytest.mark.parametrize("kind", [Client, AsyncClient])
+def test_a_method_shows_its_own_signature(kind):
+    """Not that of the function which describes its requests."""
+    assert str(inspect.signature(kind.run)) == "(self, run_id: 'str') -> 'Run'"
+    assert get_type_hints(kind.taken_ids)["return"] == list[str]
+    assert get_type_hints(kind.runs)["return"] == list[Run]
+    assert inspect.iscoroutinefunction(kind.runs) == (kind is AsyncClient)
 
 
 async def test_the_async_client_meters_and_reads(service):

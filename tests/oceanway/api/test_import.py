@@ -74,7 +74,7 @@ def test_spellings_give_the_same_row(read, content):
         (PLAIN.replace("time", "time,date"), "Both 'time' and 'date'"),
         (PLAIN.replace("time", "time,customer"), "omit --account"),
         ("input_tokens\n1", "told apart"),
-        (PLAIN.encode() + b"\x81", "Line 3.*--encoding"),
+        (f"{PLAIN}{TIME},1,1".encode() + b"\x81", "Line 3.*--encoding"),
         ("", "No header"),
     ],
 )

@@ -57,7 +57,8 @@ SAME = {
     "array": lambda: json.dumps(OBJECTS),
     "indented array": lambda: "\ufeff" + json.dumps(OBJECTS, indent=2) + "\n",
     "long prompt": lambda: CLEAN.replace("100,\n", '100,"' + 'a ""word"",\n' * 20_000 + '"\n'),
-    "cp1252": lambda: CLEAN.replace("100,\n", "100,Café\n").replace("4100", "4\xa0100").encode("cp1252"),
+    "cp1252": lambda: CLEAN.replace("100,\n", "100,Café\n").encode("cp1252"),
+    "cut-off prompt": lambda: b"\xef\xbb\xbf" + CLEAN.replace(",\n", ",é\n").encode().replace(b"\xa9", b""),
     "commas": lambda: CLEAN.replace("4100", '"4,100"').replace("1025000", '"1,025,000"'),
     "points": lambda: CLEAN.replace(",", ";").replace("4100", "4.100").replace(";7;", ";7,00;"),
     "workbook": lambda: workbook(["Usage"], [], HEADER, *([datetime.fromisoformat(r[0]), *r[1:5]] for r in ROWS)),
@@ -80,10 +81,13 @@ REFUSED = {
     "'4,100' has either": lambda: CLEAN.replace("4100,100", '"4,100","1,5"').replace(",7,", ",0.5,"),
     "input_tokens: '4,100' has": lambda: CLEAN.replace("4100,100", '"4,100","1,5"'),
     "Line 2, account.*--encoding": lambda: CLEAN.replace("acme", "café").encode("cp1252"),
-    "Line 2 is not utf-8": lambda: b"\xef\xbb\xbf" + CLEAN.replace(",\n", ",é\n").encode("cp1252"),
-    "continue after element 2": lambda: json.dumps(OBJECTS)[:-1],
-    "after element 2, or end": lambda: json.dumps(OBJECTS) * 2,
-    "Element 1.*repeated keys": lambda: '[{"id": 1, "id": 2}]',
+    "Line 2, input_tokens.*--encoding": lambda: CLEAN.replace("4100", "4\xa0100").encode("cp1252"),
+    "Line 2, total_tokens.*--encoding": lambda: (
+        CLEAN.replace("note", "total_tokens").replace(",\n", ",4\xa0300\n").encode("cp1252")
+    ),
+    "valid JSON. Expecting.*line 1": lambda: json.dumps(OBJECTS)[:-1],
+    "valid JSON. Extra data: line 1": lambda: json.dumps(OBJECTS) * 2,
+    "without repeated keys": lambda: '[{"id": 1, "id": 2}]',
     "damaged workbook": lambda: workbook(HEADER, *ROWS, edit=lambda xml: xml[:-30]),
     "extract or save": lambda: workbook(HEADER, edit=lambda xml: b'<!DOCTYPE a [<!ENTITY b "c">]>' + xml),
 }
@@ -94,6 +98,61 @@ def test_what_is_ambiguous_or_damaged_is_refused(read, cause):
     """A number in a column that is not billed proves nothing, nor do two that disagree. Tokens are whole."""
     with pytest.raises(UnreadableFile, match=cause):
         read(REFUSED[cause]())
+
+
+def exported(form, account, note="Café"):
+    """One row with the line ends of Windows, and numbers as a French spreadsheet writes them."""
+    row = {"id": "a", "account": account, "model": "large", "input_tokens": "4\xa0100", "seconds": "12,5", "note": note}
+    return {
+        "csv": f"{';'.join(row)}\r\n{';'.join(row.values())}\r\n",
+        "array": json.dumps([row], ensure_ascii=False, indent=2).replace("\n", "\r\n"),
+        "lines": json.dumps(row, ensure_ascii=False) + "\r\n",
+    }[form]
+
+
+def billed(export):
+    """The account and amounts of the only row."""
+    (row,) = export
+    return row.account, row.quantities
+
+
+AMOUNTS = {"input_tokens": 4100, "seconds": Decimal("12.5")}
+FORMS = pytest.mark.parametrize("form", ["csv", "array", "lines"])
+
+
+@FORMS
+@pytest.mark.parametrize("mark", ["", "\ufeff"], ids=["bare", "marked"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
+def test_unicode_needs_no_option(read, form, mark, encoding):
+    """Also if a prompt has the replacement character."""
+    content = (mark + exported(form, "Müller 学校", note="\ufffd")).encode(encoding)
+    assert billed(read(content)) == ("Müller 学校", AMOUNTS)
+
+
+@FORMS
+@pytest.mark.parametrize(("encoding", "account"), [("cp1252", "Œuvre"), ("cp1250", "Łódź"), ("mac_roman", "Müller")])
+def test_a_code_page_is_refused_until_it_is_named(read, form, encoding, account):
+    """Each has other letters for the same bytes."""
+    content = exported(form, account).encode(encoding)
+    with pytest.raises(UnreadableFile, match=r"account.*--encoding"):
+        read(content)
+    assert billed(read(content, encoding=encoding)) == (account, AMOUNTS)
+
+
+def test_a_name_that_is_valid_utf_8_by_chance_is_not_misread(read):
+    """The other columns show that the file has another encoding."""
+    content = "id,account,model,input_tokens,备注\na,学校,large,7,\n".encode("gbk")
+    with pytest.raises(UnreadableFile, match=r"Line 2, account.*--encoding"):
+        read(content)
+    assert billed(read(content, encoding="gbk")) == ("学校", {"input_tokens": 7})
+
+
+def test_a_heading_in_a_code_page_needs_the_encoding(read):
+    """The refusal says so, because the user sees that column in the file."""
+    content, columns = CLEAN.replace("account", "Société").encode("cp1252"), {"account": "Société"}
+    with pytest.raises(UnreadableFile, match=r"no column 'Société'.*--encoding"):
+        read(content, columns=columns)
+    assert [row.account for row in read(content, columns=columns, encoding="cp1252")] == ["acme", "acme"]
 
 
 def test_one_refusal_lists_every_column_that_needs_a_decision(read):
@@ -119,6 +178,9 @@ def test_a_long_cell_leaves_the_limit_of_the_process_alone(read):
     assert csv.field_size_limit(5) == 131_072
     try:
         assert (read(SAME["long prompt"]()).row_count, csv.field_size_limit()) == (2, 5)
+        with pytest.raises(UnreadableFile, match="not valid CSV"):
+            read(CLEAN + '"open')
+        assert csv.field_size_limit() == 5
     finally:
         csv.field_size_limit(131_072)
 

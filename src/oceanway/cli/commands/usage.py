@@ -52,7 +52,7 @@ def import_file(
     date_order: Annotated[DateOrder | None, typer.Option(help="Order of dates such as 01/02/2026.")] = None,
     decimal: Annotated[DecimalMark | None, typer.Option(help="Decimal mark of the file's numbers.")] = None,
     timezone: Annotated[str, typer.Option(help="Time zone of times without an offset.")] = "UTC",
-    encoding: Annotated[str | None, typer.Option(help="Default: UTF-8, or UTF-16 with a byte order mark.")] = None,
+    encoding: Annotated[str | None, typer.Option(help="Default: UTF-8 or UTF-16.")] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Show totals per account, and bill nothing.")] = False,
     allow_similar: SimilarOption = False,
     bill_expired: ExpiredOption = False,
