@@ -27,7 +27,7 @@ FURTHER = (
     "e2e/test_basics.py::test_the_testing_guide_continues_the_basics",
     "e2e/test_examples.py",
     "e2e/test_framework_guides.py",
-    "e2e/test_two_services.py",
+    "e2e/test_two_services.py::test_the_tutorial_bills_an_order_and_then_a_new_event_type",
     "e2e/test_worker_examples.py",
     "django_tasks/test_webhook_page.py",
     "orbit/e2e/test_receiving_examples.py",

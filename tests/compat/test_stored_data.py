@@ -95,7 +95,7 @@ def test_orbit_finishes_tasks_and_delivers_unacknowledged_results(release):
     states = "select state, count(*) from orbit.event_deliveries group by 1"
     with restored("orbit", release) as site:
         with unchanged(site, ["postgres"], ("orbit.queues", "orbit.tasks", "orbit.events", "orbit.event_deliveries")):
-            site.run("orbit migrate up")
+            site.run("orbit migrate up --post")
         assert dict(site.rows("postgres", states)) == {"ACKED": 1, "LEASED": 1, "PENDING": 1}
         token, results = site.client["token"], []
         with (

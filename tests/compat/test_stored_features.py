@@ -96,7 +96,7 @@ def test_orbit_continues_a_cleaned_journal(release):
     journal = "select array(select sequence from orbit.result_events order by 1)"
     with restored("orbit", release) as site:
         with unchanged(site, ["postgres"], ("orbit.retention_policy", "orbit.event_stream_locks")):
-            site.run("orbit migrate up")
+            site.run("orbit migrate up --post")
         assert site.rows("postgres", journal) == [([3, 4, 5],)]
         token = site.client["token"]
         with (

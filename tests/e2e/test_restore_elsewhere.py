@@ -36,7 +36,7 @@ def test_orbit_keeps_its_unfinished_work(new):
     variables = {"NEW_SERVER": new.dsn()} | dict.fromkeys(("NEW_DSN", "ORBIT_DATABASE_URL"), new.dsn("shop"))
     with restored("orbit", list(RELEASES)[-1]) as old, PageRun(PAGE, old.folder, old.dsn(), variables) as page:
         use_transaction_ids(old.dsn())
-        old.run("orbit migrate up")
+        old.run("orbit migrate up --post")
         page.run("Back up")
         page.command("\n".join(commands("Restore a dump")[0].splitlines()[:3]))
         page.run("Orbit was restored")
