@@ -42,7 +42,7 @@ select p.queue_id, array_agg(p.attempt_id) from planned as p group by p.queue_id
 
 _CONFIRM: Final[LiteralString] = """
 select count(*) from unnest(%(attempts)s::text[]) as a (attempt_id) cross join lateral
-    orbit.attempt_confirm_v2(%(token)s, a.attempt_id, %(secret)s, 'succeeded', 'none', false, %(result)s, true)"""
+    orbit.attempt_confirm_v3(%(token)s, a.attempt_id, %(secret)s, 'succeeded', 'none', false, %(result)s)"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +103,7 @@ def claim_attempts(dsn: str, tenant: Tenant, count: int) -> dict[str, list[str]]
 
 
 def produce_results(dsn: str, tenant: Tenant, count: int, result_json: str) -> None:
-    """Write `count` results to the tenant's journal through `attempt_confirm_v2`, 1,000 per transaction."""
+    """Write `count` results to the tenant's journal through `attempt_confirm_v3`, 1,000 per transaction."""
     attempts = [one for group in claim_attempts(dsn, tenant, count).values() for one in group]
     with psycopg.connect(dsn, autocommit=True) as connection:
         _ = connection.execute("set synchronous_commit = off")

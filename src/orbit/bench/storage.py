@@ -22,7 +22,7 @@ _SUBMIT: Final = """
 select orbit.task_submit_v2(%s, %s, '{}', 'safe', 1, gen_random_uuid()::text, repeat('0', 64), null) is null
 from generate_series(1, %s::integer)"""
 _WORK: Final = """
-select orbit.attempt_confirm_v2(%s, c.attempt_id, %s, 'succeeded', 'none', false, %s, true) is null
+select orbit.attempt_confirm_v3(%s, c.attempt_id, %s, 'succeeded', 'none', false, %s) is null
 from orbit.task_claim_v2(%s, %s, 'bench', 16, %s::bytea[], null) as c where c.i is not null"""
 _CONSUME: Final = """
 select orbit.delivery_acknowledge_v1(%s, %s, 'c', array_agg(c.delivery_id), array_agg(c.lease_epoch), %s) is null

@@ -39,11 +39,6 @@ def reading_page(model: type[ModelT]) -> Callable[[Any], Page[ModelT]]:
     return read
 
 
-def reading_items(model: type[ModelT]) -> Callable[[Any], list[ModelT]]:
-    """Return a parser for a list without pagination."""
-    return lambda body: [model.model_validate(item) for item in body["items"]]
-
-
 ValueT = TypeVar("ValueT")
 
 

@@ -121,7 +121,7 @@ def _checked_text(name: str, value: object) -> str:
 
 
 def _item_text(item: SubmitItem | ConfirmItem, exact: str) -> str:
-    """Null members are left out, because an older server refuses one that it does not know."""
+    """Null members are left out, as in the single request, whose fingerprint an item shares (IDM-10)."""
     head, text = item.model_dump_json(exclude={exact}, exclude_none=True), getattr(item, exact)
     return head if text is None else f'{head[:-1]},"{exact}":{text}}}'
 

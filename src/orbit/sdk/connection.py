@@ -115,7 +115,7 @@ class AsyncEventConnection:
     async def nack(self, event: ReceivedEvent | Proof) -> bool:
         """End a lease early, so that the event is redelivered after its backoff.
 
-        Returns False if the proof is no longer current, or if the server is too old and the lease must expire.
+        Returns False if the proof is no longer current, or if the server lacks the extension and the lease must expire.
         """
         if self._socket.subprotocol != NACK_PROTOCOL:
             return False

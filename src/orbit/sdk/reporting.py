@@ -132,7 +132,7 @@ class Reporter:
             return await self._confirm_alone(unknown_failure(result.claim, error))
 
     async def _send_waiting(self) -> dict[TaskResult, Receipt | OrbitApiError]:
-        """After a failed batch each result is sent alone, which finds a bad one and works with older servers."""
+        """After a failed batch each result is sent alone, which finds a bad one."""
         async with self._turn:
             batch, self._waiting, self._next_batch = self._waiting, [], None
             try:

@@ -112,6 +112,7 @@ def client_options(access: Access, timeout: float) -> dict[str, Any]:
     """Return the constructor arguments of both httpx2 clients."""
     return {
         "base_url": access.http_url,
+        # A server up to 0.13.0 refuses late results from a `User-Agent` without the suffix.
         "headers": access.headers() | {"User-Agent": f"{CLIENT_NAME}/2", "Accept": "application/json"},
         "timeout": timeout,
         "trust_env": not access.direct,

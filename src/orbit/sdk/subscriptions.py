@@ -35,7 +35,7 @@ def create_subscription(
         "from_sequence": from_sequence,
         "max_pending": max_pending,
         "max_attempts": max_attempts,
-        "exist_ok": exist_ok or None,  # an older server refuses the member
+        "exist_ok": exist_ok or None,  # sending false would change the fingerprint of a repeated request (IDM-10)
     }
     return keyed(ROOT, reading(Subscription), members, idempotency_key)
 

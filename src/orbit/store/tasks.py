@@ -81,7 +81,7 @@ class ResolutionOrder:
 
 @dataclass(frozen=True, slots=True)
 class Confirmation:
-    """The arguments of `attempt_confirm_v2` other than the token; `result_json` is None if there is no result."""
+    """The arguments of `attempt_confirm_v3` other than the token; `result_json` is None if there is no result."""
 
     attempt_id: str
     secret_sha256: bytes
@@ -89,7 +89,6 @@ class Confirmation:
     effect: str
     retryable: bool
     result_json: str | None
-    may_be_late: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -221,7 +220,7 @@ async def confirm(connection: AsyncConnection[Any], token_sha256: bytes, order: 
     ((body, replayed, *wake),) = await call(
         connection,
         "select response_json, replayed, wake_queue_id, orbit.task_applications_v1(null, array[%s])"
-        " from orbit.attempt_confirm_v2(%s, %s, %s, %s, %s, %s, %s, %s)",
+        " from orbit.attempt_confirm_v3(%s, %s, %s, %s, %s, %s, %s)",
         (
             order.attempt_id,
             token_sha256,
@@ -231,7 +230,6 @@ async def confirm(connection: AsyncConnection[Any], token_sha256: bytes, order: 
             order.effect,
             order.retryable,
             order.result_json,
-            order.may_be_late,
         ),
     )
     return Settled(Answer(CONFIRMED_STATUS, body, replayed), *wake)
@@ -260,8 +258,8 @@ async def confirm_batch(
     rows = await call(
         connection,
         "select response_json, replayed, error_state, wake_queue_id,"
-        " (select orbit.task_applications_v1(null, %b::text[])) from orbit.attempt_confirm_batch_v2("
-        "%s, %b::text[], %b::bytea[], %b::text[], %b::text[], %b::boolean[], %b::text[], %b::boolean[])",
+        " (select orbit.task_applications_v1(null, %b::text[])) from orbit.attempt_confirm_batch_v3("
+        "%s, %b::text[], %b::bytea[], %b::text[], %b::text[], %b::boolean[], %b::text[])",
         ([order.attempt_id for order in orders], token_sha256, *_columns(Confirmation, orders)),
     )
     return [

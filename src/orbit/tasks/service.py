@@ -122,11 +122,10 @@ class Tasks:
         effect: str = "none",
         retryable: bool = False,
         result_json: str | None = None,
-        may_be_late: bool = True,
     ) -> Answer:
         """Confirm the result of an attempt; 200 with the receipt, which is the original one for a retry (SRC-08)."""
         exact = None if result_json is None else checked_text(result_json, ErrorCode.RESULT_TOO_LARGE)
-        order = store.Confirmation(attempt_id, secret_sha256, outcome, effect, retryable, exact, may_be_late)
+        order = store.Confirmation(attempt_id, secret_sha256, outcome, effect, retryable, exact)
         return await self._settle(lambda connection: store.confirm(connection, token.sha256, order))
 
     async def submit_batch(self, token: TokenDigest, orders: Sequence[store.Submission]) -> list[Answer | OrbitError]:

@@ -39,9 +39,7 @@ class TaskSummary(TaskHeader):
 class TaskDetails(TaskSummary):
     """A task with its input and result."""
 
-    available_at: Time | None = Field(
-        default=None, description="when the task can be claimed, or last could; null from a server before 0.4"
-    )
+    available_at: Time = Field(description="when the task can be claimed, or last could")
     input: Any = Field(description="any JSON value", repr=False)
     result: Any = Field(description="any JSON value; null when there is none", repr=False)
 

@@ -46,8 +46,8 @@ def test_only_results_may_commit_early() -> None:
     """One function relaxes the commit, only writers of results call it, and the fence alone insists on the flush."""
     assert _naming(EVERYTHING, "synchronous_commit") == {"task_relax_commit", "journal_fence_v1"}
     assert _naming(EVERYTHING, r"perform orbit\.task_relax_commit\(") == {
-        "attempt_confirm_batch_v2",
-        "attempt_confirm_v2",
+        "attempt_confirm_batch_v3",
+        "attempt_confirm_v3",
         "attempt_recover_v1",
         "task_cancel_v1",
         "task_resolve_v1",

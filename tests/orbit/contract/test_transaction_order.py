@@ -26,7 +26,7 @@ SUBSCRIPTION, DELIVERY = "event_subscriptions", "event_deliveries"
 ORDERS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     "task_submit_v2": ("orbit:TX-01", (IDENTITY, "application_quotas")),
     "task_claim_v2": ("orbit:TX-02", (QUEUE, TASK)),
-    "attempt_confirm_v2": ("orbit:TX-03", (QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
+    "attempt_confirm_v3": ("orbit:TX-03", (QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
     "task_cancel_v1": ("orbit:TX-04", (IDENTITY, QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
     "task_resolve_v1": ("orbit:TX-05", (IDENTITY, QUEUE, TASK, ATTEMPT, STREAM)),
     "attempt_recover_v1": ("orbit:TX-06", (QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
@@ -43,7 +43,7 @@ ORDERS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     "task_rerun_v1": ("orbit:TSK-22", (IDENTITY, QUEUE, TASK, ATTEMPT, "application_quotas")),
     "admin_retry_deliveries_v1": ("orbit:TX-14", (SUBSCRIPTION, DELIVERY)),
     "task_submit_batch_v2": ("orbit:TX-01", (IDENTITY, "application_quotas")),
-    "attempt_confirm_batch_v2": ("orbit:TX-03", (QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
+    "attempt_confirm_batch_v3": ("orbit:TX-03", (QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
     "delivery_release_v1": ("orbit:TX-12", (SUBSCRIPTION, DELIVERY)),
     "delivery_retry_v1": ("orbit:TX-14", (IDENTITY, SUBSCRIPTION, DELIVERY)),
     "subscription_get_v1": ("orbit:TX-15", ()),
@@ -143,7 +143,7 @@ def test_rows_are_locked_in_the_modes_of_the_specification() -> None:
         function: {table: kind for kind, table in reversed(list(_steps(function))) if kind not in {"insert", "change"}}
         for function in ORDERS
     }
-    for function in ("attempt_confirm_v2", "task_cancel_v1", "task_resolve_v1", "attempt_recover_v1"):
+    for function in ("attempt_confirm_v3", "task_cancel_v1", "task_resolve_v1", "attempt_recover_v1"):
         assert modes[function][STREAM] == "no key update"
         assert modes[function][QUEUE] == modes[function][TASK] == "update"
     assert modes["subscription_create_v2"] == {QUEUE: "share", STREAM: "update"}

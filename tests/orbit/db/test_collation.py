@@ -9,8 +9,8 @@ from tests.orbit.kit.platform import Platform, found
 __all__ = ["turkish_database"]
 
 BATCH = """
-select from orbit.attempt_confirm_batch_v2(
-    %s, array[%s], array[%s], '{failed}', '{none}', '{false}', '{null}', '{true}')"""
+select from orbit.attempt_confirm_batch_v3(
+    %s, array[%s], array[%s], '{failed}', '{none}', '{false}', '{null}')"""
 
 
 @pytest.mark.req("orbit:TSK-05")

@@ -205,8 +205,8 @@ def test_a_plan_made_on_small_tables_reads_only_the_batch(worker, orbit_scene):
     def confirm():
         (claim,) = worker.claim(QUEUE)
         query = (
-            "select error_state from orbit.attempt_confirm_batch_v2("
-            "%s, array[%s], array[sha256(%s)], '{succeeded}', '{none}', '{f}', '{1}', '{t}')"
+            "select error_state from orbit.attempt_confirm_batch_v3("
+            "%s, array[%s], array[sha256(%s)], '{succeeded}', '{none}', '{f}', '{1}')"
         )
         arguments = (orbit_scene.owner.sha256, claim.attempt_id, claim.lease_secret.encode())
         return plans.of(lambda: orbit_scene.value(query, *arguments))

@@ -160,7 +160,7 @@ def test_status_names_who_holds_the_stream_and_who_waits(
     _ = holder.execute("select 1 from orbit.event_stream_locks for no key update")
     _ = waiter.execute("set application_name = 'patient'")
     confirming = waiter.start(
-        "select response_json from orbit.attempt_confirm_v2(%s, %s, %s, 'succeeded', 'none', false, '1', true)",
+        "select response_json from orbit.attempt_confirm_v3(%s, %s, %s, 'succeeded', 'none', false, '1')",
         (orbit_scene.owner.sha256, attempt.attempt_id, attempt.secret_sha256),
     )
     waiter.wait_until_blocked(by=holder)

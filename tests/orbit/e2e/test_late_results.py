@@ -3,12 +3,10 @@
 import asyncio
 import threading
 
-import httpx2
 import pytest
 
 from orbit.sdk import Conflict, ManagementClient, TaskCancelled, TaskClient, TaskResult, TaskRunner, reporting
 from orbit.server.run import ServerSettings
-from orbit.tasks import service
 from tests.kit.eventually import eventually, eventually_async
 from tests.orbit.kit.platform import assert_tasks_whole
 from tests.orbit.kit.scene import QUEUE
@@ -206,33 +204,6 @@ def test_a_late_result_counts_unless_it_is_superseded(access, orbit_scene, in_ba
     assert_tasks_whole(orbit_scene.connection)
 
 
-@pytest.mark.parametrize("in_batch", [False, True])
-def test_a_runner_up_to_0_5_settles_no_task_late(access, orbit_scene, monkeypatch, in_batch):
-    """It reports success for a coroutine that suppressed its interruption. Its timely result can be repeated."""
-    send = httpx2.Client.send
-
-    def send_as_released(self, request, **options):
-        request.headers["User-Agent"] = "orbit-sdk"
-        return send(self, request, **options)
-
-    monkeypatch.setattr(httpx2.Client, "send", send_as_released)
-    with TaskClient(*access) as worker, ManagementClient(*access) as client:
-        for _ in range(3):
-            worker.submit(QUEUE, 1)
-        cancelled, expired, timely = claims = worker.claim(QUEUE, max=3)
-        client.cancel_task(cancelled.task_id)
-        expire(orbit_scene, expired)
-        if in_batch:
-            receipt = worker.confirm_many(TaskResult(claim, **SUCCESS) for claim in claims)[-1]
-        else:
-            for claim in (cancelled, expired):
-                with pytest.raises(Conflict, match="ATTEMPT_LEASE_LOST"):
-                    worker.confirm(claim, **SUCCESS)
-            receipt = worker.confirm(timely, **SUCCESS)
-        assert worker.confirm(timely, **SUCCESS).event_id == receipt.event_id
-    assert [state for state, _ in orbit_scene.rows(STATES)] == ["needs_review", "needs_review", "succeeded"]
-
-
 @pytest.mark.req("orbit:TSK-12")
 def test_a_new_server_lets_workers_renew_their_expired_leases(orbit_database, orbit_scene):
     """Neither its recovery loop nor another worker's claim takes the task away."""
@@ -247,13 +218,11 @@ def test_a_new_server_lets_workers_renew_their_expired_leases(orbit_database, or
     assert orbit_scene.rows(STATES) == [("running", None)]
 
 
-@pytest.mark.parametrize("limit", [64, 16])
-async def test_claims_are_as_large_as_the_server_allows(access, orbit_scene, monkeypatch, limit):
-    """A server up to 0.5.0 refuses more than 16."""
-    monkeypatch.setattr(service, "WORKER_CLAIM_MAX", limit)
+async def test_claims_are_as_large_as_the_server_allows(access, orbit_scene):
+    """One claim fills all 64 slots."""
     for _ in range(64):
         orbit_scene.submit()
     runner = TaskRunner(*access, concurrency=64, tasks_max=64)
     runner.task(QUEUE)(lambda _: 1)
     assert await runner.run_async() == 0
-    assert orbit_scene.rows("select distinct count(*) from orbit.task_attempts group by started_at") == [(limit,)]
+    assert orbit_scene.rows("select distinct count(*) from orbit.task_attempts group by started_at") == [(64,)]

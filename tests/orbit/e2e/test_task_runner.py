@@ -56,9 +56,9 @@ def throw(error):
     raise error
 
 
-@pytest.mark.parametrize("server_has_batches", [True, False])
-async def test_an_odd_handler_affects_only_its_own_task(runner_for, orbit_scene, monkeypatch, server_has_batches):
-    """All tasks share one claim. Results go in batches, or one by one to a server without that route."""
+@pytest.mark.parametrize("in_batches", [True, False])
+async def test_an_odd_handler_affects_only_its_own_task(runner_for, orbit_scene, monkeypatch, in_batches):
+    """All tasks share one claim. Results go in batches, or one by one if a batch fails."""
     cases = [
         (lambda: {"price": 19.9}, "succeeded", '{"price":19.9}'),
         (lambda: None, "succeeded", None),
@@ -73,7 +73,7 @@ async def test_an_odd_handler_affects_only_its_own_task(runner_for, orbit_scene,
         (lambda: float("nan"), "needs_review", '{"error":"ValueError"}'),
         (lambda: "x" * 2**20, "needs_review", '{"error":"ValueError"}'),
     ]
-    missing = "confirm" if server_has_batches else "confirm_many"
+    missing = "confirm" if in_batches else "confirm_many"
     monkeypatch.setattr(AsyncWorker, missing, lambda *_, **__: throw(NotFound(404, "ROUTE_NOT_FOUND", "")))
     await runner_for(lambda task: cases[task.input][0](), range(len(cases)), tasks_max=len(cases)).run_async()
     found = orbit_scene.rows("select state, result_json from orbit.tasks order by created_at")

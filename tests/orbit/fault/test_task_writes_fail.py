@@ -155,7 +155,7 @@ def test_a_lost_answer_is_given_again(orbit_database: TestDatabase) -> None:
     held = platform.start()
     dying = orbit_database.connect(autocommit=True)
     dying.pgconn.send_query_params(
-        b"select orbit.attempt_confirm_v2($1, $2, $3, 'succeeded', 'none', false, '1.00', true)",
+        b"select orbit.attempt_confirm_v3($1, $2, $3, 'succeeded', 'none', false, '1.00')",
         [platform.place.token_sha256, held.attempt_id.encode(), held.secret_sha256],
         param_types=[17, 25, 17],
         param_formats=[1, 0, 1],

@@ -186,7 +186,7 @@ class Platform:
     ) -> Confirmed:
         """Confirm an attempt."""
         (row,) = self.rows(
-            "select * from orbit.attempt_confirm_v2(%s, %s, %s, %s, %s, %s, %s, true)",
+            "select * from orbit.attempt_confirm_v3(%s, %s, %s, %s, %s, %s, %s)",
             self.place.token_sha256,
             held.attempt_id,
             held.secret_sha256,

@@ -176,7 +176,7 @@ class Scene:
     ) -> dict[str, Any]:
         """Confirm what an attempt came to; the receipt."""
         text, _, _ = self.row(
-            "select * from orbit.attempt_confirm_v2(%s, %s, %s, %s, %s, %s, %s, true)",
+            "select * from orbit.attempt_confirm_v3(%s, %s, %s, %s, %s, %s, %s)",
             (credential or self.owner).sha256,
             attempt.attempt_id,
             attempt.secret_sha256,

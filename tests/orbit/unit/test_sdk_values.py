@@ -9,10 +9,8 @@ import logging
 import pickle
 
 import pytest
-from pydantic import RootModel
 
 from orbit.sdk import AckResult, Proof, ReceivedEvent
-from orbit.sdk.answers import reading_items
 
 SECRET = "s" * 43
 SNAPSHOT = '{"schema_version":1,"task_id":"task_1","result":{"hush":12345678901234567890}}'
@@ -61,8 +59,3 @@ def test_a_secret_is_in_no_repr_no_log_and_no_pickle(caplog: pytest.LogCaptureFi
         with pytest.raises(TypeError):
             json.dumps(value)
     assert copy.deepcopy(event).proof == event.proof
-
-
-def test_the_released_list_reader_validates_each_item():
-    """Programs written for release 0.1.0 can still import `reading_items`."""
-    assert [item.root for item in reading_items(RootModel[int])({"items": ["1", 2]})] == [1, 2]

@@ -11,7 +11,7 @@ from orbit.access.token import secret_digest
 from orbit.model.errors import OrbitError
 from orbit.server.http.answering import ok, problem_members
 from orbit.server.http.body import read_body
-from orbit.server.http.calls import may_be_late, read_caller
+from orbit.server.http.calls import read_caller
 from orbit.store.answer import Answer
 from orbit.store.tasks import Confirmation, Rerun, Submission
 from orbit.tasks.service import Tasks
@@ -52,7 +52,6 @@ class BatchEndpoints:
                 one.body.effect or "none",
                 bool(one.body.retryable),
                 one.body.result,
-                may_be_late(request),
             )
             for one in items
         ]

@@ -61,11 +61,6 @@ async def read_keyed_call(request: Request, model: type[BodyT_co]) -> KeyedCall[
     return KeyedCall(token, given.body, {"idempotency_key": key, "request_sha256": given.fingerprint})
 
 
-def may_be_late(request: Request) -> bool:
-    """False for the SDK up to 0.5, whose runner reports what a coroutine returns after it was interrupted (TSK-10)."""
-    return request.headers.get("user-agent") != "orbit-sdk"
-
-
 def read_caller(request: Request) -> TokenDigest:
     """Read a call without body and without query parameters."""
     token = bearer(request)

@@ -6,7 +6,7 @@ from fastapi import Request, Response
 
 from orbit.access.token import secret_digest
 from orbit.server.http.answering import answered, ok, path_id
-from orbit.server.http.calls import may_be_late, read_call, read_caller, read_keyed_call
+from orbit.server.http.calls import read_call, read_caller, read_keyed_call
 from orbit.store.tasks import Rerun
 from orbit.tasks.service import Tasks
 from orbit.wire import bodies
@@ -102,6 +102,5 @@ class TaskEndpoints:
             effect=call.body.effect or "none",
             retryable=bool(call.body.retryable),
             result_json=call.body.result,
-            may_be_late=may_be_late(request),
         )
         return answered(answer)

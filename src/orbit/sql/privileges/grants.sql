@@ -35,7 +35,7 @@ grant execute on function
 
 grant execute on function
     orbit.task_submit_v2, orbit.task_get_v1, orbit.task_claim_v2, orbit.task_cancel_v1, orbit.task_resolve_v1,
-    orbit.attempt_heartbeat_v1, orbit.attempt_confirm_v2, orbit.attempt_expired_v1, orbit.attempt_recover_v1,
+    orbit.attempt_heartbeat_v1, orbit.attempt_confirm_v3, orbit.attempt_expired_v1, orbit.attempt_recover_v1,
     orbit.journal_fence_v1, orbit.task_rerun_v1, orbit.task_applications_v1
     to orbit_server;
 grant execute on function orbit.attempt_expired_v1, orbit.attempt_recover_v1, orbit.task_applications_v1

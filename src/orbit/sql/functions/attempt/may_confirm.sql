@@ -3,12 +3,12 @@
 -- Locks: none
 -- Errors: none
 create or replace function orbit.attempt_may_confirm(
-    p_attempt_state text, p_is_current boolean, p_task_state text, p_outcome text, p_effect text, p_may_be_late boolean
+    p_attempt_state text, p_is_current boolean, p_task_state text, p_outcome text, p_effect text
 )
 returns boolean
 language sql
 immutable
 as $$
     select p_is_current is true and (p_attempt_state = 'RUNNING' or p_attempt_state in ('EXPIRED', 'ABANDONED')
-        and p_may_be_late is true and p_task_state = 'needs_review' and (p_outcome = 'succeeded' or p_effect = 'none'))
+        and p_task_state = 'needs_review' and (p_outcome = 'succeeded' or p_effect = 'none'))
 $$;

@@ -4,9 +4,9 @@
 --   `needs_review`, but never requeues a cancelled one (TSK-10).
 -- Locks: queue, task, attempt, permit, stream row last, for results only (LCK-01)
 -- Errors: OB001..OB004, OB026 a bound, 22P02 result, OB009, OB010 attempt ended or wrong secret, OB011
-create or replace function orbit.attempt_confirm_v2(
+create or replace function orbit.attempt_confirm_v3(
     p_token_sha256 bytea, p_attempt_id text, p_secret_sha256 bytea, p_outcome text, p_effect text, p_retryable boolean,
-    p_result_json text, p_may_be_late boolean
+    p_result_json text
 )
 returns table (response_json text, replayed boolean, wake_queue_id text)
 language plpgsql
@@ -54,8 +54,7 @@ begin
     end if;
     select a.state into v_attempt_state from orbit.task_attempts as a where a.attempt_id = p_attempt_id;
     if not orbit.attempt_may_confirm(
-        v_attempt_state, v_task.current_attempt_id = p_attempt_id, v_task.state, p_outcome, v_effect,
-        p_may_be_late) then
+        v_attempt_state, v_task.current_attempt_id = p_attempt_id, v_task.state, p_outcome, v_effect) then
         raise exception using errcode = 'OB010', message = format('attempt %s has ended', p_attempt_id);
     end if;
 

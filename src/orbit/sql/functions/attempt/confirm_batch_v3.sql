@@ -1,11 +1,11 @@
--- Purpose: confirms up to 64 attempts in one transaction. Each item gets the response that attempt_confirm_v2 would
+-- Purpose: confirms up to 64 attempts in one transaction. Each item gets the response that attempt_confirm_v3 would
 --   give if the items were sent in sequence (TSK-11). `limit 1` forces a key lookup regardless of the statistics
 --   (GEN-11).
 -- Locks: all queues, all tasks, all attempts, each in key order (LCK-09); then permits and the stream row (LCK-01)
 -- Errors: OB001..OB004, OB026 a bound, 22P02 result; a refused item is a row with OB009, OB010 or OB011
-create or replace function orbit.attempt_confirm_batch_v2(
+create or replace function orbit.attempt_confirm_batch_v3(
     p_token_sha256 bytea, p_attempt_ids text[], p_secrets_sha256 bytea[], p_outcomes text[], p_effects text[],
-    p_retryables boolean[], p_results_json text[], p_may_be_late boolean[]
+    p_retryables boolean[], p_results_json text[]
 )
 returns table (response_json text, replayed boolean, error_state text, wake_queue_id text)
 language plpgsql
@@ -67,7 +67,7 @@ begin
             lateral (select * from orbit.task_attempts as a where a.attempt_id = g.attempt_id limit 1) as a,
             lateral (select * from orbit.tasks as t where t.task_id = a.task_id limit 1) as t
         where orbit.attempt_may_confirm(
-            a.state, t.current_attempt_id = a.attempt_id, t.state, p_outcomes[g.i], p_effects[g.i], p_may_be_late[g.i])
+            a.state, t.current_attempt_id = a.attempt_id, t.state, p_outcomes[g.i], p_effects[g.i])
         order by g.attempt_id, g.i) as f;
     if cardinality(v_new) > 0 then
         perform orbit.attempt_settle_batch(v_credential, array_agg(v_attempt_ids[n.i]), array_agg(v_task_ids[n.i]),
