@@ -19,7 +19,7 @@ import argparse
 import os
 import sys
 
-from orbit.sdk import NewTask, OrbitSdkError, RawJson, TaskClaim, TaskFailed, TaskRunner, Worker
+from orbit.sdk import NewTask, OrbitSdkError, RawJson, TaskClaim, TaskClient, TaskFailed, TaskRunner
 
 
 def main() -> int:
@@ -62,7 +62,7 @@ def submit(options: argparse.Namespace, token: str) -> None:
         )
         for number in range(options.submit)
     ]
-    with Worker(options.base_url, token, worker_id=options.worker_id) as client:
+    with TaskClient(options.base_url, token, worker_id=options.worker_id) as client:
         for outcome in client.submit_many(tasks):
             if isinstance(outcome, OrbitSdkError):
                 raise outcome

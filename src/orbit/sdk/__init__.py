@@ -42,7 +42,7 @@ from orbit.sdk.values import (
     Task,
     TaskClaim,
 )
-from orbit.sdk.worker import AsyncTaskClient, AsyncWorker, TaskClient, Worker
+from orbit.sdk.worker import AsyncTaskClient, TaskClient
 from orbit.wire.administration import TaskDetails, TaskSummary
 
 __all__ = [
@@ -51,7 +51,6 @@ __all__ = [
     "AsyncEventConsumer",
     "AsyncManagementClient",
     "AsyncTaskClient",
-    "AsyncWorker",
     "Category",
     "Conflict",
     "ConnectionClosed",
@@ -86,5 +85,8 @@ __all__ = [
     "Unauthenticated",
     "Unreachable",
     "ValidationFailed",
-    "Worker",
 ]
+
+# The reference of 0.13.0 shows these names, so they stay for one release.
+AsyncWorker = AsyncTaskClient
+Worker = TaskClient

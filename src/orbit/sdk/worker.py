@@ -96,8 +96,3 @@ class TaskClient(HttpClient):
     def confirm_many(self, items: Iterable[TaskResult]) -> list[Receipt | OrbitApiError]:
         """As `AsyncTaskClient.confirm_many`."""
         return [outcome for call in confirmations(items) for outcome in self.send(call)]
-
-
-# The names up to 0.4.0.
-AsyncWorker = AsyncTaskClient
-Worker = TaskClient

@@ -96,7 +96,7 @@ def test_a_client_manages_only_the_tasks_that_it_may_see(client, url, orbit_scen
 
 def test_queues_applications_and_namespaces_can_be_changed(cli, url, orbit_scene):
     """Each switch takes effect on the next request and can be undone."""
-    with sdk.Worker(url, orbit_scene.owner.token, worker_id="w") as worker:
+    with sdk.TaskClient(url, orbit_scene.owner.token, worker_id="w") as worker:
         for kind, name in {"queue": "--name orders", "application": "--application shop", "namespace": ""}.items():
             cli(f"{kind}s disable --namespace acme {name}")
             with pytest.raises(sdk.OrbitApiError) as refused:

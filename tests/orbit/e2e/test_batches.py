@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from orbit.sdk import NewTask, OrbitApiError, RawJson, TaskResult, Worker
+from orbit.sdk import NewTask, OrbitApiError, RawJson, TaskClient, TaskResult
 from tests.orbit.kit.callers import code_of
 from tests.orbit.kit.invariants import assert_invariants
 from tests.orbit.kit.scene import QUEUE, Scene
@@ -32,7 +32,7 @@ where t.namespace_id = %s order by t.available_at, t.task_id"""
 @pytest.fixture
 def worker(orbit_server, orbit_scene):
     """A client that may do everything and hides no failure by retrying."""
-    with Worker(orbit_server.base_url, orbit_scene.owner.token, worker_id="w", max_retries=0) as client:
+    with TaskClient(orbit_server.base_url, orbit_scene.owner.token, worker_id="w", max_retries=0) as client:
         yield client
 
 
@@ -55,7 +55,7 @@ def test_a_batch_writes_what_single_confirmations_write(orbit_server, orbit_scen
     )
     written = []
     for scene in (orbit_scene, Scene(orbit_scene.connection, namespace="single")):
-        with Worker(orbit_server.base_url, scene.owner.token, worker_id="w") as client:
+        with TaskClient(orbit_server.base_url, scene.owner.token, worker_id="w") as client:
             client.submit_many(NewTask(QUEUE, n, effect_policy=c[0], max_attempts=c[1]) for n, c in enumerate(cases))
             claims = client.claim(QUEUE, max=16) + client.claim(QUEUE, max=16)
             reports = [
@@ -84,7 +84,7 @@ def test_a_batch_writes_what_single_submissions_write(orbit_server, orbit_scene)
             ((queue, {"n": n}), {"effect_policy": policy, "max_attempts": most, "idempotency_key": f"k{n}"})
             for n, (queue, policy, most) in cases
         ]
-        with Worker(orbit_server.base_url, scene.owner.token, worker_id="w") as client:
+        with TaskClient(orbit_server.base_url, scene.owner.token, worker_id="w") as client:
             if scene is orbit_scene:
                 tasks = client.submit_many(NewTask(*args, **options) for args, options in items)
                 assert tasks == [client.submit(*args, **options) for args, options in items]
@@ -128,7 +128,7 @@ def test_a_refused_result_does_not_affect_its_batch(worker, orbit_server, orbit_
     assert worker.claim(QUEUE) == []
     orbit_scene.add_queue("other")
     for stranger in (Scene(orbit_scene.connection, namespace="b").owner, orbit_scene.issue("narrow", queues=["other"])):
-        with Worker(orbit_server.base_url, stranger.token, worker_id="w") as client:
+        with TaskClient(orbit_server.base_url, stranger.token, worker_id="w") as client:
             assert codes(client.confirm_many([TaskResult(good, outcome="failed")])) == ["ATTEMPT_NOT_FOUND"]
     forged, unknown = good.model_copy(update={"lease_secret": "x" * 43}), good.model_copy(update={"attempt_id": "a"})
     items = [(forged, 0), (unknown, 0), (good, 1), (lost, 1), (good, 1), (good, 2), (forged, 1)]
@@ -142,7 +142,7 @@ def test_a_refused_result_does_not_affect_its_batch(worker, orbit_server, orbit_
 async def test_a_refused_task_does_not_affect_its_batch(orbit_server, orbit_scene, flavour):
     """Keys are shared with single submissions, a refused item leaves its key unused, and the quota holds."""
     orbit_scene.run("select orbit.quota_set(%s, %s, 2)", orbit_scene.namespace_id, orbit_scene.application_id)
-    async with flavour.client("Worker", orbit_server.base_url, orbit_scene.owner.token, worker_id="w") as client:
+    async with flavour.client("TaskClient", orbit_server.base_url, orbit_scene.owner.token, worker_id="w") as client:
         first = await client.submit(QUEUE, 1, idempotency_key="a")
         items = [(QUEUE, 1, "a"), (QUEUE, 2, "a"), ("missing", 3, "b"), (QUEUE, 4, "b"), (QUEUE, 5, "c")]
         outcomes = await client.submit_many(NewTask(queue, value, idempotency_key=key) for queue, value, key in items)

@@ -17,7 +17,7 @@ from tests.orbit.kit.scene import QUEUE
 @pytest.fixture
 def worker(orbit_server, orbit_scene):
     """A producer and worker."""
-    with sdk.Worker(orbit_server.base_url, orbit_scene.owner.token, worker_id="w") as opened:
+    with sdk.TaskClient(orbit_server.base_url, orbit_scene.owner.token, worker_id="w") as opened:
         yield opened
 
 
@@ -67,7 +67,7 @@ def test_a_queue_sets_the_backoff(orbit_server, orbit_database, orbit_scene, cap
     capsys.readouterr()
     assert queues("update --name slow --backoff-seconds-max 500") == 0
     assert json.loads(capsys.readouterr().out)["backoff_seconds"] == 100
-    with sdk.Worker(orbit_server.base_url, orbit_scene.issue().token, worker_id="w") as client:
+    with sdk.TaskClient(orbit_server.base_url, orbit_scene.issue().token, worker_id="w") as client:
         task, pauses = client.submit("slow", 1, max_attempts=9), []
         for batched in (False, True, False, True):
             (claim,) = client.claim("slow")
@@ -124,7 +124,7 @@ async def test_plain_http_needs_the_option_at_every_entry_point(orbit_server, or
             monkeypatch.setenv(name, f"http://127.0.0.1:{closed.getsockname()[1]}")
         entries = [
             *[(one, {}) for one in (sdk.ManagementClient, sdk.AsyncManagementClient, sdk.TaskRunner)],
-            *[(one, {"worker_id": "w"}) for one in (sdk.Worker, sdk.AsyncWorker)],
+            *[(one, {"worker_id": "w"}) for one in (sdk.TaskClient, sdk.AsyncTaskClient)],
             *[
                 (one, {"subscription_id": subscription, "handler": print})
                 for one in (sdk.EventConsumer, sdk.AsyncEventConsumer)

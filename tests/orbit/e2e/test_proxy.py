@@ -12,7 +12,7 @@ import httpx
 import pytest
 from websockets.asyncio.server import serve
 
-from orbit.sdk import OrbitApiError, TaskRunner, Unreachable, Worker
+from orbit.sdk import OrbitApiError, TaskClient, TaskRunner, Unreachable
 from tests.kit.eventually import eventually, eventually_async
 from tests.kit.serving import free_port
 from tests.kit.tree import ROOT
@@ -62,7 +62,7 @@ async def test_the_largest_result_passes_through_nginx(one_scene, proxy, flavour
         subscription = (await manager.create_subscription(name=str(flavour.is_async), queue="shipping")).subscription_id
     async with flavour.connection(url, token, subscription, ca=ssl.create_default_context(cafile=ca)) as connection:
         assert await connection.pull(1) == []
-    async with flavour.client("Worker", url, token, worker_id="w", ca=str(ca)) as worker:
+    async with flavour.client("TaskClient", url, token, worker_id="w", ca=str(ca)) as worker:
         await worker.submit("shipping", "x" * (2**20 - 2))
     runner = TaskRunner(url, token, ca=ca, tasks_max=1)
     runner.task("shipping")(lambda task: task.input)
@@ -122,10 +122,10 @@ async def test_the_event_connection_follows_no_redirect(flavour):
 def test_an_unknown_certificate_is_refused_until_it_is_trusted(one_scene, proxy, monkeypatch):
     """The error says what to do, and SSL_CERT_FILE counts on loopback too."""
     (url, ca), token = proxy, one_scene.caller().token
-    with Worker(url, token, worker_id="w", max_retries=0) as worker, pytest.raises(Unreachable, match="pass ca="):
+    with TaskClient(url, token, worker_id="w", max_retries=0) as worker, pytest.raises(Unreachable, match="pass ca="):
         worker.submit("billing", 1)
     monkeypatch.setenv("SSL_CERT_FILE", str(ca))
-    with Worker(url, token, worker_id="w") as worker:
+    with TaskClient(url, token, worker_id="w") as worker:
         assert worker.submit("billing", 1).state == "queued"
 
 

@@ -42,7 +42,7 @@ async def test_a_result_reaches_the_handler_with_its_exact_text_and_is_acknowled
     async def handler(event: ReceivedEvent) -> None:
         received.append(event)
 
-    async with flavour.client("Worker", url, token, worker_id="w-1") as worker:
+    async with flavour.client("TaskClient", url, token, worker_id="w-1") as worker:
         task = await worker.submit(QUEUE, {"order": 1})
         (claim,) = await worker.claim(QUEUE)
         await worker.heartbeat(claim)

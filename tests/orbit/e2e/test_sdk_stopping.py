@@ -5,7 +5,7 @@ import copy
 
 import pytest
 
-from orbit.sdk import AsyncWorker, NewTask, TaskRunner, Worker
+from orbit.sdk import AsyncTaskClient, NewTask, TaskClient, TaskRunner
 from tests.kit.eventually import eventually_async
 from tests.orbit.kit.consumer_scripts import base_url, give, serve_acks
 from tests.orbit.kit.scene import QUEUE
@@ -15,7 +15,7 @@ from tests.orbit.kit.scripted_server import scripted_server
 @pytest.fixture
 def runner(orbit_server, orbit_scene):
     """A runner and three tasks, of which the last has a single attempt."""
-    with Worker(orbit_server.base_url, orbit_scene.owner.token, worker_id="w") as client:
+    with TaskClient(orbit_server.base_url, orbit_scene.owner.token, worker_id="w") as client:
         client.submit_many(NewTask(QUEUE, number, max_attempts=most) for number, most in enumerate((3, 3, 1)))
     return TaskRunner(orbit_server.base_url, orbit_scene.owner.token)
 
@@ -26,7 +26,7 @@ async def test_claimed_tasks_are_given_back_unless_that_would_fail_them(
     runner, orbit_scene, monkeypatch, stopper, expected
 ):
     """The stop comes while the claim is in flight, or from the first handler of its batch."""
-    started, claim = [], AsyncWorker.send
+    started, claim = [], AsyncTaskClient.send
 
     async def claim_and_stop(*arguments, **options):
         runner.stop()
@@ -38,7 +38,7 @@ async def test_claimed_tasks_are_given_back_unless_that_would_fail_them(
         runner.stop()
 
     if stopper == "claim":
-        monkeypatch.setattr(AsyncWorker, "send", claim_and_stop)
+        monkeypatch.setattr(AsyncTaskClient, "send", claim_and_stop)
     assert (await runner.run_async(), started) == (0, expected)
     states = orbit_scene.rows("select state from orbit.tasks order by input_json")
     assert states == [("succeeded" if number in expected else "queued",) for number in range(3)]

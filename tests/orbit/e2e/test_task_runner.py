@@ -12,7 +12,7 @@ from contextlib import ExitStack, asynccontextmanager
 import pytest
 
 from orbit.console import create_console
-from orbit.sdk import AsyncWorker, NewTask, NotFound, TaskClient, TaskFailed, TaskRunner, reporting
+from orbit.sdk import AsyncTaskClient, NewTask, NotFound, TaskClient, TaskFailed, TaskRunner, reporting
 from seapost.console import Access
 from tests.kit.eventually import eventually_async
 from tests.kit.html_pages import mounted, read
@@ -74,7 +74,7 @@ async def test_an_odd_handler_affects_only_its_own_task(runner_for, orbit_scene,
         (lambda: "x" * 2**20, "needs_review", '{"error":"ValueError"}'),
     ]
     missing = "confirm" if in_batches else "confirm_many"
-    monkeypatch.setattr(AsyncWorker, missing, lambda *_, **__: throw(NotFound(404, "ROUTE_NOT_FOUND", "")))
+    monkeypatch.setattr(AsyncTaskClient, missing, lambda *_, **__: throw(NotFound(404, "ROUTE_NOT_FOUND", "")))
     await runner_for(lambda task: cases[task.input][0](), range(len(cases)), tasks_max=len(cases)).run_async()
     found = orbit_scene.rows("select state, result_json from orbit.tasks order by created_at")
     assert found == [case[1:] for case in cases]

@@ -29,7 +29,7 @@ from orbit.history.operations import Aged, Confirm, Create, digest_of
 from orbit.history.reading import read_history
 from orbit.history.recorder import HistoryRecorder
 from orbit.history.verdict import Verdict
-from orbit.sdk import ManagementClient, Worker
+from orbit.sdk import ManagementClient, TaskClient
 from orbit.store.database import Database
 from tests.kit.commands import environment
 from tests.kit.database import DatabaseServer, TestDatabase
@@ -113,7 +113,7 @@ class Stage:
 
     def produce(self, each: int = 5) -> None:
         """So many results of each of the four types; numbers are longer than any float has digits."""
-        with Worker(self.base_url, self.token, worker_id="harness") as worker:
+        with TaskClient(self.base_url, self.token, worker_id="harness") as worker:
             for _ in range(each):
                 self._cancel(worker.submit(QUEUE, {}).task_id)
             for _ in range(3 * each):

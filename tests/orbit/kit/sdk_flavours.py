@@ -109,7 +109,7 @@ class Flavour:
         token: str,
         **options: Any,
     ) -> AsyncGenerator[Awaited]:
-        """A `ManagementClient` or a `Worker`, closed at the end."""
+        """A `ManagementClient` or a `TaskClient`, closed at the end."""
         client = self.kind(kind)(base_url, token, **options)
         try:
             yield Awaited(client, self)
