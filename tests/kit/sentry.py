@@ -55,3 +55,9 @@ def only(customer: str | None) -> tuple[str | None, str | None, list[str]]:
 def raised(event: dict[str, Any]) -> str | None:
     """The class of the event's exception."""
     return event["exception"]["values"][-1]["type"] if "exception" in event else None
+
+
+def stack(event: dict[str, Any]) -> list[str]:
+    """The functions in the stack trace of the event's exception."""
+    trace = event["exception"]["values"][-1].get("stacktrace") or {}
+    return [frame["function"] for frame in trace.get("frames", [])]

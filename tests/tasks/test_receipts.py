@@ -12,6 +12,8 @@ from tests.kit.eventually import eventually_async
 pytestmark = pytest.mark.req("TSK-01")
 
 RECEIPTS = "select count(*) from seapost.inbox_receipt"
+BLOCKED = """select count(*) from pg_locks where not granted and relation = 'seapost.task_result'::regclass
+and database = (select oid from pg_database where datname = current_database())"""
 COMMITS = "select count(distinct committed_at) from seapost.inbox_receipt"
 
 
@@ -54,3 +56,27 @@ async def test_a_graceful_stop_writes_every_receipt(database, column):
         await eventually_async(lambda: len(ended) > 50)
     assert column(RECEIPTS) == [len(ended)]
     assert len(ended) < 3_000
+
+
+@pytest.mark.req("TSK-08")
+async def test_large_values_that_wait_for_the_database_hold_calls_back(database, column):
+    """A lock stands in for a slow database. Afterwards, no statement has all of them either."""
+    jobs, started = seapost.Queue(concurrency=20), []
+
+    @jobs.task(keep_result=True)
+    async def render() -> str:
+        started.append(None)
+        return "x" * 1_000_000
+
+    database.route(jobs)
+    with database.connect() as connection:
+        seapost.append_many(connection, [render.event() for _ in range(80)])
+    blocker = database.connect()
+    blocker.execute("lock table seapost.task_result in share mode")
+    async with Worker(jobs, dsn=database.dsn):
+        await eventually_async(lambda: column(BLOCKED) != [0])
+        await asyncio.sleep(0.5)  # in which all others would have run
+        assert len(started) <= 9 + 20
+        blocker.rollback()
+        await eventually_async(lambda: column(RECEIPTS) == [80])
+    assert max(column("select count(*) from seapost.task_result group by xmin::text")) <= 9
