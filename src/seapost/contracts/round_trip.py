@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import OrderedDict, deque
 from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta
@@ -77,6 +78,8 @@ def _compare(sent: Any, read: Any, pointer: str) -> None:  # noqa: ANN401 - the 
 def _difference(sent: object, read: object) -> str:
     if read is _UNSET:
         return "A consumer would not receive this field or key"
+    if isinstance(sent, float) and not math.isfinite(sent):
+        return f"JSON has no {'NaN' if math.isnan(sent) else 'infinity'}; use a finite number or None"
     if type(sent) is not type(read):
         return f"A consumer would read this {type(sent).__name__} back as {type(read).__name__}"
     return "A consumer would read another value back; check the field's validators, serializers and `exclude`"

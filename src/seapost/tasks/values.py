@@ -10,7 +10,7 @@ from typing import Final
 from seapost.inbox.failures import ValueNotKept
 from seapost.inbox.handler import raise_refusal, require_finished
 from seapost.inbox.signatures import signature_of
-from seapost.model.errors import ContractError, InvalidSetting
+from seapost.model.errors import ContractError, InvalidSetting, LimitExceeded
 from seapost.store.inbox import Returned
 from seapost.tasks.arguments import Arguments
 from seapost.tasks.packing import VALUE_BYTES_MAX, compact_json
@@ -44,12 +44,11 @@ class ReturnType:
         require_finished(value)
         raise_refusal(value)
         try:
-            text = compact_json(self._field.payload((), {"value": value}))
+            text = compact_json(self._field.payload((), {"value": value}, _require_size))
+            _require_size(len(text))
         except Exception as error:  # noqa: BLE001 - the value's own methods run, and their messages may quote data
             problem = _reworded(error) if isinstance(error, ContractError) else type(error).__name__
             raise ValueNotKept(f"{_NOT_KEPT} {problem}") from None
-        if len(text) > VALUE_BYTES_MAX:
-            raise ValueNotKept(f"{_NOT_KEPT} It has {len(text):,} bytes, and the limit is {VALUE_BYTES_MAX:,}.")
         return Returned(text.decode())
 
     def read(self, stored: str) -> object:
@@ -58,6 +57,11 @@ class ReturnType:
             return self._field.read(json.loads(stored))["value"]
         except ContractError as error:
             raise ValueError(_reworded(error)) from None
+
+
+def _require_size(size: int) -> None:
+    if size > VALUE_BYTES_MAX:
+        raise LimitExceeded(f"It has {size:,} bytes, and the limit is {VALUE_BYTES_MAX:,}.", rule="bytes_max")
 
 
 def _reworded(error: ContractError) -> str:
