@@ -228,15 +228,27 @@ def test_the_two_ways_to_retry_point_to_each_other(database, shop, cli):
     assert (code, "pass only the ID" in notes) == (2, True)
 
 
-@pytest.mark.parametrize("name", ["confirm_token", "API_KEY", "apiKey", "stripe_api_key", "input_tokens", "mytoken"])
-def test_a_list_masks_endings_and_api_keys(monkeypatch, name):
-    """By keyword, by position and at any depth, unless masking is turned off. A payload matches whole names."""
+SECRET = "confirm_token API_KEY apiKey stripe_api_key X-Api-Key accessToken token2 token_hash device_tokens privateKey"
+PLAIN = "mytoken tokenizer token_id token_count sort_key author"
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "is_masked"),
+    [
+        *((name, "7317", True) for name in SECRET.split()),
+        *((name, "7317", False) for name in PLAIN.split()),
+        ("input_tokens", 7317, False),
+        ("token", 7317, True),
+    ],
+)
+def test_one_rule_masks_lists_and_payloads(monkeypatch, name, value, is_masked):
+    """By keyword, by position and at any depth, unless masking is turned off."""
     monkeypatch.setattr("seapost.runtime.masking.PARAMETERS", {lambda _: [name]})
-    payload = {"task": "shop:send", "args": ["s3"], "kwargs": {name: "s3", "more": [{name: "s3"}]}}
+    payload = {"task": "shop:send", "args": [value], "kwargs": {name: value, "more": [{name: value}]}}
     envelope = json.dumps({"eventType": "django.tasks.default@1", "payload": payload}).encode()
-    counts = [call_in("django.tasks.default@1", envelope, one).arguments.count("s3") for one in (("token",), ())]
-    assert counts == [3 if name in {"input_tokens", "mytoken"} else 0, 3]
-    assert shown_payload(envelope, ("token",)) == payload
+    for names, count in (("token",), 0 if is_masked else 3), ((), 3):
+        assert call_in("django.tasks.default@1", envelope, names).arguments.count("7317") == count
+        assert json.dumps(shown_payload(envelope, names)).count("7317") == count
 
 
 def test_a_search_counts_the_tasks_that_it_cannot_read(database, cli):
