@@ -46,22 +46,18 @@ def _tasks(settings: Settings, results: Results, say: Say) -> None:
         results.tasks = queue_tasks.compare(settings, dsn, say)
 
 
-def _redis(settings: Settings, results: Results, say: Say) -> None:
-    results.redis = None
-    if reason := against_redis.missing():
-        results.failures["redis"] = f"not run: {reason}"
-        return
-    with _server(settings, results) as dsn:
-        results.redis = against_redis.compare(settings, dsn, say)
+def _against(name: str, missing: Callable[[], str | None], compare: Callable[[Settings, str, Say], object]) -> Section:
+    """A comparison whose programs may be missing. Its result is the attribute `name`."""
 
+    def section(settings: Settings, results: Results, say: Say) -> None:
+        setattr(results, name, None)
+        if reason := missing():
+            results.failures[name] = f"not run: {reason}"
+            return
+        with _server(settings, results) as dsn:
+            setattr(results, name, compare(settings, dsn, say))
 
-def _celery(settings: Settings, results: Results, say: Say) -> None:
-    results.celery = None
-    if reason := against_celery.missing():
-        results.failures["celery"] = f"not run: {reason}"
-        return
-    with _server(settings, results) as dsn:
-        results.celery = against_celery.compare(settings, dsn, say)
+    return section
 
 
 def _burst(settings: Settings, results: Results, _: Say) -> None:
@@ -116,8 +112,8 @@ SECTIONS: Final[dict[str, Section]] = {
     "orbit": _orbit,
     "handlers": _handlers,
     "tasks": _tasks,
-    "redis": _redis,
-    "celery": _celery,
+    "redis": _against("redis", against_redis.missing, against_redis.compare),
+    "celery": _against("celery", against_celery.missing, against_celery.compare),
     "burst": _burst,
     "snapshot": _decay(SEAPOST_SNAPSHOT, decay.old_snapshot),
     "orbit-snapshot": _decay(ORBIT_SNAPSHOT, compared.old_snapshot),

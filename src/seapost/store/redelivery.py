@@ -15,6 +15,7 @@ from seapost.model.errors import InvalidArgument, UnknownDelivery
 from seapost.model.marks import IN_DOUBT, IN_DOUBT_IF_OLD
 from seapost.model.outcome import RETRYABLE_CODES
 from seapost.model.redelivery import JobKind, Problem, RedeliveryJob
+from seapost.model.task_names import TYPE_PREFIXES
 from seapost.store.calls import call_async, records_async
 
 Connection = AsyncConnection[Any]
@@ -38,7 +39,7 @@ class Scope(NamedTuple):
 
 
 class Candidate(NamedTuple):
-    """A row of `redelivery_candidates_v1`."""
+    """A row of `redelivery_candidates_v1`, with the aggregate kind if that names a task."""
 
     event_id: UUID
     destination: str
@@ -51,6 +52,7 @@ class Candidate(NamedTuple):
     reason: str | None
     archive_id: int | None
     is_selected: bool
+    task_kind: str | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,8 +200,11 @@ async def page(connection: Connection, scope: Scope, *, after: UUID, limit: int)
 
 async def candidates(connection: Connection, scope: Scope, event_ids: list[UUID]) -> list[Candidate]:
     """The deliveries of these events that match the selection, in event order."""
-    query = "select * from seapost.redelivery_candidates_v1(%s, %s, %s, %b::uuid[])"
-    rows = await call_async(connection, query, (*scope.arguments(), event_ids))
+    query = """
+    select c.*, case when c.event_type ^@ any (%s::text[]) then (
+        select e.aggregate_kind from seapost.outbox_event_summaries as e where e.event_id = c.event_id) end
+    from seapost.redelivery_candidates_v1(%s, %s, %s, %b::uuid[]) as c"""
+    rows = await call_async(connection, query, ([*TYPE_PREFIXES], *scope.arguments(), event_ids))
     return [Candidate(*row) for row in rows]
 
 
