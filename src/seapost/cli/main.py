@@ -57,7 +57,7 @@ def program(commands: Iterable[str] = COMMANDS, arguments: Sequence[str] = ()) -
     """The program with these commands, or with those among them that a command line needs."""
     app = new_program(
         "seapost",
-        "A transactional outbox and inbox for PostgreSQL.",
+        "Runs background tasks and delivers events on PostgreSQL, through a transactional outbox and inbox.",
         "Flags override SEAPOST_* environment variables, which override the settings file.",
     )
     add_commands(app, "seapost.cli.commands", {name: COMMANDS[name] for name in commands}, arguments, panels=PANELS)

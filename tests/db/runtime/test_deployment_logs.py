@@ -1,6 +1,10 @@
 """A deployment logs what it has changed, and nothing if it has changed nothing."""
 
 import json
+import os
+import pty
+import subprocess
+from contextlib import suppress
 
 import pytest
 
@@ -9,6 +13,7 @@ from seapost import runtime
 from seapost.telemetry import logging
 from seapost.telemetry.sink import SINK
 from tests.kit import commands
+from tests.kit.eventually import eventually
 
 SHOP = """
 import seapost
@@ -65,3 +70,46 @@ def test_the_commands_log_their_changes(empty_database, tmp_path):
         (tmp_path / "shop.py").write_text(SHOP.format(destinations), encoding="utf-8")
         done = commands.seapost(*line.split(), "--dsn", empty_database.dsn, folder=tmp_path)
         assert (done.code, [one["event"] for one in records(done.stderr)]) == (0, expected), done.stderr
+
+
+def in_terminal(folder, *arguments):
+    """What a command prints on a terminal."""
+    ours, theirs = pty.openpty()
+    with subprocess.Popen(
+        [commands.PROGRAM, *arguments], cwd=folder, env=commands.environment(), stdout=theirs, stderr=theirs
+    ) as process:
+        os.close(theirs)
+        printed = b""
+        with suppress(OSError), os.fdopen(ours, "rb", buffering=0) as terminal:  # Linux ends it with EIO
+            while part := terminal.read(65_536):
+                printed += part
+    assert process.returncode == 0, printed
+    return printed.decode()
+
+
+@pytest.mark.slow
+def test_a_terminal_gets_the_commands_sentences_and_no_record(empty_database, tmp_path):
+    """The sentences say the same."""
+    (tmp_path / "shop.py").write_text(SHOP.format(["billing"]), encoding="utf-8")
+    printed = in_terminal(tmp_path, "migrate", "--app", "shop:shop", "--dsn", empty_database.dsn)
+    assert "+ route" in printed
+    assert MIGRATED not in printed
+    assert ACTIVATED not in printed
+
+
+def test_a_terminal_gets_a_warning_as_text_without_the_exceptions_message(capsys):
+    """That may be application data."""
+    logging.use_terminal()
+    logging.get_logger("seapost").warning("inbox.batch_split", events=2, exc_info=KeyError("private"))
+    logging.configure()
+    assert capsys.readouterr().err == "warning: inbox.batch_split events=2 error_type=builtins.KeyError\n"
+
+
+@pytest.mark.slow
+def test_the_development_server_prints_no_record(empty_database, tmp_path):
+    """Not even of its migration, wherever standard error leads."""
+    (tmp_path / "jobs.py").write_text("import seapost\njobs = seapost.Queue()\njobs.task(name='idle')(lambda: None)")
+    arguments = "dev", "jobs.py", "--no-reload", "--no-console", "--dsn", empty_database.dsn
+    with commands.Running(*arguments, folder=tmp_path) as server:
+        eventually(lambda: any("Ready" in line for line in server.stdout), deadline_seconds=60)
+        assert server.stderr == []

@@ -234,10 +234,10 @@ def test_the_version_loads_no_command_and_no_driver(tmp_path: Path, name: str) -
     assert done.stdout.split()[::2] == [name, "[]"]
 
 
-def test_importing_the_package_alone_gives_its_modules(tmp_path: Path) -> None:
-    """A program need not import a module that one of the top-level names brings along."""
-    code = "import seapost; print(seapost.model.errors.Reject is seapost.Reject, 'append' in vars(seapost))"
-    assert finished(Path(sys.executable), ("-c", code), folder=tmp_path, env=None).stdout == "True True\n"
+def test_the_first_name_loads_the_others(tmp_path: Path) -> None:
+    """So no later call waits for an import."""
+    code = "import seapost; print('append' in vars(seapost), seapost.Reject and 'append' in vars(seapost))"
+    assert finished(Path(sys.executable), ("-c", code), folder=tmp_path, env=None).stdout == "False True\n"
 
 
 @pytest.mark.req("MET-05")

@@ -108,6 +108,10 @@ def run_program(
         arguments: the command line without the program.
         failure_of: maps an exception to its message and exit code.
     """
+    if sys.stderr and sys.stderr.isatty():  # the servers and workers configure their own logs
+        from seapost.telemetry.logging import use_terminal  # noqa: PLC0415 - scripts need not wait for it
+
+        use_terminal()
     try:
         answer = _without_flag_types(get_command(app)).main(args=list(arguments), prog_name=name, standalone_mode=False)
         write_stdout("")

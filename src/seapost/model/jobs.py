@@ -1,0 +1,24 @@
+"""What every layer needs to know about the threads that run application code."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextvars import ContextVar
+from enum import Enum, auto
+from typing import Final
+
+IN_JOB: Final = ContextVar("seapost_in_job", default=False)
+"""Set for a call of a handler, effect or task."""
+
+
+class Occasion(Enum):
+    """When the `CLEAN_UPS` run."""
+
+    BEFORE_CALL = auto()
+    AFTER_SUCCESS = auto()
+    AFTER_FAILURE = auto()
+    THREAD_END = auto()
+
+
+CLEAN_UPS: Final[set[Callable[[Occasion], None]]] = set()
+"""What the frameworks of this process do between requests."""
