@@ -9,7 +9,7 @@ import pytest
 
 from tests.django_tasks.test_task_logs import DETAILS, ENDED, MIGRATE, SETTINGS
 from tests.kit import sentry
-from tests.kit.eventually import eventually_row
+from tests.kit.eventually import eventually, eventually_row
 
 pytest.importorskip("sentry_sdk")
 pytest.importorskip("celery")
@@ -26,6 +26,7 @@ app.autodiscover_tasks()
 """
 TASKS = """
 from celery import shared_task
+from celery.exceptions import Reject
 from django.db.transaction import on_commit
 from django.tasks import task
 from site_settings import serve
@@ -49,10 +50,17 @@ def atomic(*given):
 @shared_task
 def celerys(*given): act(*given)
 
+@shared_task
+def refuses():
+    raise Reject(requeue=False)
+
 STARTS = dict(plain=plain.enqueue, coroutine=coroutine.enqueue, atomic=atomic.enqueue, celerys=celerys.delay)
 """
+FAILED = """select event_id::text from seapost.outbox_quarantine join seapost.event using (event_id)
+where aggregate_kind !~ 'refuses'"""
 ENQUEUE = """
-from jobs.tasks import STARTS
+from jobs.tasks import STARTS, refuses
+refuses.delay()
 for name, start in STARTS.items():
     for _ in range(5):
         start("ada", False)
@@ -68,7 +76,10 @@ for name, start in STARTS.items():
     [("plain", False), ("event_level", False), ("event_level", True), ("no event_level", False), ("only logs", False)],
 )
 def test_the_first_and_last_failure_are_one_event_each_with_only_the_tasks_customer(site, tracker, details):
-    """Celery's task has one attempt. Sentry's integration for Celery reports it, unless that is off."""
+    """Celery's task has one attempt. Sentry's integration for Celery reports it, unless that is off.
+
+    Celery's `Reject` is control flow, and no event.
+    """
     site.write(SETTINGS + sentry.START + DETAILS * details, __init__=CELERY, tasks=TASKS)
     site.manage("shell", "-c", MIGRATE + ENQUEUE)
     connection = site.database.connect(autocommit=True)
@@ -85,5 +96,36 @@ def test_the_first_and_last_failure_are_one_event_each_with_only_the_tasks_custo
     }
     assert all(sentry.customers(one) == sentry.only(sentry.customers(one)[0]) for one in events)
     assert {one["exception"]["values"][-1]["stacktrace"]["frames"][-1]["function"] for one in events} == {"act"}
-    failed = connection.execute("select event_id::text from seapost.outbox_deliveries where status = 'quarantined'")
+    failed = connection.execute(FAILED)
     assert {one["tags"]["seapost.task_id"] for one in events} == {one for (one,) in failed}
+
+
+QUERYING = """
+from django.db import connection
+from django.tasks import task
+
+class Order:
+    def __repr__(self):
+        with connection.cursor() as cursor:
+            cursor.execute("select pg_backend_pid()")
+            print("read by", cursor.fetchone()[0], flush=True)
+        return "an order"
+
+@task
+def confirm():
+    order = Order()
+    raise ConnectionError
+"""
+
+
+@pytest.mark.slow
+def test_reading_a_failed_tasks_variables_leaves_no_connection_open(site):
+    """Sentry calls `repr` on them, which makes a query. Such a connection would keep a test's database alive."""
+    site.write(SETTINGS + sentry.START + "OPTIONS['MAX_ATTEMPTS'] = 1\n", tasks=QUERYING)
+    site.manage("shell", "-c", MIGRATE + "\nfrom jobs.tasks import confirm; confirm.enqueue()")
+    connection = site.database.connect(autocommit=True)
+    with site.worker(TRACKER="plain") as worker:
+        eventually(lambda: sentry.events(site.folder), deadline_seconds=60)
+        readers = [int(line.split()[-1]) for line in eventually(lambda: worker.stdout) if line.startswith("read by")]
+        assert readers
+        eventually_row(connection, "select 1 from pg_stat_activity having not bool_or(pid = any(%s))", [readers])

@@ -7,12 +7,11 @@ import signal
 import socket
 from collections.abc import Callable
 from contextlib import suppress
-from contextvars import ContextVar
 from threading import get_ident
 from typing import Final
 
-IN_JOB: Final = ContextVar("seapost_in_job", default=False)
-"""In another program's process, such as a web server's, only the forks of a job are ours to change."""
+from seapost.model.jobs import IN_JOB
+
 SIGNAL_OWNERS: Final[set[object]] = set()
 """Not empty while Seapost handles the signals of this process."""
 IN_CHILD: Final[list[Callable[[], None]]] = []
@@ -41,7 +40,7 @@ def _peer(descriptor: int) -> object:
 
 def _block_signals() -> None:
     """A pool may terminate its child before that has reset the handlers."""
-    if SIGNAL_OWNERS or IN_JOB.get():
+    if SIGNAL_OWNERS or IN_JOB.get():  # in another program, such as a web server, only a job's forks are ours
         _masks[get_ident()] = signal.pthread_sigmask(signal.SIG_BLOCK, _DEFAULTS)
 
 

@@ -8,11 +8,11 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext
-from enum import Enum, auto
 from typing import Any, Final, Protocol
 
 from seapost.inbox.link import Link
 from seapost.inbox.permits import Permits
+from seapost.model.jobs import CLEAN_UPS, Occasion
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
@@ -22,17 +22,6 @@ IDLE_SECONDS: Final = 0.25
 """A thread that has had no call for so long has paused."""
 
 
-class Occasion(Enum):
-    """When `clean_up` runs."""
-
-    BEFORE_CALL = auto()
-    AFTER_SUCCESS = auto()
-    AFTER_FAILURE = auto()
-    THREAD_END = auto()
-
-
-CLEAN_UPS: Final[set[Callable[[Occasion], None]]] = set()
-"""What the frameworks of this process do between requests."""
 _logged: Final[set[type[Exception]]] = set()
 
 

@@ -13,6 +13,8 @@ from threading import Event, Lock, Thread
 from time import monotonic
 from typing import Final
 
+from seapost.model.jobs import CLEAN_UPS, Occasion
+
 RECORDS_MAX: Final = 1_000
 WAIT_SECONDS_MAX: Final = 0.25
 WAIT_SHARE: Final = 0.01
@@ -61,6 +63,10 @@ class Relay:
         while True:
             log, _, done = self._queue.get()
             log()
+            # A handler may write to the database, and an error tracker calls `repr` on the variables of a job.
+            for clean_up in CLEAN_UPS if self._queue.empty() else ():
+                with suppress(Exception):
+                    clean_up(Occasion.THREAD_END)
             done.set()
             del log  # an attached exception holds the variables of its job
 

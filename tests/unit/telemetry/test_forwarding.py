@@ -139,6 +139,7 @@ def test_a_record_that_python_does_not_take_stays_json(stream, handler, monkeypa
         handler.addFilter(lambda _: 1 / 0)
     logging.use_python_logging()
     _log.error(LogEvent.HANDLER_FAILED)
+    relay.RELAY.flush()
     assert (_events(stream), handler.buffer, capsys.readouterr().err) == (["inbox.handler_failed"], [], "")
 
 
