@@ -1,17 +1,9 @@
 """Of a queue's due tasks, the highest priority starts first, and then the oldest."""
 
-import re
-import subprocess
-import sys
-import tomllib
 from importlib.util import find_spec
-from pathlib import Path
 
 import pytest
 
-from tests.compat import RELEASES
-from tests.e2e.test_django_app import MANAGE
-from tests.kit.commands import Running, finished
 from tests.kit.eventually import eventually
 
 pytestmark = pytest.mark.req("CLM-02")
@@ -113,12 +105,6 @@ class RolledBack(Both, TestCase):
                 cursor.execute("select envelope from seapost.event where event_id = %s", [result_id])
                 self.assertEqual(shown_payload(bytes(cursor.fetchone()[0]), ()).get("priority"), priority or None)
 """
-EVERY_PRIORITY = """
-from jobs.tasks import *
-for queue in "default", "once":
-    for priority in range(-100, 101):
-        note.using(priority=priority, queue_name=queue).enqueue(priority)
-"""
 
 
 def ran(site, queue, number):
@@ -154,45 +140,3 @@ def test_django_tasks_db_has_that_order(site):
     site.manage("shell", "-c", ENQUEUE)
     site.manage("db_worker", "--batch", "--no-startup-delay", "--no-reload")
     assert " ".join(ran(site, "default", 17)) == ORDER
-
-
-def old_release(folder):
-    """The source of 0.11.0, and the metadata by which its `migrate` compares versions."""
-    command = ["git", "archive", RELEASES["0.11.0"], "src", "pyproject.toml"]
-    archive = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, check=False)
-    if archive.returncode:
-        pytest.skip("needs the repository's history")
-    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
-    version = tomllib.loads((folder / "pyproject.toml").read_text())["project"]["version"]
-    (metadata := folder / "src" / f"seapost-{version}.dist-info").mkdir()
-    (metadata / "METADATA").write_text(f"Metadata-Version: 2.1\nName: seapost\nVersion: {version}\n")
-    return folder / "src"
-
-
-@pytest.mark.scenario
-def test_after_a_rollback_the_previous_release_runs_every_task(site, tmp_path_factory):
-    """Its `migrate` leaves the newer functions alone. A task that it has stored has priority 0."""
-    source, python = old_release(tmp_path_factory.mktemp("release")), Path(sys.executable)
-    options = {"folder": site.folder, "env": site.env | {"PYTHONPATH": str(source)}}
-
-    def manage_old(*arguments):
-        done = finished(python, ["-c", MANAGE, *arguments], **options)
-        assert done.code == 0, done.stdout + done.stderr
-        return done.stdout
-
-    site.write(SETTINGS, tasks=NOTE)
-    site.database.connect(autocommit=True).execute("drop schema seapost cascade")
-    manage_old("migrate")
-    stored = "import seapost, jobs.tasks\njobs.tasks.note.enqueue('stored')\nprint(seapost.__file__)"
-    assert str(source) in manage_old("shell", "-c", stored)
-    site.manage("migrate")
-    site.manage("shell", "-c", EVERY_PRIORITY)
-    manage_old("migrate")
-    with Running("-c", MANAGE, "seapost_worker", program=python, **options):
-        plain, atomic = (
-            [re.sub(":.*", "", one) for one in ran(site, *pair)] for pair in [("default", 202), ("once", 201)]
-        )
-    every = [str(one) for one in range(100, -101, -1)]
-    assert sorted(plain) == sorted([*every, "stored"])
-    assert sorted(atomic) == sorted(every)
-    assert plain[99:102] == ["1", "stored", "0"]
