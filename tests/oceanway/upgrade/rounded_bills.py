@@ -1,13 +1,14 @@
 """Writes `rounded_bills.tar.xz`: an installation of release 0.1.0 whose bills were rounded to cents.
 
-To rebuild it, copy `tests/compat` into an export of commit 50838a4, and run this file there with `PYTHONPATH=src:.`.
+To rebuild it, copy this file and `tests/compat` as commit 1794f35f has them into an export of commit 50838a4, and run
+this file there with `PYTHONPATH=src:.`.
 """
 
 from pathlib import Path
 from unittest import mock
 
 from tests.compat.installation import empty
-from tests.kit.oceanway.lives import Life
+from tests.oceanway.kit.lives import Life
 
 BUNDLE = Path(__file__).resolve().with_suffix("")
 TOKENS = {"zero": "0.2", "up": "100.3", "auth0|42": "100.2"}
