@@ -22,7 +22,7 @@ from orbit import console as orbit
 from orbit.store import migrations
 from seapost.console import Access, Console
 from seapost.database import EmbeddedServer
-from seapost.harness import scratch_folder
+from seapost.harness.scratch import scratch_folder
 
 REQUESTS: Final = 7
 GOAL_MILLISECONDS: Final = 300

@@ -40,25 +40,60 @@ MODULES: Final[dict[str, tuple[str, ...] | None]] = {
     "orbit.sdk": None,
     "oceanway.client": None,
 }
-"""The documented names of each module; None stands for its `__all__`, without `INTERNAL`."""
+"""The documented names of each module; None stands for its `__all__`."""
 
 INTERNAL: Final = frozenset(
     {
-        "ActionsOption",
-        "Drain",
-        "AllowHostOption",
-        "HostOption",
-        "PayloadsOption",
-        "PortOption",
-        "PrefixOption",
-        "assemble_dispatcher",
-        "audit_findings",
-        "maintaining",
-        "require_extra",
-        "serving_in_background",
+        "Access.accepts",
+        "Access.allow_address",
+        "Access.check_host",
+        "Access.identify",
+        "Access.new_session",
+        "Application.producer_of",
+        "AsyncSessionTransactions.database_names",
+        "AsyncSessionTransactions.own_connections",
+        "AsyncSessionTransactions.shared_pool",
+        "AsyncpgTransactions.needs_another_loop",
+        "AsyncpgTransactions.shared_pool",
+        "Chart.describe",
+        "Chart.paths",
+        "Chart.top",
+        "DatabaseServer.clone",
+        "DecidingInbox.prepares",
+        "DjangoTransactions.database_names",
+        "DjangoTransactions.needs_transaction_per_event",
+        "DjangoTransactions.outside",
+        "DjangoTransactions.shared_pool",
+        "DjangoTransactions.wrap_effect",
+        "Event.decode_canonical",
+        "Event.decode_received",
+        "Event.ensure_strict",
+        "EventPart.__init_subclass__",
+        "EventPart.ensure_strict",
+        "Folded.of",
+        "LegacyOutbox.converts",
+        "LegacyOutbox.event_of",
+        "LegacyOutbox.is_owed",
+        "LegacyOutbox.zone",
+        "Projection.makes_receipts",
+        "Projection.pairs",
+        "Receipt.candidate",
+        "Receipt.candidate_bytes",
+        "Receipt.decode_with_candidate",
+        "Receipt.ensure_strict",
+        "Receipt.from_candidate",
+        "ReceiptRegistry.of",
+        "Received.of",
+        "SessionTransactions.database_names",
+        "SessionTransactions.needs_transaction_per_event",
+        "SessionTransactions.outside",
+        "SessionTransactions.shared_pool",
+        "SessionTransactions.wrap_effect",
+        "Settings.is_one_database",
+        "Visit.read_form",
     }
 )
-"""Names that are exported only for the commands of Orbit and OceanWay."""
+"""Methods that only Seapost calls. The page leaves them out."""
 
 LINE_CHARACTERS_MAX: Final = 88
 _SECTION: Final = re.compile(r"^(Args|Attributes|Raises|Returns|Yields):\n((?: {4}.*\n?)+)", re.MULTILINE)
@@ -72,8 +107,8 @@ def python_api() -> Iterator[str]:
     yield "# Python API"
     yield ""
     yield "Generated from docstrings. [Errors](errors.md) lists every Seapost exception with its SQLSTATE."
-    yield "Import exceptions from `seapost.errors`. Other exported names stay importable for compatibility,"
-    yield "but applications do not need them unless a guide uses them."
+    yield "Import exceptions from `seapost.errors`. A name or method that the manual does not show is internal,"
+    yield "and any release may change it."
     yield "\n<!-- fmt:off -->"  # ruff formats code blocks in Markdown
     for path in MODULES:
         yield f"\n## {path}"
@@ -87,7 +122,7 @@ def python_api() -> Iterator[str]:
 
 def _members(path: str) -> dict[str, type]:
     module = importlib.import_module(path)
-    return {name: getattr(module, name) for name in MODULES[path] or module.__all__ if name not in INTERNAL}
+    return {name: getattr(module, name) for name in MODULES[path] or module.__all__}
 
 
 def _member(member: type) -> Iterator[str]:
@@ -106,6 +141,8 @@ def _member(member: type) -> Iterator[str]:
     yield _code(f"{head}:\n" + textwrap.indent("\n".join(body), "    ") if body else head)
     yield _prose(node)
     for name, method in methods.items():
+        if f"{node.name}.{name}" in INTERNAL:
+            continue
         if ast.get_docstring(method) and (not name.startswith("_") or name == "__init_subclass__"):
             yield f"\n#### `{node.name}.{name}`"
             yield _code(_signature(method))

@@ -6,7 +6,8 @@ from urllib.parse import quote
 import pytest
 
 from orbit.console import create_console as orbit_console
-from seapost.console import Access, create_console, serving_in_background
+from seapost.console import Access, create_console
+from seapost.console.serving import serving_in_background
 from tests.db.console.test_incident_table import stage
 from tests.kit.console import TOKEN
 from tests.kit.documents import ROOT

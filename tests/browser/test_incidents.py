@@ -7,7 +7,8 @@ import socket
 import pytest
 
 import seapost
-from seapost.console import Access, create_console, serving_in_background
+from seapost.console import Access, create_console
+from seapost.console.serving import serving_in_background
 from seapost.runtime import Operator, Worker, load_settings
 from seapost.telemetry.error_details import showing_details
 from tests.kit.console import TOKEN, OrderPlaced, billing, place, route

@@ -6,7 +6,8 @@ import pytest
 
 from orbit.console import create_console
 from orbit.sdk import AsyncEventConsumer
-from seapost.console import Access, serving_in_background
+from seapost.console import Access
+from seapost.console.serving import serving_in_background
 from tests.kit.eventually import eventually
 
 expect = pytest.importorskip("playwright.async_api").expect

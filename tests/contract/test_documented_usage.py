@@ -187,6 +187,8 @@ def _is_public(module):
         "contracts"
     ]
     [allowed] = (one["ignore_imports"] for one in contracts if one["id"] == "public")
+    if module == "seapost.internal":
+        return False
     return not fnmatch(module, "seapost.*.*") or any(fnmatch(module, line.split()[-1]) for line in allowed)
 
 

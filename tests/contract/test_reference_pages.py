@@ -93,7 +93,7 @@ def test_the_python_reference_has_signatures_and_docstrings(reference):
     """Every exported name has an entry; keyword-only arguments, defaults, methods and sections are rendered."""
     page = reference.pages()["python.md"]
     assert set(seapost.__all__) <= set(re.findall(r"^### (\w+)$", page, re.MULTILINE))
-    assert "### require_extra" not in page, "exported only for Orbit and OceanWay"
+    assert "Event.decode_received" not in page, "only Seapost calls it"
     entry = " ".join(page.split("\n### Projection\n")[1].split("\n### ")[0].split())
     assert "name: str, version: str, *, consumer: str | None = None," in entry
     assert "def on_many(self, *events: type[Event])" in entry

@@ -6,10 +6,10 @@ from functools import partial
 import httpx
 import pytest
 
-from seapost.database import open_pool, open_sync_pool
-from seapost.inbox import Receiving
+from seapost.database.pool import open_pool, open_sync_pool
+from seapost.inbox.receive import Receiving
 from seapost.runtime.monitor import outbox_sampler
-from seapost.server import create_app
+from seapost.server.receiver import create_app
 from seapost.telemetry.metrics import Metrics
 from tests.kit import accounts
 from tests.kit.builders import BILLING, PLACED

@@ -16,7 +16,7 @@ from seapost.projections.completeness import Coverage
 from seapost.projections.feed import Feed
 from seapost.projections.projection import Projection
 from seapost.store import projection_feed, projections
-from seapost.upkeep import Producers
+from seapost.upkeep.producers import Producers
 from tests.db.test_proof_scope import producers_of, rebuilt, shop
 from tests.kit import accounts as kit
 from tests.kit import builders, cutovers

@@ -18,7 +18,7 @@ from seapost.model.outcome import NonRetryable, Retryable
 from seapost.projections.completeness import Proof, compare, prove
 from seapost.projections.projection import Projection
 from seapost.store import completeness as store
-from seapost.upkeep import Producers
+from seapost.upkeep.producers import Producers
 from tests.kit import accounts as kit
 from tests.kit import archives, builders, cutovers
 from tests.kit.database import DatabaseServer, TestDatabase

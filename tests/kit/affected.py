@@ -25,6 +25,7 @@ KERNEL = {
     "django": "conformance/test_django* django_tasks e2e/test_django*",
     "harness": "*/e2e/test_demo.py e2e/test_demo_flights.py oceanway/e2e unit/examples unit/harness",
     "inbox": f"{DELIVERY} race unit/inbox",
+    "internal.pyi": "contract oceanway orbit",
     "outbox": "conformance contract db/ordering db/outbox db/periodic race",
     "projections": "db/test_completeness.py db/test_cutover* db/test_pro[jo]* e2e/test_new_version.py operations race",
     "server": "contract db/inbox unit/server",

@@ -3,7 +3,7 @@
 import shutil
 from dataclasses import replace
 
-from seapost.database import read_tree
+from seapost.database.installer.tree import read_tree
 
 
 def next_tree(tree, folder, migration):

@@ -8,7 +8,8 @@ import psycopg
 import pytest
 
 import seapost
-from seapost.database import RoleTimeouts, SessionOptions, connect, connect_async
+from seapost.database.pool import RoleTimeouts
+from seapost.database.sessions import SessionOptions, connect, connect_async
 from seapost.runtime import Worker, apply_routes, load_settings
 from seapost.store.calls import call, call_async
 from tests.bootstrap import legacy, scene

@@ -10,7 +10,7 @@ from oceanway.installation.settings import load_settings as oceanway_settings
 from seapost.errors import InvalidSetting
 from seapost.model.extras import require_extras
 from seapost.runtime import keys, load_settings
-from seapost.runtime.cli import failure_of
+from seapost.runtime.cli.failures import failure_of
 from seapost.runtime.settings import known_fields
 from seapost.transport.tls import tls_context
 from tests.kit.tls import self_signed

@@ -14,9 +14,7 @@ from oceanway.api.problems import REJECTIONS, problem, problem_of
 from oceanway.api.routes import router
 from oceanway.api.store import OUTAGES
 from oceanway.api.stripe_endpoint import PATH, StripeEndpoint
-from seapost.database import AsyncPool, SyncPool, is_read_only
-from seapost.server import TITLES, Refusal, problem_response
-from seapost.telemetry.logging import get_logger
+from seapost.internal import TITLES, AsyncPool, Refusal, SyncPool, get_logger, is_read_only, problem_response
 
 _log = get_logger(__name__)
 

@@ -9,8 +9,7 @@ from oceanway.api.store import Session, call
 from oceanway.contracts import money
 from oceanway.contracts.alerts import BalanceLow
 from seapost import prepare
-from seapost.database import SyncPool
-from seapost.telemetry.logging import get_logger
+from seapost.internal import SyncPool, get_logger
 
 SWEEP_SECONDS: Final = 60.0
 

@@ -25,8 +25,7 @@ from oceanway.api.requests import BODY_BYTES_MAX, BODY_SECONDS_MAX, bearer, read
 from oceanway.api.store import OUTAGES, Names, Row
 from oceanway.client.models import Admission, Closure, Id
 from oceanway.contracts.errors import translating
-from seapost.database import AsyncPool
-from seapost.server import Refusal, read_body
+from seapost.internal import AsyncPool, Refusal, read_body
 
 _PATH: Final = re.compile(r"/v1/runs(?:/([^/]+)/close)?")
 _ID: Final = TypeAdapter[str](Id)

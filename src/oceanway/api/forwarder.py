@@ -38,9 +38,7 @@ from oceanway.gateway import documents as evidence
 from oceanway.gateway import transactions as gateway
 from oceanway.installation.layout import Database
 from oceanway.works.loop import Later, LeaseWorker
-from seapost.contracts import write_timestamp
-from seapost.database import SyncPool
-from seapost.telemetry.logging import get_logger
+from seapost.internal import SyncPool, get_logger, write_timestamp
 
 DATABASES: Final = (Database.BILLING, Database.CORE, Database.GATEWAY, Database.EXECUTION)
 DEPLOYMENT: Final = "api"

@@ -16,8 +16,7 @@ from starlette.concurrency import run_in_threadpool
 
 from oceanway.api.keys import Key, Scope, digest, find_key
 from oceanway.api.store import Session
-from seapost.database import SyncPool
-from seapost.server import read_body
+from seapost.internal import SyncPool, read_body
 
 BODY_BYTES_MAX: Final = 1_048_576
 BODY_SECONDS_MAX: Final = 30.0

@@ -27,7 +27,7 @@ from oceanway.contracts.facts.admission import RunAdmissionManifest
 from oceanway.contracts.providers import service_tier
 from oceanway.contracts.subject import RunFields
 from oceanway.core.transactions import admission_manifest
-from seapost.contracts import write_timestamp
+from seapost.internal import write_timestamp
 
 WORKSPACE: Final = "oceanway.api"
 STEP: Final = "call"

@@ -12,11 +12,8 @@ from starlette.concurrency import run_in_threadpool
 
 from oceanway.api import payments, stripe_events
 from oceanway.api.requests import BODY_BYTES_MAX, BODY_SECONDS_MAX, read_json
-from seapost.database import SyncPool
 from seapost.errors import EventNotRoutable, InvalidSetting
-from seapost.server import read_body
-from seapost.telemetry import Kind, Metric, metrics
-from seapost.telemetry.logging import get_logger
+from seapost.internal import Kind, Metric, SyncPool, get_logger, metrics, read_body
 
 PATH: Final = "/v1/webhooks/stripe"
 TOLERANCE_SECONDS: Final = 300

@@ -16,8 +16,7 @@ from oceanway.api.runs import run_manifest
 from oceanway.api.store import OUTAGES, call
 from oceanway.billing.finalization.schedule import first_generation
 from oceanway.works.loop import Later, LeaseWorker
-from seapost.contracts import write_timestamp
-from seapost.telemetry.logging import get_logger
+from seapost.internal import get_logger, write_timestamp
 
 _log = get_logger(__name__)
 

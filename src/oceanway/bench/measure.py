@@ -26,7 +26,8 @@ from oceanway.demo import store_platform, supervise
 from oceanway.demo.plan import RUNS_PER_ACCOUNT, PlannedRun, plan
 from oceanway.installation.layout import Database
 from seapost.errors import InvalidSetting
-from seapost.harness import DemoFailed, Supervisor, inherited_environment, percentile
+from seapost.harness import DemoFailed, Supervisor
+from seapost.internal import inherited_environment, percentile
 from seapost.runtime.signals import interruptible
 
 if TYPE_CHECKING:

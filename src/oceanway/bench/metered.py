@@ -34,7 +34,8 @@ from oceanway.installation.databases import named_dsn
 from oceanway.installation.layout import Database
 from seapost.database import EmbeddedServer
 from seapost.errors import InvalidSetting
-from seapost.harness import DemoFailed, percentile
+from seapost.harness import DemoFailed
+from seapost.internal import percentile
 
 ACCOUNTS: Final = [f"customer-{number}" for number in range(100)]
 PRICES: Final = {"small": ("0.15", "0.60"), "medium": ("2.50", "10"), "large": ("15", "75")}

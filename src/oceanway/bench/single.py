@@ -17,7 +17,7 @@ from oceanway.execution.documents import attempt_manifest, eligibility_fact
 from oceanway.gateway import documents as reports
 from oceanway.gateway import transactions as gateway
 from oceanway.installation.layout import Database
-from seapost.contracts import write_timestamp
+from seapost.internal import write_timestamp
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -15,7 +15,8 @@ from oceanway.bench.waiting import wait_for
 from oceanway.client import Client
 from oceanway.client.transport import CREDENTIALS_FILE
 from oceanway.demo import supervise
-from seapost.harness import DemoFailed, inherited_environment, last_lines
+from seapost.harness import DemoFailed
+from seapost.internal import inherited_environment, last_lines
 
 LOG: Final = "up.log"
 START_SECONDS_MAX: Final = 300.0

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 import jwt
 
 from seapost.errors import ContractError, InvalidToken
-from seapost.transport import ALGORITHM, LEEWAY_SECONDS, key_id
+from seapost.internal import LEEWAY_SECONDS, SIGNATURE_ALGORITHM, key_id
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
@@ -41,7 +41,7 @@ _SIGNATURE_ONLY: Final[Any] = {
 
 def sign_grant(claims: ContentAddressed, key: Ed25519PrivateKey) -> str:
     """Sign a grant. Its claims are the contract's complete document."""
-    return jwt.encode(claims.to_json(), key, algorithm=ALGORITHM, headers={"kid": key_id(key.public_key())})
+    return jwt.encode(claims.to_json(), key, algorithm=SIGNATURE_ALGORITHM, headers={"kid": key_id(key.public_key())})
 
 
 def caller_token(signer: TokenSigner, grant: str) -> str:
@@ -102,7 +102,7 @@ def read_grant(token: str, keys: Iterable[Ed25519PublicKey], *, contract: type[G
         key = known.get(str(jwt.get_unverified_header(token).get("kid")))
         if key is None:
             raise InvalidToken("The grant is signed with an unknown key")
-        claims = jwt.decode(token, key, algorithms=[ALGORITHM], options=_SIGNATURE_ONLY)
+        claims = jwt.decode(token, key, algorithms=[SIGNATURE_ALGORITHM], options=_SIGNATURE_ONLY)
     except (jwt.PyJWTError, ValueError, TypeError):
         raise InvalidToken("The grant is malformed or its signature is wrong") from None
     try:

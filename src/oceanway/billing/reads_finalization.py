@@ -35,13 +35,13 @@ from oceanway.contracts.reads_billing import (
 )
 from oceanway.contracts.receipts.coordinator import BillingFinalizationCoordinatorConsumerReceipt
 from seapost import read_decided
-from seapost.store import durable_read
+from seapost.internal import durable_read
 
 if TYPE_CHECKING:
     from oceanway.contracts.reads import ReadOperation
     from oceanway.reads.call import Caller
     from oceanway.reads.server import Serving
-    from seapost.database import SyncPool
+    from seapost.internal import SyncPool
 
 
 def register(serving: Serving, pool: SyncPool) -> None:

@@ -34,13 +34,13 @@ from oceanway.contracts.reads_billing import (
 )
 from oceanway.contracts.receipts.catch_up import BillingSettlementCatchUpConsumerReceipt
 from seapost import read_decided
-from seapost.store import durable_read
+from seapost.internal import durable_read
 
 if TYPE_CHECKING:
     from oceanway.billing.store_settlement import ChainLink
     from oceanway.reads.call import Caller
     from oceanway.reads.server import Serving
-    from seapost.database import SyncPool
+    from seapost.internal import SyncPool
 
 _IDENTITY: Final = (*SUBJECT.values(), *PLACE.values(), "settlement_economic_identity")
 

@@ -11,7 +11,7 @@ from psycopg.rows import class_row
 from psycopg.types.json import Jsonb
 
 from oceanway.contracts.errors import translating
-from seapost.store import ByteaArray, Int8Array, TextArray
+from seapost.internal import ByteaArray, Int8Array, TextArray
 
 if TYPE_CHECKING:
     from psycopg import Connection

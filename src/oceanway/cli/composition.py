@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from oceanway.reads.server import Serving
     from oceanway.works.loop import Step
     from seapost import Application, Event, Inbox, ReceiptRegistry
-    from seapost.database import SqlTree, SyncPool
+    from seapost.internal import SqlTree, SyncPool
 
 CONSUMERS: Final = frozenset(DESTINATIONS.values())
 """The services that consume events."""

@@ -16,12 +16,11 @@ from oceanway.cli.monitoring import exported
 from oceanway.contracts.alerts import WEBHOOK
 from oceanway.installation.keys import load_signer
 from oceanway.installation.layout import DESTINATIONS, Kind, process_of
-from seapost.dispatcher import Destination, DestinationSettings, Dispatcher, DispatcherSettings
+from seapost.dispatcher import DestinationSettings, DispatcherSettings
 from seapost.errors import AddressRefused, InvalidSetting
-from seapost.runtime import assemble_dispatcher
+from seapost.internal import AddressPolicy, Destination, Dispatcher, WebhookTransport, assemble_dispatcher, metrics
 from seapost.runtime.signals import stop_signals
-from seapost.telemetry import metrics
-from seapost.transport import AddressPolicy, HttpTransport, WebhookTransport
+from seapost.transport import HttpTransport
 
 if TYPE_CHECKING:
     from oceanway.installation.layout import Database, Process

@@ -6,8 +6,8 @@ import psycopg
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.installation.errors import ReleaseIncomplete
-from seapost.runtime.cli import Failure
-from seapost.runtime.cli import failure_of as kernel_failure_of
+from seapost.internal import Failure
+from seapost.internal import failure_of as kernel_failure_of
 
 
 def failure_of(error: BaseException) -> Failure:

@@ -9,13 +9,12 @@ from typing import TYPE_CHECKING, Final
 import psycopg
 from starlette.responses import Response
 
-from seapost.database import is_read_only
-from seapost.server import problem
+from seapost.internal import is_read_only, problem
 
 if TYPE_CHECKING:
     from starlette.types import Receive, Scope, Send
 
-    from seapost.database import SyncPool
+    from seapost.internal import SyncPool
 
 READY_SECONDS_MAX: Final = 3.0
 

@@ -32,13 +32,17 @@ from oceanway.installation.settings import Settings
 from oceanway.upkeep import retention
 from oceanway.works.activity import Activity
 from oceanway.works.loop import Pace, WorkLoop, run_loops
-from seapost.database import SyncPool, open_pool, open_sync_pool
-from seapost.dispatcher import Dispatcher
-from seapost.inbox import Receiving
-from seapost.runtime import Drain
-from seapost.runtime.http import HttpServer
+from seapost.internal import (
+    Dispatcher,
+    Drain,
+    HttpServer,
+    Receiving,
+    SyncPool,
+    deferred_sampling,
+    open_pool,
+    open_sync_pool,
+)
 from seapost.runtime.signals import stop_signals
-from seapost.telemetry import deferred_sampling
 
 POOL_WAIT_SECONDS: Final = 10.0
 _PURGE: Final = Pace(batch=1_000, idle_seconds_min=60, idle_seconds_max=60)

@@ -21,8 +21,8 @@ from oceanway.installation.layout import LOGIN_PREFIX, OWNERS, Database
 from oceanway.installation.logins import ensure_logins, other_installation
 from oceanway.installation.release import VERSION, active_event_types, current_view, version_of
 from oceanway.installation.settings import LOGIN_PREFIX_LENGTH_MAX, load_settings
-from seapost.database import SECRET_PARAMETERS
 from seapost.errors import InvalidSetting
+from seapost.internal import SECRET_PARAMETERS
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence

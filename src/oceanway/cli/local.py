@@ -23,10 +23,9 @@ from oceanway.client.transport import CREDENTIALS_FILE
 from oceanway.installation.databases import named_dsn
 from oceanway.installation.layout import SERVED, Database, Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
-from seapost.database import EmbeddedServer, connect
+from seapost.database import EmbeddedServer
 from seapost.errors import InvalidSetting
-from seapost.runtime.cli import write_stderr
-from seapost.runtime.http import listen, url_of
+from seapost.internal import connect, listen, url_of, write_stderr
 
 BEGIN: Final = "# `oceanway up` rewrites this block at every start. Add your own settings below it.\n"
 END: Final = "# End of the generated block.\n"

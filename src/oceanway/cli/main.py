@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Final
 import typer
 
 from oceanway.cli.exit_codes import ExitCode
-from seapost.runtime.cli import add_commands, leave, new_program, run_program
+from seapost.internal import add_commands, leave, new_program, run_program
 
 if TYPE_CHECKING:
-    from seapost.runtime.cli import Failure
+    from seapost.internal import Failure
 
 COMMANDS: Final = {
     "up": "up:up",

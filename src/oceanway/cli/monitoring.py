@@ -14,14 +14,13 @@ from oceanway.installation.keys import load_signer
 from oceanway.installation.layout import Process
 from oceanway.reads.errors import OwnerUnreadable
 from oceanway.reads.http import HttpReader, ReadLimits
-from seapost.runtime.monitor import monitoring
-from seapost.telemetry import metrics
+from seapost.internal import metrics, monitoring
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Sequence
 
     from oceanway.installation.settings import Settings
-    from seapost.dispatcher import LoopStatus
+    from seapost.internal import LoopStatus
 
 RETRY_SECONDS: Final = 0.25
 REPORT_SECONDS_MAX: Final = 15.0

@@ -9,8 +9,7 @@ from typing import Annotated
 
 import typer
 
-from seapost.runtime.cli import JsonOption
-from seapost.telemetry import adopt_library_logs, logging
+from seapost.internal import JsonOption, adopt_library_logs, logging
 
 __all__ = ["ConfigOption", "JsonOption", "WaitOption", "YesOption", "confirm", "parse_time", "start_logging"]
 

@@ -12,7 +12,7 @@ from oceanway.cli.composition import receipts, release
 from oceanway.contracts.base import Contract
 from oceanway.metering import consumer, worker
 from oceanway.operations import projector
-from seapost.server import create_app
+from seapost.internal import create_app
 
 MODULES = (catch_up, consumer, consumers, finalization, hosting, main, projector, create_app, worker)
 

@@ -19,7 +19,7 @@ from oceanway.contracts.base import Contract
 from oceanway.contracts.reads import ReadOperation
 from oceanway.installation.layout import OWNERS, PROCESSES, Database
 from seapost.contracts import Identifier
-from seapost.telemetry import metrics
+from seapost.internal import metrics
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

@@ -23,13 +23,22 @@ from oceanway.installation.release import projected_versions
 from oceanway.reads.endpoint import ReadsEndpoint
 from oceanway.reads.http import HttpReader
 from oceanway.reads.server import Serving
-from seapost.database import AsyncPool, SyncPool, open_pool, open_sync_pool
 from seapost.errors import InvalidSetting
-from seapost.inbox import Receiving, needs_sync_pool
-from seapost.runtime import Drain
-from seapost.runtime.http import HttpServer, listen
+from seapost.internal import (
+    AsyncPool,
+    Drain,
+    Gauges,
+    HttpServer,
+    Receiving,
+    Sampler,
+    SyncPool,
+    listen,
+    metrics,
+    needs_sync_pool,
+    open_pool,
+    open_sync_pool,
+)
 from seapost.runtime.signals import StopSignals, stop_signals
-from seapost.telemetry import Gauges, Sampler, metrics
 
 if TYPE_CHECKING:
     from starlette.types import ASGIApp, Receive, Scope, Send
@@ -176,7 +185,7 @@ async def _receivings(
 
 
 def _receiver(settings: Settings, receivings: list[Receiving]) -> ASGIApp:
-    from seapost.server import create_app  # noqa: PLC0415 - this import takes half of the startup time
+    from seapost.internal import create_app  # noqa: PLC0415 - this import takes half of the startup time
 
     dispatchers = load_verifier(settings.trust.source, issuer=settings.trust.issuer, kinds=frozenset({Kind.DISPATCH}))
     return create_app(receivings, verifier=dispatchers)

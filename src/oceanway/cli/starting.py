@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING, Final
 import psycopg
 
 from oceanway.installation.release import check_release
-from seapost.database import connect, part_dsn
-from seapost.runtime.cli import write_stderr
+from seapost.internal import connect, part_dsn, write_stderr
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -19,8 +19,7 @@ from oceanway.installation.layout import Kind, process_of
 from oceanway.reads.http import HttpReader
 from oceanway.upkeep.unbilled import counting_unbilled
 from oceanway.works.loop import Pace, WorkLoop, run_loops
-from seapost.database import open_sync_pool
-from seapost.telemetry import metrics
+from seapost.internal import metrics, open_sync_pool
 
 if TYPE_CHECKING:
     from types import FrameType

@@ -13,7 +13,7 @@ from oceanway.api.store import DEFAULT_TENANT, Session
 from oceanway.installation.layout import Database, Kind, process_of
 from oceanway.installation.settings import Settings
 from seapost.console import Problem
-from seapost.database import RoleTimeouts, SessionOptions, connect, part_dsn
+from seapost.internal import RoleTimeouts, SessionOptions, connect, part_dsn
 
 _OPTIONS: Final = SessionOptions(RoleTimeouts(5.0, 3.0, 30.0), read_only=True)
 WRITING: Final = SessionOptions(RoleTimeouts(5.0, 3.0, 30.0))

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final
 from pydantic import ConfigDict
 from pydantic.alias_generators import to_camel
 
-from seapost.contracts import Contract as KernelContract
+from seapost.internal import Contract as KernelContract
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

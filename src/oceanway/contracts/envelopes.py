@@ -24,8 +24,8 @@ from oceanway.contracts.facts.gateway import EvidenceChain
 from oceanway.contracts.identity import det
 from oceanway.contracts.subject import TenantFields
 from seapost import Correlation, PreparedEvent, Tenant
-from seapost.contracts import build_envelope
 from seapost.errors import ContractError
+from seapost.internal import build_envelope
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -7,7 +7,7 @@ from typing import Annotated, Final
 from pydantic import Field
 
 from oceanway.contracts.money import AMOUNT_PLACES_MAX, INTEGER_DIGITS_MAX, PRICE_PLACES_MAX, QUANTITY_PLACES_MAX
-from seapost.contracts import INTEGER_MAX
+from seapost.internal import INTEGER_MAX
 
 NUMBER_LENGTH_MAX: Final = len("-.") + INTEGER_DIGITS_MAX + AMOUNT_PLACES_MAX
 

@@ -9,7 +9,8 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any
 
-from seapost.contracts import ALGORITHM, Quad, encode, sha256_hex
+from seapost.contracts import Quad
+from seapost.internal import ALGORITHM, encode, sha256_hex
 
 if TYPE_CHECKING:
     from pydantic import BaseModel

@@ -10,8 +10,8 @@ from decimal import Context, Decimal, Inexact, InvalidOperation, localcontext
 from typing import TYPE_CHECKING, Final
 
 from oceanway.contracts.errors import InvalidValue
-from seapost.contracts import check_identifier
 from seapost.errors import ContractError
+from seapost.internal import check_identifier
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

@@ -12,7 +12,8 @@ from oceanway.contracts.facts.finalization import BillingFinalizationFence
 from oceanway.contracts.facts.metering import EligibilityBasis
 from oceanway.contracts.facts.settlement import SettlementEconomicIdentity
 from oceanway.contracts.receipts.registry import RECEIPTS
-from seapost.contracts import ContentAddressed, ContractSet, Published, kernel_contracts
+from seapost.contracts import ContentAddressed
+from seapost.internal import ContractSet, Published, kernel_contracts
 
 _MODULES: Final = (
     "facts.admission",

@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from typing import Generic, Literal, TypeVar
 
 from oceanway.contracts.base import Contract
-from seapost.contracts import AggregateKind, Algorithm, Digest, EventId, EventType, Identifier, Revision, Version
+from seapost.contracts import Algorithm, Digest, EventId, EventType, Identifier, Revision, Version
+from seapost.internal import AggregateKind
 
 A = TypeVar("A", bound=Contract)
 R = TypeVar("R", bound=Contract)

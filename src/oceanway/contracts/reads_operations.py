@@ -14,7 +14,8 @@ from oceanway.contracts.quads_billing import (
 )
 from oceanway.contracts.reads import Conflicting, EventBinding, NotFound, ReadOperation
 from oceanway.contracts.receipts.operations import OperationsProjectionAppliedReceipt
-from seapost.contracts import Algorithm, Digest, Label, Name, Version
+from seapost.contracts import Algorithm, Digest, Name, Version
+from seapost.internal import Label
 
 
 class CaseIdentityReservationQuestion(Contract):

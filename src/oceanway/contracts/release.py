@@ -16,8 +16,8 @@ from oceanway.contracts.events import (
 )
 from oceanway.contracts.receipts.registry import RECEIPTS
 from seapost import Application, Destination, ProjectionTarget
-from seapost.contracts import RequiredProjectionTarget
 from seapost.errors import ContractError
+from seapost.internal import RequiredProjectionTarget
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

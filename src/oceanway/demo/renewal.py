@@ -25,16 +25,24 @@ from oceanway.installation.release import activate_release, register_release, ve
 from oceanway.installation.settings import load_settings
 from oceanway.operations.projector import new_projection
 from oceanway.operations.versions import SERVER, rebuilt
-from seapost.database import open_sync_pool
-from seapost.projections import Cutover, CutoverSettings, Feed, Rebuild, RebuildSettings, finish_if_followed, prove
-from seapost.store import projection_cutover, projection_feed
+from seapost.internal import (
+    Cutover,
+    CutoverSettings,
+    Feed,
+    Rebuild,
+    RebuildSettings,
+    finish_if_followed,
+    open_sync_pool,
+    projection_cutover,
+    projection_feed,
+    prove,
+)
 
 if TYPE_CHECKING:
     from oceanway.demo.supervise import Platform
     from seapost import Projection
-    from seapost.database import SyncPool
     from seapost.harness import Supervisor
-    from seapost.projections import RebuildReport
+    from seapost.internal import RebuildReport, SyncPool
 
 ACTOR: Final = "oceanway.demo"
 NEXT: Final = "2"

@@ -24,7 +24,8 @@ from oceanway.demo.renewal import Renewal, Renewed
 from oceanway.demo.report import Evidence, Standing, View, show
 from oceanway.installation.layout import DISPATCHED, Database
 from seapost.errors import InvalidSetting
-from seapost.harness import DemoFailed, ForkedProcess, Supervisor, free_ports, inherited_environment, last_lines
+from seapost.harness import DemoFailed, Supervisor, free_ports
+from seapost.internal import ForkedProcess, inherited_environment, last_lines
 from seapost.runtime.signals import interruptible
 
 if TYPE_CHECKING:

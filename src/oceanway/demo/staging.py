@@ -14,7 +14,7 @@ from oceanway.core import transactions as core
 from oceanway.demo.plan import CURRENCY, PRICE_BOOK
 from oceanway.execution import documents as attempts_of
 from oceanway.gateway import documents as reports_of
-from seapost.contracts import write_timestamp
+from seapost.internal import write_timestamp
 
 if TYPE_CHECKING:
     from oceanway.contracts.facts.admission import RunAdmissionManifest

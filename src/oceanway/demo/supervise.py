@@ -22,8 +22,9 @@ from psycopg import sql
 from oceanway.billing.finalization.gate import open_gate
 from oceanway.installation.databases import named_dsn
 from oceanway.installation.layout import PROCESSES, SERVED, Database, Kind
-from seapost.database import EmbeddedServer, check_dsn
-from seapost.harness import DemoFailed, Supervisor, free_ports, inherited_environment, scratch_folder
+from seapost.database import EmbeddedServer
+from seapost.harness import DemoFailed, Supervisor, free_ports
+from seapost.internal import check_dsn, inherited_environment, scratch_folder
 
 if TYPE_CHECKING:
     from oceanway.installation.layout import Process

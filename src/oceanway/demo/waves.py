@@ -28,7 +28,7 @@ from oceanway.execution import transactions as execution
 from oceanway.gateway import documents as reports_of
 from oceanway.gateway import transactions as gateway
 from oceanway.metering import conflicts as metering
-from seapost.contracts import write_timestamp
+from seapost.internal import write_timestamp
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence

@@ -39,14 +39,14 @@ from oceanway.contracts.reads_execution import (
 )
 from oceanway.contracts.subject import AttemptFields, RunFields
 from oceanway.execution import store
-from seapost.store import durable_read
+from seapost.internal import durable_read
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from oceanway.reads.call import Caller
     from oceanway.reads.server import Serving
-    from seapost.database import SyncPool
+    from seapost.internal import SyncPool
 
 _MANIFEST_UNKNOWN: Final = ManifestAnswer(answer=NotFound()).canonical()
 _MANIFEST_OTHER: Final = ManifestAnswer(answer=Conflicting()).canonical()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from oceanway.contracts.errors import translating
-from seapost.store import ByteaArray, TextArray, call
+from seapost.internal import ByteaArray, TextArray, call
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

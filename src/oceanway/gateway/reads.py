@@ -44,15 +44,14 @@ from oceanway.contracts.reads_gateway import (
     SourceEventQuestion,
 )
 from oceanway.gateway import store
-from seapost.contracts import encode, write_timestamp
-from seapost.store import durable_read
+from seapost.internal import durable_read, encode, write_timestamp
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
     from oceanway.reads.call import Caller
     from oceanway.reads.server import Serving
-    from seapost.database import SyncPool
+    from seapost.internal import SyncPool
 
     Document = Mapping[str, Any]
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from oceanway.contracts.errors import translating
 from oceanway.contracts.identity import Quint
-from seapost.store import ByteaArray, TextArray, call
+from seapost.internal import ByteaArray, TextArray, call
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

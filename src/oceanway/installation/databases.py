@@ -12,7 +12,8 @@ from psycopg import conninfo
 from oceanway.installation import store
 from oceanway.installation.layout import DESTINATIONS
 from oceanway.installation.release import VERSION, activate_release, active_event_types, register_projections
-from seapost.database import GuardLevel, SqlTree, check_dsn, connect, migrate
+from seapost.database import GuardLevel, migrate
+from seapost.internal import SqlTree, check_dsn, connect
 
 if TYPE_CHECKING:
     from seapost import Application, ProjectionTarget

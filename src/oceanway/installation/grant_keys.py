@@ -11,8 +11,8 @@ from oceanway.installation.keys import CALLERS, PRIVATE, PUBLIC, WorkloadVerifie
 from oceanway.installation.layout import COMMAND_GATEWAY, Kind
 from oceanway.installation.secret import Secret, Source
 from seapost.errors import InvalidSetting
+from seapost.internal import load_public_key
 from seapost.runtime.keys import ensure_pair
-from seapost.transport import load_public_key
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -18,8 +18,9 @@ from jwt.utils import base64url_decode
 from oceanway.installation.layout import PROCESSES, Kind
 from oceanway.installation.secret import Secret, Source
 from seapost.errors import InvalidSetting, InvalidToken
+from seapost.internal import TokenClaims, key_id, load_private_key, load_public_key
 from seapost.runtime.keys import ensure_pair
-from seapost.transport import TokenClaims, TokenSigner, TokenVerifier, key_id, load_private_key, load_public_key
+from seapost.transport import TokenSigner, TokenVerifier
 
 PRIVATE: Final = "keys"
 HEADS_KEPT_MAX: Final = 64

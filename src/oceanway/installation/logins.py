@@ -17,7 +17,7 @@ from oceanway.installation import store
 from oceanway.installation.layout import LOGIN_PREFIX, PROCESSES, Database, Kind, Process
 from oceanway.installation.secret import Secret, Source
 from oceanway.installation.settings import password_file
-from seapost.database import check_dsn, connect
+from seapost.internal import check_dsn, connect
 
 if TYPE_CHECKING:
     from psycopg import Connection

@@ -16,10 +16,9 @@ from psycopg import Connection
 from oceanway.contracts.release import PROJECTION
 from oceanway.installation import store
 from oceanway.installation.errors import ReleaseIncomplete
-from seapost.contracts import DeliverySetDefinition, RequiredProjectionTarget
-from seapost.database import connect, connect_async, part_dsn
+from seapost.contracts import DeliverySetDefinition
+from seapost.internal import RequiredProjectionTarget, connect, connect_async, part_dsn, projection_cutover, projections
 from seapost.outbox import routes
-from seapost.store import projection_cutover, projections
 
 if TYPE_CHECKING:
     from seapost import Application, Event, ProjectionTarget

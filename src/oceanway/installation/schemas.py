@@ -6,7 +6,7 @@ from importlib.metadata import version
 from importlib.resources import files
 from typing import Final
 
-from seapost.database import SqlTree
+from seapost.internal import SqlTree
 
 _VERSIONS: Final = "views/schema_versions.sql"
 _BIND: Final = "functions/event/bind.sql"

@@ -18,9 +18,8 @@ from pydantic import BaseModel, ConfigDict, Field, SecretStr, model_validator
 from oceanway.contracts.alerts import WEBHOOK
 from oceanway.installation.layout import DISPATCHED, LOGIN_PREFIX, SERVED, Database, Process
 from oceanway.installation.secret import Secret, Source
-from seapost.database import check_dsn
 from seapost.errors import InvalidSetting
-from seapost.runtime.settings.loader import find_file, load_model
+from seapost.internal import check_dsn, find_file, load_model
 
 DEFAULT_FILE: Final = Path("oceanway.toml")
 FILE_VARIABLE: Final = "OCEANWAY_CONFIG"

@@ -10,7 +10,7 @@ from oceanway.metering.documents import Document, Sealed, named
 from oceanway.metering.lanes import COST, ELIGIBILITY, NO_WORK, finish, work_fields
 from oceanway.metering.outcomes import Applied, LocalConflict, OwnerConflicting, Processed, Task, Waiting
 from oceanway.metering.store import Ended
-from seapost.contracts import encode
+from seapost.internal import encode
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

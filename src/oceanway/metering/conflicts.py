@@ -10,7 +10,7 @@ from oceanway.contracts.facts.settlement import SettlementInputConflictFact
 from oceanway.contracts.identity import ALGORITHM, det
 from oceanway.metering import store_reads
 from oceanway.metering.documents import ATTEMPT, Document, part, quad, read, seal
-from seapost.contracts import write_timestamp
+from seapost.internal import write_timestamp
 
 if TYPE_CHECKING:
     from psycopg import Connection

@@ -13,7 +13,8 @@ import orjson
 from pydantic import ValidationError
 
 from oceanway.contracts.identity import ALGORITHM, Quad
-from seapost.contracts import ContentAddressed, encode, refusal, sha256_hex
+from seapost.contracts import ContentAddressed
+from seapost.internal import encode, refusal, sha256_hex
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

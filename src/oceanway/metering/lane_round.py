@@ -15,9 +15,9 @@ from oceanway.contracts.errors import OwnerConflict, Stale
 from oceanway.metering import lanes, store
 from oceanway.metering.documents import Document, read
 from oceanway.metering.manifests import KnownManifest
-from seapost.contracts import encode
 from seapost.errors import Reject, Retry
 from seapost.inbox import Round
+from seapost.internal import encode
 from seapost.model import ErrorCode
 
 if TYPE_CHECKING:

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any, Final
 from oceanway.metering.documents import ATTEMPT, QUAD, Document, part
 from oceanway.metering.lanes import COST_SOURCE
 from oceanway.metering.owners import Owners
-from seapost.contracts import encode
 from seapost.errors import Reject, Retry
+from seapost.internal import encode
 from seapost.model import ErrorCode
 
 if TYPE_CHECKING:

@@ -37,8 +37,8 @@ from oceanway.contracts.reads_gateway import (
 from oceanway.metering.documents import ATTEMPT, QUAD, QUINT, Document, Sealed, part, quad
 from oceanway.metering.outcomes import LocalConflict, OwnerConflicting, Task, Unavailable, Validation
 from oceanway.metering.provider_cost import ROUTE
-from seapost.contracts import ALGORITHM, encode, sha256_hex
 from seapost.errors import DigestMismatch, Reject, Retry
+from seapost.internal import ALGORITHM, encode, sha256_hex
 from seapost.model import ErrorCode
 
 if TYPE_CHECKING:

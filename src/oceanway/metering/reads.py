@@ -30,15 +30,14 @@ from oceanway.metering import store_reads
 from oceanway.metering.consumer import new_inbox
 from oceanway.metering.documents import ATTEMPT, QUAD, Document, Sealed, part, quad, read, seal
 from seapost import read_decided
-from seapost.contracts import ALGORITHM, encode, write_timestamp
-from seapost.store import durable_read
+from seapost.internal import ALGORITHM, durable_read, encode, write_timestamp
 
 if TYPE_CHECKING:
     from oceanway.contracts.reads import ReadOperation
     from oceanway.reads.call import Caller
     from oceanway.reads.server import Serving
     from seapost import DecidingInbox
-    from seapost.database import SyncPool
+    from seapost.internal import SyncPool
 
 _DIMENSION: Final = (*ATTEMPT, "chargeDimensionKey", "settlementDimensionId")
 _QUINT: Final = (*(f"settlementInputSnapshot{name}" for name in QUAD), "settlementInputStateVersion")

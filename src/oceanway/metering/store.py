@@ -7,7 +7,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from oceanway.contracts.errors import translating
-from seapost.store import ByteaArray, Int8Array, TextArray, call, send
+from seapost.internal import ByteaArray, Int8Array, TextArray, call, send
 
 if TYPE_CHECKING:
     from psycopg import Connection

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from oceanway.contracts.errors import translating
-from seapost.store import ByteaArray, TextArray, call
+from seapost.internal import ByteaArray, TextArray, call
 
 if TYPE_CHECKING:
     from psycopg import Connection

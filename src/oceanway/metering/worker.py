@@ -22,12 +22,11 @@ from oceanway.metering.lanes import COST, ELIGIBILITY, superseded
 from oceanway.metering.outcomes import Applied, LocalConflict, Outcome, Processed, Task, Unavailable, task_of
 from oceanway.metering.owners import Owners
 from oceanway.works.loop import LEASE, Backoff, Later, LeaseWorker
-from seapost.contracts import write_timestamp
-from seapost.telemetry.logging import get_logger
+from seapost.internal import get_logger, write_timestamp
 
 if TYPE_CHECKING:
     from oceanway.reads.client import Reader
-    from seapost.database import SyncPool
+    from seapost.internal import SyncPool
 
 Evaluated = tuple[Task, Outcome]
 

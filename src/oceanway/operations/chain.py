@@ -19,7 +19,7 @@ import jwt
 from oceanway.contracts.errors import Incomplete, OwnerConflict
 from oceanway.operations import store_decisions as store
 from seapost.contracts import ContentAddressed
-from seapost.transport import ALGORITHM, key_id
+from seapost.internal import SIGNATURE_ALGORITHM, key_id
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -115,7 +115,7 @@ def sign_grant(grant: ContentAddressed, key: Ed25519PrivateKey) -> str:
     return jwt.encode(
         dict(grant.to_json()),  # pyright: ignore[reportArgumentType] - a document is an object
         key,
-        algorithm=ALGORITHM,
+        algorithm=SIGNATURE_ALGORITHM,
         headers={"kid": key_id(key.public_key())},
     )
 

@@ -29,8 +29,7 @@ from oceanway.contracts.identity import Quad, det, quad_fields, quad_of
 from oceanway.operations import chain as chains
 from oceanway.operations import store_decisions, store_queries
 from oceanway.operations.chain import Chain, time_or_now
-from seapost.contracts import check_canonical, write_timestamp
-from seapost.store import barrier
+from seapost.internal import barrier, check_canonical, write_timestamp
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -25,17 +25,8 @@ from oceanway.contracts.quads_billing import LateSettlementCommandQuad
 from oceanway.operations import chain as chains
 from oceanway.operations import store_decisions, store_queries
 from oceanway.operations.chain import Chain, time_or_now
-from seapost.contracts import (
-    Algorithm,
-    ContentAddressed,
-    Digest,
-    Identifier,
-    Timestamp,
-    Version,
-    check_canonical,
-    write_timestamp,
-)
-from seapost.store import barrier
+from seapost.contracts import Algorithm, ContentAddressed, Digest, Identifier, Timestamp, Version
+from seapost.internal import barrier, check_canonical, write_timestamp
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey

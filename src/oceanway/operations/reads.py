@@ -27,14 +27,14 @@ from oceanway.operations import store_receipts as store
 from oceanway.operations.projector import new_projection
 from oceanway.reads.errors import CallRefused
 from seapost import read_decided
-from seapost.store import durable_read
+from seapost.internal import durable_read
 
 if TYPE_CHECKING:
     from psycopg import Connection
 
     from oceanway.reads.call import Caller
     from oceanway.reads.server import Serving
-    from seapost.database import SyncPool
+    from seapost.internal import SyncPool
 
 _DISPATCHERS: Final = {
     (event.event_type, event.event_schema_version): f"dispatch.{event.event_producer}" for event in EVENTS

@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from oceanway.contracts.errors import translating
-from seapost.store import call
+from seapost.internal import call
 
 if TYPE_CHECKING:
     from psycopg import Connection

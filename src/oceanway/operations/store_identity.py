@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 from oceanway.contracts.errors import translating
-from seapost.store import Int8Array, TextArray, call
+from seapost.internal import Int8Array, TextArray, call
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -9,7 +9,7 @@ from uuid import UUID
 from psycopg.types.json import Jsonb
 
 from oceanway.contracts.errors import translating
-from seapost.store import Row, call
+from seapost.internal import Row, call
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from uuid import UUID
 
 from oceanway.contracts.errors import translating
-from seapost.store import call
+from seapost.internal import call
 
 if TYPE_CHECKING:
     from psycopg import Connection

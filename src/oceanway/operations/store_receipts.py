@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from seapost.store import call
+from seapost.internal import call
 
 if TYPE_CHECKING:
     from psycopg import Connection

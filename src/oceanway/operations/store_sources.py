@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from oceanway.contracts.errors import translating
-from seapost.store import ByteaArray, call
+from seapost.internal import ByteaArray, call
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

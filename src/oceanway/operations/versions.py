@@ -19,7 +19,7 @@ from oceanway.installation.layout import Kind, process_of
 from oceanway.installation.settings import load_settings
 from oceanway.operations.answers import KeptAnswers
 from oceanway.operations.projector import build_projection
-from seapost.database import connect, part_dsn
+from seapost.internal import connect, part_dsn
 
 if TYPE_CHECKING:
     from collections.abc import Callable

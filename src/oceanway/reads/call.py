@@ -15,9 +15,9 @@ from pydantic import Field, ValidationError
 
 from oceanway.contracts.base import Contract
 from oceanway.contracts.reads import ReadOperation
-from seapost.contracts import Limits, parse, refusal, write_plain
 from seapost.errors import ContractError
-from seapost.transport import TOKEN_LENGTH_MAX, Bindings, TokenSigner
+from seapost.internal import TOKEN_LENGTH_MAX, Bindings, Limits, parse, refusal, write_plain
+from seapost.transport import TokenSigner
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -14,7 +14,7 @@ from oceanway.reads.call import ITEMS_MAX, decode_response, encode_request
 from oceanway.reads.errors import ITEM_STATUSES, CallRefused, OwnerUnreadable, ReadRefused
 from oceanway.reads.server import Serving
 from seapost.errors import ContractError, InvalidSetting
-from seapost.telemetry.logging import get_logger
+from seapost.internal import get_logger
 from seapost.transport import TokenSigner
 
 __all__ = ["LocalReader", "OwnerUnreadable", "ReadRefused", "Reader"]

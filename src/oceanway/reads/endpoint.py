@@ -16,10 +16,8 @@ from starlette.responses import Response
 
 from oceanway.reads.call import MEDIA_TYPE, PATH, REQUEST_BYTES_MAX
 from oceanway.reads.errors import CallRefused
-from seapost.database import is_unavailable
 from seapost.errors import InvalidSetting, Retry
-from seapost.server import Refusal, problem, read_body
-from seapost.telemetry.logging import get_logger, new_reference
+from seapost.internal import Refusal, get_logger, is_unavailable, new_reference, problem, read_body
 
 if TYPE_CHECKING:
     from starlette.types import Receive, Scope, Send

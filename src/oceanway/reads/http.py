@@ -21,7 +21,8 @@ from oceanway.reads.call import ITEMS_MAX, MEDIA_TYPE, PATH, RESPONSE_BYTES_MAX,
 from oceanway.reads.client import answers_of, parts_of
 from oceanway.reads.errors import ITEM_STATUSES, OwnerUnreadable, ReadRefused
 from seapost.errors import InvalidSetting
-from seapost.transport import TokenSigner, network_cause
+from seapost.internal import network_cause
+from seapost.transport import TokenSigner
 
 A = TypeVar("A", bound=Contract)
 R = TypeVar("R", bound=Contract)

@@ -29,8 +29,7 @@ from oceanway.gateway.documents import Statement
 from oceanway.installation.layout import Database, Kind
 from oceanway.upkeep import store
 from oceanway.works.isolation import is_connection_lost
-from seapost.contracts import write_timestamp
-from seapost.telemetry.logging import get_logger
+from seapost.internal import get_logger, write_timestamp
 
 if TYPE_CHECKING:
     from psycopg import Connection

@@ -24,10 +24,9 @@ from oceanway.installation.layout import DATABASE_OF, DESTINATIONS, DISPATCHED, 
 from oceanway.installation.settings import Settings
 from oceanway.upkeep import store_retention as store
 from oceanway.works.loop import Pace, WorkLoop
-from seapost import runtime
+from seapost import internal, runtime
 from seapost.errors import ArchiveUnreadable, InvalidSetting
-from seapost.telemetry.logging import get_logger
-from seapost.upkeep import open_place
+from seapost.internal import get_logger, open_place
 
 BATCH: Final = 50
 _CHECKED: Final = (Database.CORE, Database.EXECUTION, Database.GATEWAY, Database.METERING, Database.BILLING)
@@ -51,7 +50,7 @@ async def running(settings: Settings) -> AsyncGenerator[None]:
             pace = Pace(BATCH, 0, pause, pause, failure_seconds_min=min(60, pause), failure_seconds_max=pause)
             loop = WorkLoop("retention", RunPurge(settings).step, pace)
             for database in Database:
-                await stack.enter_async_context(runtime.maintaining(maintenance_settings(settings, database)))
+                await stack.enter_async_context(internal.maintaining(maintenance_settings(settings, database)))
             thread = Thread(target=loop.run, args=(stop,), name="oceanway-retention", daemon=True)
             thread.start()
             _ = stack.push_async_callback(asyncio.to_thread, thread.join, settings.serve.drain_seconds)

@@ -8,7 +8,7 @@ from psycopg.errors import QueryCanceled
 from psycopg.rows import dict_row
 
 from oceanway.installation.layout import Database, Kind, process_of
-from seapost.database import RoleTimeouts, SessionOptions, connect, part_dsn
+from seapost.internal import RoleTimeouts, SessionOptions, connect, part_dsn
 
 if TYPE_CHECKING:
     from datetime import datetime, timedelta

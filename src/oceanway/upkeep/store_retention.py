@@ -10,7 +10,7 @@ from psycopg import Connection, sql
 from oceanway.contracts.errors import translating
 from oceanway.installation.layout import Database
 from oceanway.installation.settings import Settings
-from seapost.database import RoleTimeouts, SessionOptions, connect, part_dsn
+from seapost.internal import RoleTimeouts, SessionOptions, connect, part_dsn
 
 ROLE: Final = "seapost_keeper"
 _TIMEOUTS: Final = RoleTimeouts(120.0, 5.0, 60.0)

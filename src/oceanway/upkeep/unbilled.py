@@ -10,8 +10,7 @@ from typing import Final
 from oceanway.billing.store_metrics import count_overdue
 from oceanway.installation.settings import Settings
 from oceanway.works.loop import Pace, WorkLoop
-from seapost.database import SyncPool
-from seapost.telemetry import Gauges, Kind, Metric, metrics
+from seapost.internal import Gauges, Kind, Metric, SyncPool, metrics
 
 UNBILLED: Final = Metric("oceanway_runs_overdue", Kind.GAUGE, "Runs still unbilled after policy.stuck_after_seconds.")
 UNBOOKED: Final = Metric("oceanway_payments_unbooked", Kind.GAUGE, "Payments from Stripe that need an operator.")

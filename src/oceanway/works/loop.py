@@ -22,11 +22,8 @@ from typing import Final, Generic, NamedTuple, TypeVar, cast
 from oceanway.reads.errors import OwnerUnreadable
 from oceanway.works.activity import Activity
 from oceanway.works.isolation import is_connection_lost, isolated
-from seapost.contracts import write_timestamp
-from seapost.dispatcher import LoopHeartbeat
 from seapost.errors import InvalidSetting, Retry
-from seapost.telemetry import Reading, metrics
-from seapost.telemetry.logging import get_logger
+from seapost.internal import LoopHeartbeat, Reading, get_logger, metrics, write_timestamp
 
 WorkT = TypeVar("WorkT")
 OutcomeT = TypeVar("OutcomeT")

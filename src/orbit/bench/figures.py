@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from seapost.harness import percentile
+from seapost.internal import percentile
 
 MILLISECONDS = 1000.0
 

@@ -12,7 +12,7 @@ from psycopg import AsyncConnection, conninfo
 
 from orbit.store.schema import orbit_tree
 from seapost.database import migrate
-from seapost.harness import scratch_database, scratch_server
+from seapost.internal import scratch_database, scratch_server
 from seapost.runtime.signals import interruptible
 
 ROOMY: Final[Mapping[str, str]] = MappingProxyType(

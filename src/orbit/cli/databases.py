@@ -11,7 +11,7 @@ from psycopg import AsyncConnection
 from orbit.cli.options import dsn_of
 from orbit.model.limits import IDLE_IN_TRANSACTION_SECONDS, LOCK_SECONDS, STATEMENT_SECONDS
 from orbit.store.database import Database
-from seapost.database import RoleTimeouts, SessionOptions, connect_async, part_dsn
+from seapost.internal import RoleTimeouts, SessionOptions, connect_async, part_dsn
 
 Session = AsyncConnection[Any]
 ResultT = TypeVar("ResultT")

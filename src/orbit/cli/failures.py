@@ -14,9 +14,9 @@ from orbit.cli.exit_codes import ExitCode
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.store.migrations import MigrationRefused
-from seapost.runtime.cli import ExitCode as KernelExitCode
-from seapost.runtime.cli import Failure
-from seapost.runtime.cli import failure_of as kernel_failure_of
+from seapost.internal import ExitCode as KernelExitCode
+from seapost.internal import Failure
+from seapost.internal import failure_of as kernel_failure_of
 
 _OF_KERNEL: Final[dict[KernelExitCode, ExitCode]] = {
     KernelExitCode.USAGE: ExitCode.USAGE,

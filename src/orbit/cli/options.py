@@ -8,9 +8,8 @@ from typing import Annotated, Final
 
 import typer
 
-from seapost.database import check_dsn, fallback_dsn
 from seapost.errors import InvalidSetting
-from seapost.runtime.cli import JsonOption
+from seapost.internal import JsonOption, check_dsn, fallback_dsn
 
 __all__ = [
     "DATABASE_VARIABLE",

@@ -10,7 +10,7 @@ from orbit.cli.databases import changed
 from orbit.cli.exit_codes import ExitCode
 from orbit.store import operator
 from orbit.store.database import Database
-from seapost.runtime.cli import Fields, Output, Table
+from seapost.internal import Fields, Output, Table
 
 
 def report(dsn: str | None, as_json: bool, work: Callable[[Database], Awaitable[Mapping[str, object]]]) -> ExitCode:

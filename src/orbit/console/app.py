@@ -12,7 +12,7 @@ from orbit.console import pages, tasks
 from orbit.model.errors import OrbitError
 from orbit.store.database import Database
 from seapost.console import Access, Console, Problem, Section, Visit
-from seapost.database import check_dsn
+from seapost.internal import check_dsn
 
 Page = Callable[[Visit, Database], Awaitable[Response]]
 

@@ -29,7 +29,8 @@ from orbit.history.reading import read_history
 from orbit.history.verdict import Verdict
 from orbit.sdk import AsyncManagementClient
 from seapost.errors import InvalidSetting
-from seapost.harness import FLIGHTS_MAX, DemoFailed, Incident, Supervisor, scratch_folder
+from seapost.harness import FLIGHTS_MAX, DemoFailed, Incident, Supervisor
+from seapost.internal import scratch_folder
 from seapost.runtime.signals import interruptible
 
 FLIGHTS_DEFAULT: Final = 800

@@ -9,7 +9,7 @@ from orbit.model.limits import IDLE_CURSOR_SECONDS
 from orbit.server.catalog import LogEvent
 from orbit.server.services import Services
 from orbit.store.retention import follow_head
-from seapost.telemetry.logging import get_logger
+from seapost.internal import get_logger
 
 _log: Final = get_logger("orbit.server", database_messages=False)
 

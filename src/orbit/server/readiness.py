@@ -15,7 +15,7 @@ from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.model.limits import READINESS_KEPT_SECONDS, RECOVER_EVERY_SECONDS
 from orbit.server.catalog import LogEvent
-from seapost.telemetry.logging import get_logger
+from seapost.internal import get_logger
 
 FRESH_SECONDS: Final = READINESS_KEPT_SECONDS / 2
 UNREACHABLE: Final = "the database cannot be reached"

@@ -8,7 +8,7 @@ from typing import Final
 
 from orbit.model.limits import RECOVER_EVERY_SECONDS
 from orbit.server.catalog import LogEvent
-from seapost.telemetry.logging import get_logger
+from seapost.internal import get_logger
 
 _log: Final = get_logger("orbit.server", database_messages=False)
 

@@ -9,7 +9,7 @@ from typing import Final
 from orbit.journal.retention import apply_policy
 from orbit.server.catalog import LogEvent
 from orbit.server.services import Services
-from seapost.telemetry.logging import get_logger
+from seapost.internal import get_logger
 
 _log: Final = get_logger("orbit.server", database_messages=False)
 

@@ -26,8 +26,7 @@ from orbit.server.sharing import warn_of_shared_results
 from orbit.server.ws.endpoint import EventEndpoint, add_event_endpoint
 from orbit.server.ws.options import ws_options
 from orbit.tasks.fence import CommitMode
-from seapost.runtime.http import BACKLOG, HttpServer, listen, url_of
-from seapost.telemetry.logging import get_logger
+from seapost.internal import BACKLOG, HttpServer, get_logger, listen, url_of
 
 KEEP_ALIVE_SECONDS: Final = 75
 HTTP_FILES: Final = 1000

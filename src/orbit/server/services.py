@@ -21,7 +21,7 @@ from orbit.subscriptions.deliveries import Deliveries
 from orbit.subscriptions.service import Subscriptions
 from orbit.tasks.fence import CommitMode, session_dsn
 from orbit.tasks.service import Tasks
-from seapost.database import is_read_only
+from seapost.internal import is_read_only
 
 POOL_SIZE_DEFAULT: Final = 8
 READINESS_PART: Final = "server-readiness"

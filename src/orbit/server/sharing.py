@@ -11,7 +11,7 @@ from orbit.model.limits import RECOVER_EVERY_SECONDS
 from orbit.server.catalog import LogEvent
 from orbit.server.services import Services
 from orbit.store.status import sharing_warnings
-from seapost.telemetry.logging import get_logger
+from seapost.internal import get_logger
 
 _log: Final = get_logger("orbit.server")
 

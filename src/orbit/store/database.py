@@ -13,7 +13,7 @@ from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.model.limits import IDLE_IN_TRANSACTION_SECONDS, LOCK_SECONDS, STATEMENT_SECONDS, TRANSACTION_TRIES
 from orbit.store.calls import Row, call
-from seapost.database import AsyncPool, RoleTimeouts, is_unavailable, open_pool
+from seapost.internal import AsyncPool, RoleTimeouts, is_unavailable, open_pool
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable

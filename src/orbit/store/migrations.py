@@ -14,25 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 import psycopg
 
 from orbit.store.schema import orbit_tree
-from seapost.database import (
-    SINGLE_ROLE_CHECKSUM,
-    MigrationKey,
-    MigrationReport,
-    Resolution,
-    SchemaBundle,
-    SessionOptions,
-    SqlTree,
-    changes,
-    check_schema_async,
-    connect,
-    migrate,
-    part_dsn,
-    read_as_owner,
-    read_tree,
-    refuse_gap,
-    without_roles,
-)
-from seapost.database import resolve as resolve_marker
+from seapost.database import MigrationReport, migrate
 from seapost.errors import (
     InvalidSetting,
     MigrationBlocked,
@@ -42,9 +24,26 @@ from seapost.errors import (
     SchemaNewer,
     UnsupportedDatabase,
 )
+from seapost.internal import (
+    SINGLE_ROLE_CHECKSUM,
+    MigrationKey,
+    Resolution,
+    SchemaBundle,
+    SessionOptions,
+    SqlTree,
+    changes,
+    check_schema_async,
+    connect,
+    part_dsn,
+    read_as_owner,
+    read_tree,
+    refuse_gap,
+    without_roles,
+)
+from seapost.internal import resolve as resolve_marker
 
 if TYPE_CHECKING:
-    from seapost.database import SchemaState
+    from seapost.internal import SchemaState
 
 __all__ = ["MigrationStatus", "Resolution", "resolve", "schema_faults", "status", "up", "verify"]
 

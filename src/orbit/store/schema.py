@@ -6,7 +6,7 @@ from importlib.metadata import version
 from importlib.resources import files
 from typing import TYPE_CHECKING, Final
 
-from seapost.database import SqlTree
+from seapost.internal import SqlTree
 
 if TYPE_CHECKING:
     from importlib.resources.abc import Traversable

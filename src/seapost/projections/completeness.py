@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from seapost.projections.projection import Projection
 
 Coverage = Mapping[str, Any]
-"""How far this database's source covers one producer in another database, as `seapost.upkeep.Producers` found it."""
+"""How far this database's source covers one producer in another database, as `upkeep.producers` found it."""
 
 COMPLETE: Final = "complete_for_supported_scope"
 SEMANTIC_VERSION: Final = "1"

@@ -1,12 +1,9 @@
 from .consuming import Consumer
 from .databases import connect, database_url
 from .deploy import apply_routes, apply_routes_async
-from .dispatching import assemble_dispatcher
-from .draining import Drain
 from .logs import configure_logging
-from .maintenance import MaintenanceReport, maintain, maintaining
+from .maintenance import MaintenanceReport, maintain
 from .migration import migrate
-from .operator.audit import audit_findings
 from .operator.client import Operator
 from .operator.redelivery import Redelivery, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
 from .operator.results import (
@@ -50,7 +47,6 @@ __all__ = [
     "DeliveryGroup",
     "DeliverySummary",
     "Diagnosis",
-    "Drain",
     "Endpoint",
     "EventDetails",
     "EventFilter",
@@ -82,14 +78,11 @@ __all__ = [
     "WorkerRecord",
     "apply_routes",
     "apply_routes_async",
-    "assemble_dispatcher",
-    "audit_findings",
     "configure_logging",
     "connect",
     "database_url",
     "load_settings",
     "maintain",
-    "maintaining",
     "migrate",
     "register_transport",
 ]

@@ -25,7 +25,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey,
 
 from seapost.model.errors import InvalidSetting, InvalidToken
 
-ALGORITHM: Final = "EdDSA"
+SIGNATURE_ALGORITHM: Final = "EdDSA"
 LIFETIME_SECONDS_MAX: Final = 60
 LEEWAY_SECONDS: Final = 5
 TOKEN_LENGTH_MAX: Final = 4_096
@@ -122,7 +122,7 @@ class TokenSigner:
             "jti": uuid4().hex,
             "bindings": dict(bindings),
         }
-        return jwt.encode(claims, self._private_key, algorithm=ALGORITHM, headers=self._headers)
+        return jwt.encode(claims, self._private_key, algorithm=SIGNATURE_ALGORITHM, headers=self._headers)
 
 
 class TokenVerifier:
@@ -189,7 +189,7 @@ def _read_claims(token: str, key: Ed25519PublicKey, issuer: str) -> dict[str, An
         return jwt.decode(
             token,
             key,
-            algorithms=[ALGORITHM],
+            algorithms=[SIGNATURE_ALGORITHM],
             issuer=issuer,
             leeway=LEEWAY_SECONDS,
             options={"require": list(_REQUIRED), "verify_aud": False},

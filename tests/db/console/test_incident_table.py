@@ -11,7 +11,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from seapost.console import Access, create_console
-from seapost.database import open_pool
+from seapost.database.pool import open_pool
 from seapost.runtime import Operator
 from seapost.runtime.monitor import outbox_sampler
 from seapost.telemetry.metrics import Metrics

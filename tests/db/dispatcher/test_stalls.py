@@ -8,9 +8,12 @@ from dataclasses import replace
 import pytest
 
 from seapost import runtime
-from seapost.dispatcher import Destination, link
+from seapost.dispatcher import link
+from seapost.dispatcher.destination import Destination
 from seapost.model.outcome import ErrorCode, Retryable
-from seapost.transport import AddressPolicy, HttpTransport
+from seapost.runtime.dispatching import assemble_dispatcher
+from seapost.transport import HttpTransport
+from seapost.transport.address import AddressPolicy
 from tests.kit.dispatching import DEFAULT_RECEIPTS, QUICK, QUICK_PROCESS, ScriptedTransport, all_acknowledged, serving
 from tests.kit.eventually import eventually_async
 from tests.kit.redelivery import retire
@@ -50,7 +53,7 @@ async def running(database, open_transport):
     """A dispatcher with one replaceable destination."""
     destinations = [Destination.replaceable(SETTINGS, open_transport)]
     options = {"receipts": DEFAULT_RECEIPTS, "settings": QUICK_PROCESS}
-    async with runtime.assemble_dispatcher(database.dsn, destinations, **options) as (dispatcher, _):
+    async with assemble_dispatcher(database.dsn, destinations, **options) as (dispatcher, _):
         task = asyncio.create_task(dispatcher.run())
         try:
             yield dispatcher

@@ -9,7 +9,7 @@ import pytest
 
 import seapost
 from seapost import runtime
-from seapost.database import open_pool
+from seapost.database.pool import open_pool
 from seapost.dispatcher import heartbeat
 from seapost.model.causes import advice_for, cause_of
 from seapost.runtime.monitor import outbox_sampler

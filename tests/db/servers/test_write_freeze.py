@@ -19,7 +19,7 @@ from seapost.cli.main import run as run_seapost
 from seapost.database import checkout
 from seapost.database.pool import open_pool, open_sync_pool
 from seapost.runtime import Operator, Worker, apply_routes, migrate
-from seapost.runtime.cli import ExitCode
+from seapost.runtime.cli.exit_codes import ExitCode
 from tests.kit.eventually import eventually, eventually_async
 from tests.kit.hosting import owned_databases
 from tests.kit.server_defaults import frozen, show

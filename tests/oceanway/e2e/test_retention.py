@@ -21,7 +21,7 @@ from oceanway.operations.projector import new_projection
 from oceanway.upkeep import retention, store_retention
 from seapost.database import migrate
 from seapost.errors import ArchiveUnreadable, InvalidSetting
-from seapost.inbox import Receiving
+from seapost.inbox.receive import Receiving
 from seapost.projections.completeness import prove
 from seapost.projections.rebuild import Rebuild, RebuildSettings
 from seapost.upkeep.archive.source import ArchiveSource, registered_archives

@@ -9,7 +9,8 @@ from starlette.applications import Starlette
 from starlette.responses import PlainTextResponse, RedirectResponse
 from starlette.routing import Mount
 
-from seapost.console import Access, Console, Section, User, create_console, serving_in_background
+from seapost.console import Access, Console, Section, User, create_console
+from seapost.console.serving import serving_in_background
 from seapost.errors import InvalidSetting
 from tests.kit.console import TOKEN, client, fields, links
 

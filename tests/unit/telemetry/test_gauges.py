@@ -5,8 +5,9 @@ import math
 
 import pytest
 
-from seapost.telemetry import Gauges, Sampler, deferred_sampling
+from seapost.telemetry.gauges import Gauges
 from seapost.telemetry.metrics import Metrics
+from seapost.telemetry.sampler import Sampler, deferred_sampling
 from tests.kit.eventually import eventually_async
 from tests.kit.monotonic import ManualClock
 from tests.kit.telemetry import values

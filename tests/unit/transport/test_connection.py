@@ -12,10 +12,14 @@ import uvloop
 
 from seapost.model.errors import AddressRefused
 from seapost.model.outcome import Acknowledged
-from seapost.transport import AddressPolicy, HttpLimits, HttpTransport, WebhookTransport, network_cause
+from seapost.transport import HttpTransport
+from seapost.transport.address import AddressPolicy
+from seapost.transport.causes import network_cause
 from seapost.transport.connection import CheckedClient
 from seapost.transport.connector import CheckedResolver
 from seapost.transport.exchange import Post, Unreachable
+from seapost.transport.http import HttpLimits
+from seapost.transport.webhook import WebhookTransport
 from tests.kit.cancelling import cancel_at_each_await
 from tests.kit.consumer import claim
 from tests.kit.contracts import claim as plain_claim

@@ -12,7 +12,8 @@ import seapost
 from seapost.errors import AddressRefused, InvalidSetting
 from seapost.model.outcome import Acknowledged
 from seapost.runtime import assembly, load_settings
-from seapost.transport import AddressPolicy, WebhookTransport
+from seapost.transport.address import AddressPolicy
+from seapost.transport.webhook import WebhookTransport
 from seapost.transport.webhook_message import parse_headers
 from tests.kit.eventually import eventually_async
 from tests.kit.serving import peer, read_request

@@ -17,11 +17,11 @@ from oceanway.billing import store_settlement as store
 from oceanway.billing.catch_up.evaluator import Blocked, CaughtUp, Ending, Evaluator, LeasedWork, Outcome, Rebased
 from oceanway.contracts.errors import NotCovered, OceanWayError, Stale
 from oceanway.works.loop import LEASE, Backoff, Later, LeaseWorker
-from seapost.telemetry.logging import get_logger
+from seapost.internal import get_logger
 
 if TYPE_CHECKING:
     from oceanway.reads.client import Reader
-    from seapost.database import SyncPool
+    from seapost.internal import SyncPool
 
 BACKOFF: Final = Backoff(timedelta(milliseconds=100), timedelta(seconds=60))
 

@@ -37,8 +37,8 @@ from oceanway.contracts.receipts.registry import RECEIPTS
 from oceanway.contracts.works.finalization import ClosureWatermarkApplied, ResolutionWatermarkApplied
 from oceanway.works.isolation import isolating
 from seapost import Arrived, Deciding, DecidingInbox
-from seapost.contracts import ALGORITHM
 from seapost.errors import Reject, Retry
+from seapost.internal import ALGORITHM
 from seapost.model import ErrorCode
 
 if TYPE_CHECKING:

@@ -32,7 +32,7 @@ from oceanway.contracts.facts.finalization import (
 from oceanway.contracts.identity import det, quad_fields, quint_fields, quint_of
 from oceanway.contracts.money import LIMIT, difference, total
 from oceanway.contracts.quints import Absent, DimensionKey
-from seapost.contracts import ALGORITHM
+from seapost.internal import ALGORITHM
 
 if TYPE_CHECKING:
     from oceanway.billing.finalization.claimed import ClaimedWork

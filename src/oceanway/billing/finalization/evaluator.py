@@ -57,7 +57,7 @@ from oceanway.contracts.works.finalization import (
 )
 from oceanway.reads.errors import OwnerUnreadable
 from oceanway.works.loop import Later
-from seapost.telemetry.logging import get_logger
+from seapost.internal import get_logger
 
 if TYPE_CHECKING:
     from oceanway.billing.store_finalization import PriceKey

@@ -36,14 +36,13 @@ from oceanway.billing.finalization.evaluator import (
 from oceanway.billing.store_finalization import PriceKey
 from oceanway.contracts.errors import OceanWayError, OwnerConflict, Stale
 from oceanway.works.loop import LEASE, Backoff, Later, LeaseWorker
-from seapost.telemetry import Kind, Metric, metrics
-from seapost.telemetry.logging import get_logger
+from seapost.internal import Kind, Metric, get_logger, metrics
 
 if TYPE_CHECKING:
     from psycopg import Connection
 
     from oceanway.reads.client import Reader
-    from seapost.database import SyncPool
+    from seapost.internal import SyncPool
 
 _log = get_logger("oceanway.billing.finalization.worker")
 _RETRIED: Final = metrics.PROCESS.counter(

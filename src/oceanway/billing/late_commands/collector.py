@@ -17,13 +17,12 @@ from oceanway.contracts.facts.transitions import LateSettlementCommand, late_set
 from oceanway.contracts.identity import det
 from oceanway.contracts.money import text
 from oceanway.works.isolation import is_connection_lost
-from seapost.contracts import write_timestamp
-from seapost.telemetry.logging import get_logger
+from seapost.internal import get_logger, write_timestamp
 
 if TYPE_CHECKING:
     from psycopg import Connection
 
-    from seapost.database import SyncPool
+    from seapost.internal import SyncPool
 
 ACTOR: Final = "oceanway.debt-collector"
 

@@ -35,8 +35,7 @@ from oceanway.contracts.facts.transitions import (
 )
 from oceanway.contracts.identity import Quad, det, quad_fields, quad_of
 from seapost import new_event_id
-from seapost.contracts import write_timestamp
-from seapost.store import barrier
+from seapost.internal import barrier, write_timestamp
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey

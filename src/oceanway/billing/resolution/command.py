@@ -27,8 +27,7 @@ from oceanway.contracts.facts.resolution import (
     references_digest,
 )
 from oceanway.contracts.identity import det, quad_fields, quad_of
-from seapost.contracts import write_timestamp
-from seapost.store import barrier
+from seapost.internal import barrier, write_timestamp
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

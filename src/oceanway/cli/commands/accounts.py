@@ -16,7 +16,7 @@ from oceanway.cli.commands import review
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import JsonOption, parse_time
 from oceanway.contracts import money
-from seapost.runtime.cli import Fields, Output, Table, write_stdout
+from seapost.internal import Fields, Output, Table, write_stdout
 
 if TYPE_CHECKING:
     from oceanway.client import Client

@@ -19,7 +19,7 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import COMMAND_GATEWAY, Database, Kind, process_of
 from oceanway.installation.settings import load_settings
-from seapost.runtime.cli import Fields, Output
+from seapost.internal import Fields, Output
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -191,10 +191,7 @@ def late_grant(
 @contextmanager
 def _session(config: Path | None) -> Generator[Connection[Any]]:
     """Open a transaction with the role for operators' decisions and queries."""
-    from seapost.database import (  # noqa: PLC0415 - only for commands that connect
-        connect,
-        part_dsn,
-    )
+    from seapost.internal import connect, part_dsn  # noqa: PLC0415 - only for commands that connect
 
     settings = load_settings(config)
     dsn = settings.process_dsn(process_of(Kind.DRIVE, Database.CORE.value))
@@ -215,7 +212,7 @@ def _references(stated: list[str]) -> list[InvestigationEvidenceReference]:
 def _key(path: Path | None, config: Path | None) -> Any:  # noqa: ANN401 - a private key
     from oceanway.installation.grant_keys import GRANTS  # noqa: PLC0415 - for grants alone
     from oceanway.installation.keys import private_key  # noqa: PLC0415 - for grants alone
-    from seapost.transport import load_private_key  # noqa: PLC0415 - for grants alone
+    from seapost.internal import load_private_key  # noqa: PLC0415 - for grants alone
 
     return load_private_key(path.read_bytes()) if path else private_key(load_settings(config).trust.source, GRANTS)
 

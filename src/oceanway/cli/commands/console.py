@@ -13,22 +13,23 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption, start_logging
 from oceanway.installation.settings import Settings, load_settings
 from seapost import console as shell
+from seapost import internal
 from seapost.errors import InvalidSetting
-from seapost.runtime.cli import Output
+from seapost.internal import Output
 
 PORT: Final = 8472
 
 
 def console(
-    host: shell.HostOption = "127.0.0.1",
-    port: shell.PortOption = PORT,
-    allow_host: shell.AllowHostOption = None,
-    prefix: shell.PrefixOption = "",
+    host: internal.HostOption = "127.0.0.1",
+    port: internal.PortOption = PORT,
+    allow_host: internal.AllowHostOption = None,
+    prefix: internal.PrefixOption = "",
     audience: Annotated[
         Audience,
         typer.Option("--as", metavar="ROLE", help="operator sees all pages; support and auditor, redacted timelines."),
     ] = Audience.OPERATOR,
-    allow_actions: shell.ActionsOption = False,
+    allow_actions: internal.ActionsOption = False,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
@@ -36,7 +37,7 @@ def console(
 
     Prints a login link. Set SEAPOST_CONSOLE_TOKEN to choose the token.
     """
-    shell.require_extra()
+    internal.require_extra()
     from oceanway.console import create_console
 
     settings = load_settings(config)
@@ -50,10 +51,10 @@ def console(
 def in_background(settings: Settings, port: int, output: Output) -> AbstractContextManager[str | None]:
     """Serve on loopback during the block, and yield the login link; None if the extra is missing."""
     try:
-        shell.require_extra()
+        internal.require_extra()
     except InvalidSetting as missing:
         output.note(str(missing))
         return nullcontext()
     from oceanway.console import create_console
 
-    return shell.serving_in_background(create_console(settings, access=shell.Access()), port=port)
+    return internal.serving_in_background(create_console(settings, access=shell.Access()), port=port)

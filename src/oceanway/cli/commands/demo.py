@@ -9,7 +9,7 @@ import typer
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import JsonOption
-from seapost.runtime.cli import Output
+from seapost.internal import Output
 
 
 def demo(

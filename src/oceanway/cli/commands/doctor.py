@@ -10,7 +10,7 @@ from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.doctor import examine_database
 from oceanway.installation.layout import Database
 from oceanway.installation.settings import load_settings
-from seapost.runtime.cli import AuditOption, Block, Output, examination_blocks
+from seapost.internal import AuditOption, Block, Output, examination_blocks
 
 
 def doctor(audit: AuditOption = True, config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:

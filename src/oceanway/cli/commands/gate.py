@@ -14,7 +14,7 @@ from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import COMMAND_GATEWAY, Database, Kind, process_of
 from oceanway.installation.settings import load_settings
 from seapost.errors import InvalidSetting
-from seapost.runtime.cli import Fields, Output
+from seapost.internal import Fields, Output
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -153,10 +153,7 @@ def _documents(file: Path) -> dict[str, Any]:
 @contextmanager
 def _billing(config: Path | None, *, administrator: bool = False) -> Generator[Connection[Any]]:
     """Open a transaction in billing's database, with the application's login or the administrator's."""
-    from seapost.database import (  # noqa: PLC0415 - only for commands that connect
-        connect,
-        part_dsn,
-    )
+    from seapost.internal import connect, part_dsn  # noqa: PLC0415 - only for commands that connect
 
     settings = load_settings(config)
     process = process_of(Kind.DRIVE, Database.BILLING.value)

@@ -10,7 +10,7 @@ import typer
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
-from seapost.runtime.cli import Output, Table
+from seapost.internal import Output, Table
 
 
 @dataclass(frozen=True, slots=True)

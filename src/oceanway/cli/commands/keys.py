@@ -14,8 +14,7 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import Kind, process_of
 from oceanway.installation.settings import load_settings
-from seapost.database import connect
-from seapost.runtime.cli import Output, Table
+from seapost.internal import Output, Table, connect
 
 key_app = typer.Typer(help="Manage the keys of the HTTP API.", no_args_is_help=True)
 

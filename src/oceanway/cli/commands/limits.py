@@ -10,7 +10,7 @@ import typer
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import JsonOption
-from seapost.runtime.cli import Output, Table
+from seapost.internal import Output, Table
 
 if TYPE_CHECKING:
     from oceanway.client import SpendingLimit

@@ -10,7 +10,7 @@ import typer
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import JsonOption
-from seapost.runtime.cli import Output, Table, write_stdout
+from seapost.internal import Output, Table, write_stdout
 
 if TYPE_CHECKING:
     from pydantic import BaseModel

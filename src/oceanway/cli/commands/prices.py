@@ -16,7 +16,7 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import JsonOption, YesOption, confirm
 from oceanway.contracts import money
 from oceanway.contracts.tiers import Tiered
-from seapost.runtime.cli import Fields, Output, Table
+from seapost.internal import Fields, Output, Table
 
 if TYPE_CHECKING:
     from oceanway.client.models.prices import NewPriceBook, PriceBook

@@ -16,7 +16,7 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption, WaitOption, start_logging
 from oceanway.installation.layout import Database
 from oceanway.installation.settings import load_settings
-from seapost.runtime.cli import LogLevelOption, Output
+from seapost.internal import LogLevelOption, Output
 
 
 class Owner(StrEnum):

@@ -11,8 +11,7 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
-from seapost.database import RoleTimeouts, SessionOptions, connect, part_dsn
-from seapost.runtime.cli import Output, Table
+from seapost.internal import Output, RoleTimeouts, SessionOptions, Table, connect, part_dsn
 
 if TYPE_CHECKING:
     from oceanway.billing.store_chain import BillingChain

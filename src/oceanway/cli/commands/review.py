@@ -14,7 +14,7 @@ import typer
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import JsonOption, YesOption, confirm, parse_time
 from oceanway.contracts import money
-from seapost.runtime.cli import Output, Table
+from seapost.internal import Output, Table
 
 if TYPE_CHECKING:
     from oceanway.client import Client

@@ -11,7 +11,7 @@ import typer
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import JsonOption
-from seapost.runtime.cli import Output, Table
+from seapost.internal import Output, Table
 
 _TIMES: Final = ["%Y-%m-%d", "%Y-%m-%dT%H:%M:%S%z"]
 

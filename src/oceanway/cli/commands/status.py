@@ -15,11 +15,10 @@ from oceanway.installation.layout import Database, Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
 from oceanway.upkeep.store import expired_last_day, session
 from oceanway.upkeep.stuck import stuck_runs
-from seapost.database import RoleTimeouts, SessionOptions, connect_async, part_dsn
-from seapost.runtime.cli import Output, Table
+from seapost.internal import Output, RoleTimeouts, SessionOptions, Table, connect_async, part_dsn
 
 if TYPE_CHECKING:
-    from seapost.store.status import DestinationRecord
+    from seapost.internal import DestinationRecord
 
 LOOKING = RoleTimeouts(10.0, 5.0, 10.0)
 """A read-only command has shorter timeouts than any worker (F83)."""
@@ -89,7 +88,7 @@ def status(
 
 
 async def _read_destinations(settings: Settings) -> dict[Database, list[DestinationRecord]]:
-    from seapost.store import status as store  # noqa: PLC0415 - for this command alone
+    from seapost.internal import status as store  # noqa: PLC0415 - for this command alone
 
     found: dict[Database, list[DestinationRecord]] = {}
     for database in Database:

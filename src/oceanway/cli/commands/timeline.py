@@ -12,9 +12,8 @@ from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.layout import Database, Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
 from oceanway.upkeep import store
-from seapost.database import RoleTimeouts, SessionOptions, connect, part_dsn
 from seapost.errors import InvalidSetting
-from seapost.runtime.cli import Block, Fields, Output, Table
+from seapost.internal import Block, Fields, Output, RoleTimeouts, SessionOptions, Table, connect, part_dsn
 
 LOOKING = RoleTimeouts(10.0, 5.0, 10.0)
 """A read-only command has shorter timeouts than any worker (F83)."""

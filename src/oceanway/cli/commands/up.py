@@ -17,7 +17,7 @@ from oceanway.cli.commands.console import PORT, in_background
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption, WaitOption, start_logging
 from oceanway.installation.settings import DEFAULT_FILE, FILE_VARIABLE, load_settings
-from seapost.runtime.cli import LogLevelOption, Output
+from seapost.internal import LogLevelOption, Output
 from seapost.runtime.signals import interruptible
 
 HostOption = Annotated[str, typer.Option(help="Address of the API. Put a TLS proxy in front of a public one.")]
@@ -49,7 +49,7 @@ def up(
     """
     from oceanway.cli import hosting, local
     from oceanway.client.transport import CREDENTIALS_FILE
-    from seapost.runtime.http import listen, url_of
+    from seapost.internal import listen, url_of
 
     start_logging(log_level or "warning")
     file = Path(config or os.environ.get(FILE_VARIABLE, "").removesuffix("\r") or DEFAULT_FILE).absolute()
@@ -86,7 +86,7 @@ def api(
 ) -> ExitCode:
     """Run the HTTP API as a separate process. Any number can run at once."""
     from oceanway.cli import hosting
-    from seapost.runtime.http import listen, url_of
+    from seapost.internal import listen, url_of
 
     settings = load_settings(config)
     start_logging(log_level)

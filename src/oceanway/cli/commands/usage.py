@@ -13,7 +13,7 @@ from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import JsonOption
 from oceanway.contracts import money
 from oceanway.imports.options import DateOrder, DecimalMark, Options
-from seapost.runtime.cli import Fields, Output, Table, inert, write_stderr
+from seapost.internal import Fields, Output, Table, inert, write_stderr
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -17,7 +17,8 @@ from oceanway.contracts.quads import (
     RunExecutionFinalizationQuad,
 )
 from oceanway.contracts.subject import AttemptFields, RunFields
-from seapost.contracts import Count, Identifier
+from seapost.contracts import Identifier
+from seapost.internal import Count
 
 
 class AttemptEligibilityFinalized(

@@ -24,7 +24,8 @@ from oceanway.contracts.quads import (
 from oceanway.contracts.quints import Absent
 from oceanway.contracts.reasons import FailureReason, NotDispatchedReason
 from oceanway.contracts.subject import AttemptFields, RunFields
-from seapost.contracts import ContentAddressed, Count, Identifier, Timestamp
+from seapost.contracts import ContentAddressed, Identifier, Timestamp
+from seapost.internal import Count
 
 
 class GatewayBindingBound(AttemptRouteBindingQuad):

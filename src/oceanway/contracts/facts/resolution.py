@@ -24,7 +24,8 @@ from oceanway.contracts.quads_billing import (
     FinalizationReconciliationRequestQuad,
     FinalizationReconciliationResolutionAppliedQuad,
 )
-from seapost.contracts import ContentAddressed, Count, Digest, Identifier, Revision, Timestamp
+from seapost.contracts import ContentAddressed, Digest, Identifier, Revision, Timestamp
+from seapost.internal import Count
 
 REFERENCES_MAX: Final = 50
 

@@ -20,7 +20,8 @@ from oceanway.contracts.quads_billing import (
 )
 from oceanway.contracts.quints import Absent
 from oceanway.contracts.works.catch_up import CatchUpBasis
-from seapost.contracts import Algorithm, ContentAddressed, Count, Digest, EventId, Identifier, Revision, Timestamp
+from seapost.contracts import Algorithm, ContentAddressed, Digest, EventId, Identifier, Revision, Timestamp
+from seapost.internal import Count
 
 LateAction = Literal["charge", "waive"]
 

@@ -21,7 +21,8 @@ from oceanway.contracts.quads_billing import (
 )
 from oceanway.contracts.receipts.sourced import SourcedReceipt
 from oceanway.contracts.subject import RunFields
-from seapost.contracts import Count, Identifier, Revision, Timestamp
+from seapost.contracts import Identifier, Revision, Timestamp
+from seapost.internal import Count
 
 
 class SourceExecutionClosure(RunFields, RunAdmissionManifestQuad, RunExecutionFinalizationQuad, AttemptSetManifestQuad):

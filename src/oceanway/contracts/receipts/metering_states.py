@@ -16,7 +16,8 @@ from oceanway.contracts.quads import (
 )
 from oceanway.contracts.quints import Absent, SettlementInputSnapshotItem
 from oceanway.contracts.reasons import AvailabilityReason
-from seapost.contracts import Count, Identifier, Revision
+from seapost.contracts import Identifier, Revision
+from seapost.internal import Count
 
 
 class ActiveWorkPending(MeteringInputWorkQuad):

@@ -33,7 +33,8 @@ from oceanway.contracts.quints import (
 )
 from oceanway.contracts.reasons import ProcessingConflictReason
 from oceanway.contracts.subject import AttemptPlace, TenantFields
-from seapost.contracts import Algorithm, ContentAddressed, Count, Digest, EventId, Identifier, Revision, Timestamp
+from seapost.contracts import Algorithm, ContentAddressed, Digest, EventId, Identifier, Revision, Timestamp
+from seapost.internal import Count
 
 if TYPE_CHECKING:
     from seapost.contracts import JSONValue

@@ -12,7 +12,7 @@ from orbit.cli.exit_codes import ExitCode
 from orbit.cli.options import JsonOption
 from orbit.model.limits import RESULT_BYTES_MAX
 from orbit.tasks.fence import CommitMode
-from seapost.runtime.cli import Block, Fields, Output, Table, require_extras
+from seapost.internal import Block, Fields, Output, Table, require_extras
 
 if TYPE_CHECKING:
     from orbit.bench.tables import OrbitFigures

@@ -9,18 +9,19 @@ import typer
 from orbit.cli.exit_codes import ExitCode
 from orbit.cli.options import DsnOption, JsonOption, dsn_of
 from seapost import console as shell
-from seapost.telemetry import adopt_library_logs, logging
+from seapost import internal
+from seapost.internal import adopt_library_logs, logging
 
 PORT: Final = 8471
 
 
 def console(
-    host: shell.HostOption = "127.0.0.1",
-    port: shell.PortOption = PORT,
-    allow_host: shell.AllowHostOption = None,
-    prefix: shell.PrefixOption = "",
-    allow_actions: shell.ActionsOption = False,
-    allow_payloads: shell.PayloadsOption = False,
+    host: internal.HostOption = "127.0.0.1",
+    port: internal.PortOption = PORT,
+    allow_host: internal.AllowHostOption = None,
+    prefix: internal.PrefixOption = "",
+    allow_actions: internal.ActionsOption = False,
+    allow_payloads: internal.PayloadsOption = False,
     role: Annotated[
         str | None,
         typer.Option("--role", metavar="ROLE", help="Database role to set on each session, e.g. orbit_auditor."),
@@ -33,7 +34,7 @@ def console(
     Prints a login link. Set SEAPOST_CONSOLE_TOKEN to choose the token. The database login needs `orbit_auditor`, or
     `orbit_operator` for payloads and actions.
     """
-    shell.require_extra()
+    internal.require_extra()
     from orbit.console import create_console  # noqa: PLC0415 - needs the extra
 
     logging.configure("warning")

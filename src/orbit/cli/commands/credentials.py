@@ -21,7 +21,7 @@ from orbit.cli.options import (
 )
 from orbit.cli.reporting import report_list
 from orbit.model.limits import OPEN_TASKS_MAX
-from seapost.runtime.cli import Output
+from seapost.internal import Output
 
 app = typer.Typer(help="Issue, list, rotate and revoke credentials.", no_args_is_help=True)
 

@@ -11,8 +11,7 @@ from rich.console import Console
 from orbit.cli.commands.history import verdict_document
 from orbit.cli.exit_codes import ExitCode
 from orbit.cli.options import JsonOption
-from seapost.database import check_dsn
-from seapost.runtime.cli import Output, require_extras
+from seapost.internal import Output, check_dsn, require_extras
 
 
 def demo(

@@ -21,11 +21,11 @@ from orbit.cli.options import (
 )
 from orbit.store import migrations
 from seapost import console as shell
-from seapost.database import EmbeddedServer, is_reachable
+from seapost import internal
+from seapost.database import EmbeddedServer
 from seapost.errors import InvalidSetting
-from seapost.runtime.cli import Output, require_extras
+from seapost.internal import Output, adopt_library_logs, is_reachable, logging, require_extras
 from seapost.runtime.signals import interruptible, stop_signals
-from seapost.telemetry import adopt_library_logs, logging
 
 
 def dev(
@@ -42,8 +42,8 @@ def dev(
     console_port: Annotated[
         int, typer.Option("--console-port", min=0, max=65_535, help="Port of the web console; if taken, a free one.")
     ] = PORT,
-    allow_actions: shell.ActionsOption = False,
-    allow_payloads: shell.PayloadsOption = False,
+    allow_actions: internal.ActionsOption = False,
+    allow_payloads: internal.PayloadsOption = False,
 ) -> ExitCode:
     """Run a development server and the web console on an embedded PostgreSQL, and print a token.
 
@@ -81,7 +81,7 @@ def _console(
     dsn: str, port: int, output: Output, *, actions: bool, payloads: bool
 ) -> AbstractContextManager[str | None]:
     try:
-        shell.require_extra()
+        internal.require_extra()
     except InvalidSetting as missing:
         output.note(str(missing))
         return nullcontext()
@@ -89,7 +89,7 @@ def _console(
 
     role = "orbit_operator" if actions or payloads else "orbit_auditor"
     app = create_console(dsn, access=shell.Access(actions=actions, payloads=payloads), role=role)
-    return shell.serving_in_background(app, port=port)
+    return internal.serving_in_background(app, port=port)
 
 
 async def _serve(dsn: str, port: int, token: str, link: str | None, output: Output) -> None:

@@ -7,8 +7,7 @@ import asyncio
 from orbit.cli.exit_codes import ExitCode
 from orbit.cli.options import DsnOption, JsonOption, dsn_of
 from orbit.store.schema import orbit_tree
-from seapost.database import Examination, connect_async, examine, part_dsn
-from seapost.runtime.cli import AuditOption, Output, examination_blocks
+from seapost.internal import AuditOption, Examination, Output, connect_async, examination_blocks, examine, part_dsn
 
 
 def doctor(audit: AuditOption = True, dsn: DsnOption = None, as_json: JsonOption = False) -> ExitCode:

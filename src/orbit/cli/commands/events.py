@@ -17,8 +17,7 @@ from orbit.cli.options import DsnOption, JsonOption, dsn_of
 from orbit.store import diagnosis, inspection
 from orbit.store import status as store
 from orbit.store.status import SnapshotRecord, StreamRecord, SubscriptionRecord, WaitRecord
-from seapost.database import redact_dsn
-from seapost.runtime.cli import Block, Fields, Output, Table, rendered
+from seapost.internal import Block, Fields, Output, Table, redact_dsn, rendered
 
 app = typer.Typer(help="Inspect and verify result streams and subscriptions.", no_args_is_help=True)
 

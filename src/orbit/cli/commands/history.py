@@ -14,9 +14,8 @@ from orbit.history.checker import check_history
 from orbit.history.exporting import export_history
 from orbit.history.reading import HistoryUnreadable, read_history
 from orbit.history.verdict import Invariant, Verdict
-from seapost.database import connect
 from seapost.errors import SeapostError
-from seapost.runtime.cli import Block, Fields, Output, Table
+from seapost.internal import Block, Fields, Output, Table, connect
 
 HistoryArgument = Annotated[
     list[Path],

@@ -21,7 +21,7 @@ from orbit.cli.options import (
 from orbit.cli.reporting import report, report_list
 from orbit.model.limits import OPEN_TASKS_MAX, TASK_BACKOFF_SECONDS_MAX
 from orbit.store import operator
-from seapost.runtime.cli import Fields, Output
+from seapost.internal import Fields, Output
 
 queues = typer.Typer(help="Create, list and change queues.", no_args_is_help=True)
 quotas = typer.Typer(help="Limit open tasks per application.", no_args_is_help=True)

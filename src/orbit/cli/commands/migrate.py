@@ -12,8 +12,8 @@ from orbit.cli.options import DsnOption, JsonOption, dsn_of
 from orbit.store import migrations
 from orbit.store.migrations import MigrationState, MigrationStatus, Resolution
 from orbit.store.schema import orbit_tree
-from seapost.database import RoleMode, read_tree, redact_dsn
-from seapost.runtime.cli import Fields, Output, Table
+from seapost.database import RoleMode
+from seapost.internal import Fields, Output, Table, read_tree, redact_dsn
 
 app = typer.Typer(help="Install, upgrade and inspect the database schema.", no_args_is_help=True)
 

@@ -22,7 +22,7 @@ from orbit.journal.retention import ACKED_SECONDS_DEFAULT, apply_policy, clean_j
 from orbit.model.limits import SEQUENCE_MAX
 from orbit.store import retention as store
 from orbit.store.database import Database
-from seapost.runtime.cli import Fields, Output
+from seapost.internal import Fields, Output
 
 app = typer.Typer(help="Set and apply the retention policy.", no_args_is_help=True)
 

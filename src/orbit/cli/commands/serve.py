@@ -11,9 +11,8 @@ import typer
 from orbit.cli.exit_codes import ExitCode
 from orbit.cli.options import AuditDirectoryOption, DsnOption, JsonOption, dsn_of
 from orbit.tasks.fence import CommitMode
-from seapost.runtime.cli import LogLevelOption, Output, require_extras
+from seapost.internal import LogLevelOption, Output, adopt_library_logs, logging, require_extras
 from seapost.runtime.signals import stop_signals
-from seapost.telemetry import adopt_library_logs, logging
 
 POOL_SIZE_DEFAULT = 8
 GC_THRESHOLD = 20_000

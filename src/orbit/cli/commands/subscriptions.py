@@ -18,7 +18,7 @@ from orbit.cli.options import (
 from orbit.cli.reporting import report, report_list
 from orbit.model.limits import ADDITIONAL_ATTEMPTS_DEFAULT, ADDITIONAL_ATTEMPTS_MAX
 from orbit.store import operator
-from seapost.runtime.cli import Output, Table
+from seapost.internal import Output, Table
 
 app = typer.Typer(help="List, rebind and close subscriptions, and retry their deliveries.", no_args_is_help=True)
 

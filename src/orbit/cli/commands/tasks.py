@@ -25,7 +25,7 @@ from orbit.model.states import RERUN_STATES, Resolution, TaskState
 from orbit.store import operator
 from orbit.store import tasks as store
 from orbit.store.database import Database
-from seapost.runtime.cli import Fields, Output, Table, write_stdout
+from seapost.internal import Fields, Output, Table, write_stdout
 
 app = typer.Typer(help="List, inspect, cancel, resolve, rerun and recover tasks.", no_args_is_help=True)
 

@@ -16,7 +16,7 @@ from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.store.answer import Answer
 from orbit.wire.problems import problem_of
-from seapost.server import problem_response
+from seapost.internal import problem_response
 
 REQUEST_ID: Final = "Orbit-Request-Id"
 REPLAYED: Final = "Idempotency-Replayed"

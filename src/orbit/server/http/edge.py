@@ -15,7 +15,7 @@ from orbit.model.errors import OrbitError
 from orbit.server.catalog import LogEvent
 from orbit.server.http.answering import REQUEST_ID, UNMATCHED, name_request, problem, public_prefix, route_of
 from orbit.server.services import Services
-from seapost.telemetry.logging import get_logger
+from seapost.internal import get_logger
 
 _log: Final = get_logger("orbit.server", database_messages=False)
 _EVERY_ANSWER: Final = ((b"cache-control", b"no-store"), (b"x-content-type-options", b"nosniff"))

@@ -9,7 +9,7 @@ from orbit.model.errors import OrbitError
 from orbit.server.http.answering import ok
 from orbit.server.metrics import Metrics
 from orbit.server.readiness import Readiness
-from seapost.telemetry import metrics
+from seapost.internal import metrics
 
 _OK = '{"status":"ok"}'
 

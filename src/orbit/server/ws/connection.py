@@ -20,7 +20,7 @@ from orbit.model.limits import (
 from orbit.server.catalog import LogEvent
 from orbit.server.ws.channel import Channel, Gone
 from orbit.server.ws.ending import LEFT, Ended, Ending, defect, ending_of
-from seapost.telemetry.logging import get_logger
+from seapost.internal import get_logger
 
 _log: Final = get_logger("orbit.server", database_messages=False)
 

@@ -24,7 +24,7 @@ from orbit.server.ws.probe import Probe
 from orbit.server.ws.session import Session
 from orbit.subscriptions.bounds import Bounds
 from orbit.wire.frames import PATH
-from seapost.telemetry.logging import get_logger
+from seapost.internal import get_logger
 
 HANDSHAKES_MAX: Final = 16
 """Handshakes that use the database at once. A burst of them would time out the requests and sessions that follow it."""

@@ -10,7 +10,7 @@ from typing import Final, Generic, TypeVar
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.server.catalog import LogEvent
-from seapost.telemetry.logging import get_logger
+from seapost.internal import get_logger
 
 KeyT = TypeVar("KeyT")
 

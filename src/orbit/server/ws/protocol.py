@@ -35,7 +35,7 @@ from websockets.server import ServerProtocol
 
 from orbit.model.limits import SHUTDOWN_SECONDS
 from orbit.server.catalog import LogEvent
-from seapost.telemetry.logging import get_logger
+from seapost.internal import get_logger
 
 BATCH: Final = "orbit.batch"
 """The ASGI extension that announces support for `orbit.send` and `websocket.shutdown`."""

@@ -3,7 +3,16 @@
 from __future__ import annotations
 
 from seapost import console as web
-from seapost.console.command import PORT
+from seapost.console.command import (
+    PORT,
+    ActionsOption,
+    AllowHostOption,
+    HostOption,
+    PayloadsOption,
+    PortOption,
+    PrefixOption,
+    require_extra,
+)
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption, LogLevelOption
 from seapost.runtime.databases import dsn_of
@@ -12,12 +21,12 @@ from seapost.runtime.settings import load_settings
 
 
 def console(
-    host: web.HostOption = "127.0.0.1",
-    port: web.PortOption = PORT,
-    hosts: web.AllowHostOption = None,
-    prefix: web.PrefixOption = "",
-    actions: web.ActionsOption = False,
-    payloads: web.PayloadsOption = False,
+    host: HostOption = "127.0.0.1",
+    port: PortOption = PORT,
+    hosts: AllowHostOption = None,
+    prefix: PrefixOption = "",
+    actions: ActionsOption = False,
+    payloads: PayloadsOption = False,
     actor: ActorOption = None,
     dsn: DsnOption = None,
     config: ConfigOption = None,
@@ -28,7 +37,7 @@ def console(
 
     Prints a login link with a random token. Set SEAPOST_CONSOLE_TOKEN to choose the token, which is then not printed.
     """
-    web.require_extra()
+    require_extra()
     settings = load_settings(
         file=config, flags={("database", "dsn"): dsn, ("log", "level"): log_level and log_level.value}
     )

@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from seapost import console as web
-from seapost.console.command import PORT
+from seapost.console.command import PORT, ActionsOption, PayloadsOption, require_extra
 from seapost.model.extras import require_extras
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption
@@ -29,8 +29,8 @@ def dev(
     console_port: Annotated[
         int, typer.Option("--console-port", min=0, max=65_535, help="The console's port; if it is taken, a free one.")
     ] = PORT,
-    actions: web.ActionsOption = False,
-    payloads: web.PayloadsOption = False,
+    actions: ActionsOption = False,
+    payloads: PayloadsOption = False,
 ) -> ExitCode:
     """Run an application for development: migrate, apply its routes and deliver to its inboxes.
 
@@ -49,6 +49,8 @@ def dev(
 
 
 def _console(settings: Settings, *, port: int, actions: bool, payloads: bool) -> AbstractContextManager[str]:
-    web.require_extra()
+    require_extra()
+    from seapost.console.serving import serving_in_background  # noqa: PLC0415 - needs the extra
+
     app = web.create_console(settings=settings, access=web.Access(actions=actions, payloads=payloads))
-    return web.serving_in_background(app, port=port)
+    return serving_in_background(app, port=port)
