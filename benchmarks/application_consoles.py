@@ -15,9 +15,9 @@ import httpx
 import psycopg
 
 from oceanway import console as oceanway
-from oceanway.cli import installing
 from oceanway.installation.layout import Database
 from oceanway.installation.settings import load_settings
+from oceanway.runtime import installing
 from orbit import console as orbit
 from orbit.store import migrations
 from seapost.console import Access, Console

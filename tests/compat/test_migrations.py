@@ -15,7 +15,9 @@ def _texts(folder, pattern):
 
 
 def _migrations(tree, package):
-    return _texts(tree, f"src/{package}/**/sql/migrations/*.sql")
+    """By schema and file name, because a schema's folder may move."""
+    found = _texts(tree, f"src/{package}/**/sql/migrations/*.sql")
+    return {"/".join(name.split("/")[-4:]): text for name, text in found.items()}
 
 
 @pytest.mark.parametrize("package", ["seapost", "orbit", "oceanway"])

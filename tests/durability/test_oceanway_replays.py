@@ -8,15 +8,15 @@ from types import SimpleNamespace
 import pytest
 from psycopg.errors import TransactionResolutionUnknown
 
-from oceanway.billing import admission
-from oceanway.cli.composition import register_reads
 from oceanway.contracts.reads_operations import RESERVE_FINALIZATION_RECONCILIATION_CASE_IDENTITY
-from oceanway.core.transactions import admit
-from oceanway.execution import transactions as execution
-from oceanway.gateway import transactions as gateway
-from oceanway.metering.conflicts import repair
-from oceanway.operations import commands, identity
-from oceanway.reads.call import Caller
+from oceanway.pipeline.billing import admission
+from oceanway.pipeline.core.transactions import admit
+from oceanway.pipeline.execution import transactions as execution
+from oceanway.pipeline.gateway import transactions as gateway
+from oceanway.pipeline.metering.conflicts import repair
+from oceanway.pipeline.operations import commands, identity
+from oceanway.pipeline.reads.call import Caller
+from oceanway.runtime.composition import register_reads
 from seapost.database.pool import open_sync_pool
 from tests.kit.standby import absent_standby
 from tests.oceanway.db.test_billing_admission import a_run

@@ -18,7 +18,7 @@ from types import SimpleNamespace
 
 import orbit.sdk
 from oceanway.client import AsyncClient, Client, base, operations
-from oceanway.reads.http import HttpReader
+from oceanway.pipeline.reads.http import HttpReader
 from orbit.sdk.requests import get
 from seapost.runtime import Operator
 

@@ -17,10 +17,10 @@ from typing import Final, LiteralString
 
 from psycopg import AsyncConnection, connect, sql
 
-from oceanway.cli.composition import trees_of
 from oceanway.installation.databases import install
 from oceanway.installation.doctor import KERNEL_GRANTS
 from oceanway.installation.layout import Database
+from oceanway.runtime.composition import trees_of
 from orbit.store.schema import orbit_tree
 from seapost.database.doctor.compare import compare
 from seapost.database.doctor.manifest import FILE, MADE_AT_RUN_TIME, PREFIX

@@ -14,7 +14,7 @@ SQL = ROOT / "src" / "seapost" / "sql"
 ORBIT_SQL = ROOT / "src" / "orbit" / "sql"
 OCEANWAY_SQL = ROOT / "src" / "oceanway" / "sql"
 """The files that several of OceanWay's schemas install."""
-SQL_ROOTS = (SQL, ORBIT_SQL, OCEANWAY_SQL, *sorted(ROOT.glob("src/oceanway/*/sql")))
+SQL_ROOTS = (SQL, ORBIT_SQL, OCEANWAY_SQL, *sorted(ROOT.glob("src/oceanway/*/**/sql")))
 _SKIPPED = {".git", ".venv", "build", "dist", "node_modules", "__pycache__"}
 _FUNCTION = re.compile(r"^create or replace function (?P<name>[a-z_.0-9]+)\s*\(", re.MULTILINE)
 _VIEW = re.compile(r"^create (?:or replace )?view (?P<name>[a-z_.0-9]+)", re.MULTILINE)

@@ -4,14 +4,14 @@ import json
 from decimal import Decimal
 
 from oceanway.client import InvalidRequest, operations
-from oceanway.contracts import usage
 from oceanway.contracts.errors import InvalidValue
+from oceanway.usage import reading
 
 
 def amount(reported, prices):
     """What a call costs under the newest reading rules, or None if it is refused."""
     try:
         body = json.loads(operations.close_run("call", reported).content, parse_float=Decimal)
-        return usage.cost(usage.read(body["usage"], prices, usage.WHOLE_RESPONSE), prices)
+        return reading.cost(reading.read(body["usage"], prices, reading.WHOLE_RESPONSE), prices)
     except (InvalidRequest, InvalidValue):
         return None

@@ -7,8 +7,9 @@ from datetime import UTC
 from typing import Final
 
 from oceanway.api.store import Row, Session
-from oceanway.billing import admission as billing
-from oceanway.client.models.accounts import (
+from oceanway.contracts.errors import NotFound
+from oceanway.pipeline.billing import admission as billing
+from oceanway.wire.accounts import (
     Account,
     Case,
     CashMovement,
@@ -21,7 +22,6 @@ from oceanway.client.models.accounts import (
     TopUp,
     Void,
 )
-from oceanway.contracts.errors import NotFound
 
 CASH_ACCOUNTS_MAX: Final = 200
 

@@ -11,9 +11,10 @@ from psycopg.types.json import Jsonb
 from oceanway.api import sources
 from oceanway.api.runs import read_run, read_usage
 from oceanway.api.store import Session
-from oceanway.client.models import Run, Usage
-from oceanway.contracts import money, tiers, usage
+from oceanway.contracts import money
 from oceanway.contracts.errors import InvalidValue
+from oceanway.usage import reading, tiers
+from oceanway.wire import Run, Usage
 
 _COMBINED: Final = re.compile(r"combined-[\w-]{20}")
 """The ID that `records` gives to a run of combined records."""
@@ -23,10 +24,10 @@ def correct(session: Session, run_id: str, reported: Usage) -> Run:
     """Store a correction, which may use any unit of the run's price book version."""
     for terms in session.call("run_prices_v2", session.stored(run_id)):  # none for an unknown run
         prices = terms["prices"]
-        usage.require_tier(reported, prices, lambda: read_run(session, run_id).usage)
+        reading.require_tier(reported, prices, lambda: read_run(session, run_id).usage)
         quantities = read_usage(terms, reported)
-        stored = usage.canonical(quantities)
-        if usage.is_long_context(quantities, reported, prices):
+        stored = reading.canonical(quantities)
+        if reading.is_long_context(quantities, reported, prices):
             _require_no_sum(read_run(session, run_id), stored, prices)
         sources.require(session, [one for one in sources.of_run(terms, reported, stored) if not one.is_separate])
         session.call("run_report_v1", session.stored(run_id), Jsonb(stored), True)  # noqa: FBT003

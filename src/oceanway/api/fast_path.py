@@ -23,8 +23,8 @@ from oceanway.api import keys, runs, sources
 from oceanway.api.problems import REJECTIONS
 from oceanway.api.requests import BODY_BYTES_MAX, BODY_SECONDS_MAX, bearer, read_json
 from oceanway.api.store import OUTAGES, Names, Row
-from oceanway.client.models import Admission, Closure, Id
 from oceanway.contracts.errors import translating
+from oceanway.wire import Admission, Closure, Id
 from seapost.internal import AsyncPool, Refusal, read_body
 
 _PATH: Final = re.compile(r"/v1/runs(?:/([^/]+)/close)?")

@@ -31,13 +31,13 @@ from oceanway.contracts.facts.execution import (
     ResultSucceeded,
 )
 from oceanway.contracts.facts.gateway import AttemptRouteBinding, GatewayRouteSnapshot
-from oceanway.core import transactions as core
-from oceanway.execution import documents as attempts
-from oceanway.execution import transactions as execution
-from oceanway.gateway import documents as evidence
-from oceanway.gateway import transactions as gateway
 from oceanway.installation.layout import Database
-from oceanway.works.loop import Later, LeaseWorker
+from oceanway.pipeline.core import transactions as core
+from oceanway.pipeline.execution import documents as attempts
+from oceanway.pipeline.execution import transactions as execution
+from oceanway.pipeline.gateway import documents as evidence
+from oceanway.pipeline.gateway import transactions as gateway
+from oceanway.pipeline.works.loop import Later, LeaseWorker
 from seapost.internal import SyncPool, get_logger, write_timestamp
 
 DATABASES: Final = (Database.BILLING, Database.CORE, Database.GATEWAY, Database.EXECUTION)

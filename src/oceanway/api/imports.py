@@ -9,9 +9,9 @@ from typing import Final
 from psycopg.types.json import Jsonb
 
 from oceanway.api.store import Session
-from oceanway.client.models.records import Import, NewImport, RecordResult
 from oceanway.contracts import money
 from oceanway.contracts.errors import NotFound
+from oceanway.wire.records import Import, NewImport, RecordResult
 
 UNDO_RECORDS_MAX: Final = 200
 """Per transaction, which keeps the admissions of the records' accounts waiting."""

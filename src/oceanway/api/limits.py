@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from oceanway.api.accounts import read_account
 from oceanway.api.store import Session
-from oceanway.client.models.limits import LimitName, NewLimit, SpendingLimit
 from oceanway.contracts.errors import NotFound
+from oceanway.wire.limits import LimitName, NewLimit, SpendingLimit
 
 
 def set_limit(session: Session, account: str, new: NewLimit) -> SpendingLimit:

@@ -14,9 +14,9 @@ from pydantic import TypeAdapter, ValidationError
 from oceanway.api import runs
 from oceanway.api.accounts import read_account
 from oceanway.api.store import Session
-from oceanway.client.models.fields import Instant, Tags, TagValue
-from oceanway.client.models.runs import Listed, RunPage, TagTotal, TagTotals
 from oceanway.contracts.errors import InvalidValue
+from oceanway.wire.fields import Instant, Tags, TagValue
+from oceanway.wire.runs import Listed, RunPage, TagTotal, TagTotals
 
 TOTALS_MAX: Final = 10_000
 """Tag values per page. Every page sums the whole period."""

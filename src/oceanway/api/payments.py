@@ -9,8 +9,8 @@ from psycopg import Connection
 from oceanway.api.accounts import read_account
 from oceanway.api.store import Names, Row, Session, call
 from oceanway.api.stripe_events import Report
-from oceanway.client.models.accounts import Account
-from oceanway.client.models.payments import Booking, Chargeback, ChargebackReversal, Payment, UnbookedPayment
+from oceanway.wire.accounts import Account
+from oceanway.wire.payments import Booking, Chargeback, ChargebackReversal, Payment, UnbookedPayment
 from seapost import prepare
 
 

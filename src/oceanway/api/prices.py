@@ -9,12 +9,13 @@ from functools import cache, partial
 from psycopg.types.json import Jsonb
 
 from oceanway.api.store import Row, Session
-from oceanway.billing import admission as billing
-from oceanway.client.models import NewPriceBook, PriceBook, Priced, UsageRecord
-from oceanway.client.models.prices import in_effect
-from oceanway.contracts import money, tiers
+from oceanway.contracts import money
 from oceanway.contracts.errors import InvalidValue, NotFound
-from oceanway.contracts.usage import ALL_COUNTS, SYNONYMS, TOP_LEVEL, rules_needed
+from oceanway.pipeline.billing import admission as billing
+from oceanway.usage import tiers
+from oceanway.usage.reading import ALL_COUNTS, SYNONYMS, TOP_LEVEL, rules_needed
+from oceanway.wire import NewPriceBook, PriceBook, Priced, UsageRecord
+from oceanway.wire.prices import in_effect
 
 
 def publish_prices(session: Session, new: NewPriceBook, *, is_imported: bool = False) -> PriceBook:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from oceanway.client.errors import LIMIT_EXCEEDED
-from oceanway.client.models import Problem
 from oceanway.contracts.errors import InvalidArgument, NotCovered, NotFound, OwnerConflict
+from oceanway.wire import Problem
 
 DETAIL_LENGTH_MAX: Final = 500
 TITLES: Final = {

@@ -21,17 +21,18 @@ from oceanway.api import imports, repeats, runs, sources
 from oceanway.api.prices import PriceBooks
 from oceanway.api.problems import REJECTIONS
 from oceanway.api.store import Row, Session
-from oceanway.client.models import PriceBook, RecordResult, UsageBatch, UsageRecord
-from oceanway.client.models.records import EarlierRecord, PeriodRow, PeriodUsage, SimilarRecords
-from oceanway.contracts import money, usage
+from oceanway.contracts import money
 from oceanway.contracts.errors import InvalidValue, NotCovered, OwnerConflict
+from oceanway.usage import reading
+from oceanway.wire import PriceBook, RecordResult, UsageBatch, UsageRecord
+from oceanway.wire.records import EarlierRecord, PeriodRow, PeriodUsage, SimilarRecords
 
 
 @dataclass(slots=True)
 class _Item:
     record: UsageRecord
     book: PriceBook
-    quantities: usage.Quantities
+    quantities: reading.Quantities
     amount: Decimal
     occurred_at: datetime
     identity: dict[str, str]
@@ -82,7 +83,7 @@ def similar(session: Session, records: Sequence[UsageRecord]) -> list[SimilarRec
     books, given = PriceBooks(session), dict[str, Row]()
     for one in records:
         with suppress(*REJECTIONS):
-            likeness = _likeness(session, one, usage.identity(one.usage, books.find(one).prices))
+            likeness = _likeness(session, one, reading.identity(one.usage, books.find(one).prices))
             given[one.id] = {"record_id": session.stored(one.id), "occurred_at": _time(one), "likeness": likeness}
             given[one.id] |= _checksums(session, one) | {"account": session.stored(one.account)}
     found: dict[str, list[EarlierRecord]] = {}
@@ -115,12 +116,12 @@ def _price(one: UsageRecord, books: PriceBooks, now: datetime, rules: int | None
     try:
         book = books.find(one)
         quantities = sources.read(one.usage, book.prices, rules or book.rules, is_assumed=book.is_rules_assumed)
-        is_long = usage.is_long_context(quantities, one.usage, book.prices)
+        is_long = reading.is_long_context(quantities, one.usage, book.prices)
         if is_long and book.context_tokens:
-            usage.require_one_request(quantities, book.prices, book.context_tokens)
+            reading.require_one_request(quantities, book.prices, book.context_tokens)
         is_plain = quantities == one.usage  # then a second reading would find the same
-        identity = usage.canonical(quantities) if is_plain else usage.identity(one.usage, book.prices)
-        amount = usage.cost(quantities, book.prices)
+        identity = reading.canonical(quantities) if is_plain else reading.identity(one.usage, book.prices)
+        amount = reading.cost(quantities, book.prices)
         return _Item(one, book, quantities, amount, one.occurred_at or now, identity, is_long)
     except REJECTIONS as error:
         return error

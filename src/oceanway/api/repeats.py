@@ -10,11 +10,11 @@ from oceanway.api import runs
 from oceanway.api.prices import PriceBooks
 from oceanway.api.problems import REJECTIONS, problem_of
 from oceanway.api.store import Row, Session
-from oceanway.client.models import PriceBook, RecordResult, Usage, UsageRecord
-from oceanway.client.models.records import Metered
-from oceanway.contracts import tiers, usage
 from oceanway.contracts.errors import InvalidValue, OwnerConflict
-from oceanway.contracts.providers import service_tier
+from oceanway.usage import reading, tiers
+from oceanway.usage.providers import service_tier
+from oceanway.wire import PriceBook, RecordResult, Usage, UsageRecord
+from oceanway.wire.records import Metered
 
 EXPIRED: Final = "/expired"
 """Follows the ID of an expired call in the ID of the record that bills it. Callers cannot send such an ID."""
@@ -91,7 +91,7 @@ def rejected(one: UsageRecord, error: Exception) -> RecordResult:
 
 def _repeats(one: UsageRecord, book: PriceBook, stored: Row) -> bool:
     with suppress(InvalidValue):
-        return fingerprint(one, usage.identity(one.usage, book.prices)) == stored["fingerprint"]
+        return fingerprint(one, reading.identity(one.usage, book.prices)) == stored["fingerprint"]
     return False
 
 
@@ -111,7 +111,7 @@ def _was_in_another_tier(one: UsageRecord, stored: Row, versions: Sequence[Price
 
 def _costs(reported: Usage, book: PriceBook, stored: Row) -> bool:
     with suppress(*REJECTIONS):
-        return usage.cost(usage.read(reported, book.prices, book.rules), book.prices) == stored["amount"]
+        return reading.cost(reading.read(reported, book.prices, book.rules), book.prices) == stored["amount"]
     return False
 
 
@@ -126,6 +126,6 @@ def _metered(session: Session, one: UsageRecord, call: Row, versions: Sequence[P
     if call["metered"] != "succeeded":
         return call["metered"]
     with suppress(*REJECTIONS):
-        if usage.canonical(usage.read(one.usage, versions[0].prices, versions[0].rules)) in call["reports"]:
+        if reading.canonical(reading.read(one.usage, versions[0].prices, versions[0].rules)) in call["reports"]:
             return "billed"
     return "differs"

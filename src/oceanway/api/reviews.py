@@ -13,10 +13,10 @@ from oceanway.api import records, repeats, runs
 from oceanway.api.prices import read_price_book
 from oceanway.api.requests import read_json
 from oceanway.api.store import Names, Row, Session, call
-from oceanway.client.models import RecordResult, Run, UsageBatch, UsageRecord
-from oceanway.client.models.runs import Decision, NewReview
 from oceanway.contracts import money
 from oceanway.contracts.errors import InvalidArgument, InvalidValue, OwnerConflict
+from oceanway.wire import RecordResult, Run, UsageBatch, UsageRecord
+from oceanway.wire.runs import Decision, NewReview
 
 
 class Filter(NamedTuple):

@@ -19,14 +19,15 @@ from psycopg.types.json import Jsonb
 from oceanway.api import sources
 from oceanway.api.prices import PriceBooks
 from oceanway.api.store import Names, Row, Session
-from oceanway.billing import admission as billing
-from oceanway.client.models import Admission, Closure, PriceBook, Run, Usage
-from oceanway.contracts import estimates, money, usage
+from oceanway.contracts import money
 from oceanway.contracts.errors import InvalidValue, NotCovered, NotFound, OwnerConflict
 from oceanway.contracts.facts.admission import RunAdmissionManifest
-from oceanway.contracts.providers import service_tier
 from oceanway.contracts.subject import RunFields
-from oceanway.core.transactions import admission_manifest
+from oceanway.pipeline.billing import admission as billing
+from oceanway.pipeline.core.transactions import admission_manifest
+from oceanway.usage import estimates, reading
+from oceanway.usage.providers import service_tier
+from oceanway.wire import Admission, Closure, PriceBook, Run, Usage
 from seapost.internal import write_timestamp
 
 WORKSPACE: Final = "oceanway.api"
@@ -44,7 +45,7 @@ class NewRun:
     book: PriceBook
     reserve: Decimal
     occurred_at: datetime
-    quantities: usage.Quantities | None = None
+    quantities: reading.Quantities | None = None
     expires_in_seconds: int = 0
     tags: Mapping[str, str] | None = None
 
@@ -70,7 +71,7 @@ def admission_arguments(
     names: Names, new: Admission, hold: tuple[str, Decimal] | None
 ) -> tuple[str, bytes, *tuple[object, ...]]:
     """The arguments of `call_admit_v1`, which start with the stored ID and the fingerprint."""
-    asked = usage.canonical(new.estimate or {}) if new.reserve is None else money.text(new.reserve)
+    asked = reading.canonical(new.estimate or {}) if new.reserve is None else money.text(new.reserve)
     terms = "run", new.account, new.price_book, new.price_book_version, asked
     content = fingerprint(*terms, new.tags) if new.tags else fingerprint(*terms)
     priced = names.stored(new.price_book), *(hold or (new.price_book_version, new.reserve)), new.expires_in_seconds
@@ -124,7 +125,7 @@ def to_row(session: Session, run: NewRun) -> Row:
         "price_book": session.stored(run.book.name),
         "version": run.book.version,
         "units": run.units,
-        "reports": [] if run.quantities is None else [usage.canonical(run.quantities)],
+        "reports": [] if run.quantities is None else [reading.canonical(run.quantities)],
         "outcome": None if run.quantities is None else "succeeded",
         "occurred_at": run.occurred_at.isoformat(),
         "expires_in_seconds": run.expires_in_seconds,
@@ -190,7 +191,7 @@ def _first_report(session: Session, run_id: str, reported: Usage, store: Callabl
         with session.connection.transaction():
             return store(read())
     except (InvalidValue, OwnerConflict):
-        earlier = usage.billed_by_0_2(reported, terms["prices"])
+        earlier = reading.billed_by_0_2(reported, terms["prices"])
         if earlier is None or read_run(session, run_id).usage is None:
             raise
     return store(Jsonb(earlier))  # the run has a report, so this is a repetition or a conflict
@@ -202,20 +203,20 @@ def _read_prices(session: Session, run_id: str) -> Row:
     raise _missing(session, run_id)
 
 
-def read_usage(terms: Row, reported: Usage) -> usage.Quantities:
+def read_usage(terms: Row, reported: Usage) -> reading.Quantities:
     """A report or correction in the units of a row of `run_prices_v2`."""
     prices = {unit: Decimal(price) for unit, price in terms["prices"].items()}
     quantities = sources.read(reported, prices, terms["rules"], is_assumed=terms["is_rules_assumed"])
     is_one_prompt = not reported.get("iterations")  # otherwise the usage has the length of each
-    if terms["context_tokens"] and is_one_prompt and usage.is_long_context(quantities, reported, prices):
-        usage.require_one_request(quantities, prices, terms["context_tokens"])
-    usage.cost(quantities, prices)  # raises if it is out of range
+    if terms["context_tokens"] and is_one_prompt and reading.is_long_context(quantities, reported, prices):
+        reading.require_one_request(quantities, prices, terms["context_tokens"])
+    reading.cost(quantities, prices)  # raises if it is out of range
     return quantities
 
 
 def stored_usage(terms: Row, reported: Usage) -> Jsonb:
     """A report as it is stored."""
-    stored = usage.canonical(read_usage(terms, reported))
+    stored = reading.canonical(read_usage(terms, reported))
     if added := stored.keys() - (terms["units"] or terms["prices"]):
         raise InvalidValue(f"usage.{min(added)}", "was not in the original record; record it under a new ID")
     return Jsonb(stored)

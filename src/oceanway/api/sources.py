@@ -13,9 +13,9 @@ from typing import Any, Final, NamedTuple
 from psycopg.types.json import Json
 
 from oceanway.api.store import Row, Session
-from oceanway.contracts import tiers, usage
 from oceanway.contracts.errors import InvalidValue
-from oceanway.contracts.providers.counts import TOKEN_UNITS
+from oceanway.usage import reading, tiers
+from oceanway.usage.providers.counts import TOKEN_UNITS
 
 CLAIM: Final = "price_book_claim_v1"
 TOKENS: Final = frozenset(TOKEN_UNITS)
@@ -30,13 +30,13 @@ class Source(NamedTuple):
     is_separate: bool
 
 
-def read(reported: Mapping[str, Any], units: Collection[str], rules: int, *, is_assumed: bool) -> usage.Quantities:
-    """As `usage.read`. If only the assumed rules ask for a price, the error names those that do not."""
+def read(reported: Mapping[str, Any], units: Collection[str], rules: int, *, is_assumed: bool) -> reading.Quantities:
+    """As `reading.read`. If only the assumed rules ask for a price, the error names those that do not."""
     try:
-        return usage.read(reported, units, rules)
+        return reading.read(reported, units, rules)
     except InvalidValue as error:
         is_avoidable = is_assumed and "no price" in error.reason and not tiers.tiered_units(units)
-        if not is_avoidable or usage.billed_by_0_2(reported, units) is None:
+        if not is_avoidable or reading.billed_by_0_2(reported, units) is None:
             raise
         advice = "if your own units or price books bill it already, publish a version with rules=1 instead"
         raise InvalidValue(error.field, f"{error.reason}; {advice}") from None
@@ -47,9 +47,9 @@ def nested(reported: Mapping[str, Any], billed: Iterable[str], units: Collection
     found: dict[str, int] = {}
     if inner := {unit for unit in billed if unit not in reported and unit not in TOKENS}:
         tiered = tiers.tiered_units(units)  # which a program of rules 1 cannot have
-        for older in range(usage.ALL_COUNTS if tiered else usage.TOP_LEVEL, rules):
+        for older in range(reading.ALL_COUNTS if tiered else reading.TOP_LEVEL, rules):
             with suppress(InvalidValue):
-                found |= dict.fromkeys(inner - tiered.keys() - usage.read(reported, units, older).keys(), older)
+                found |= dict.fromkeys(inner - tiered.keys() - reading.read(reported, units, older).keys(), older)
     return found
 
 

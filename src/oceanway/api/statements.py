@@ -11,8 +11,10 @@ from decimal import Decimal
 from typing import Final
 
 from oceanway.api.store import Row, Session
-from oceanway.billing.ledger import rounded
-from oceanway.client.models.accounts import (
+from oceanway.contracts import money
+from oceanway.contracts.errors import InvalidValue, NotFound
+from oceanway.pipeline.billing.ledger import rounded
+from oceanway.wire.accounts import (
     STATEMENT_BALANCES,
     STATEMENT_TOTALS,
     Adjustment,
@@ -20,9 +22,7 @@ from oceanway.client.models.accounts import (
     Period,
     Statement,
 )
-from oceanway.client.models.runs import Line
-from oceanway.contracts import money
-from oceanway.contracts.errors import InvalidValue, NotFound
+from oceanway.wire.runs import Line
 
 ACCOUNTS_PER_TRANSACTION: Final = 20
 STORE_TIMEOUT: Final = "30min"

@@ -10,9 +10,9 @@ from typing import Annotated, Any, Final, Literal, NamedTuple
 from pydantic import AliasChoices, BaseModel, Field, TypeAdapter, ValidationError
 
 from oceanway.api.store import DEFAULT_TENANT
-from oceanway.billing.ledger import MINOR_UNITS
-from oceanway.client.models import Id
 from oceanway.contracts.payments import PaymentReported
+from oceanway.pipeline.billing.ledger import MINOR_UNITS
+from oceanway.wire import Id
 
 _PLACES: Final = {**MINOR_UNITS, "ISK": 2, "UGX": 2, "MGA": 0}
 """Stripe's amounts differ from ISO 4217 in three currencies."""

@@ -14,8 +14,8 @@ from psycopg import Connection
 
 from oceanway.api.runs import run_manifest
 from oceanway.api.store import OUTAGES, call
-from oceanway.billing.finalization.schedule import first_generation
-from oceanway.works.loop import Later, LeaseWorker
+from oceanway.pipeline.billing.finalization.schedule import first_generation
+from oceanway.pipeline.works.loop import Later, LeaseWorker
 from seapost.internal import get_logger, write_timestamp
 
 _log = get_logger(__name__)

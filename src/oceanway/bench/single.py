@@ -8,15 +8,15 @@ from decimal import Decimal
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any, Final
 
-from oceanway.billing import admission as billing
 from oceanway.contracts.facts.execution import ChargeDimension, ResultSucceeded
 from oceanway.contracts.subject import RunFields
-from oceanway.core import transactions as core
-from oceanway.execution import transactions as execution
-from oceanway.execution.documents import attempt_manifest, eligibility_fact
-from oceanway.gateway import documents as reports
-from oceanway.gateway import transactions as gateway
 from oceanway.installation.layout import Database
+from oceanway.pipeline.billing import admission as billing
+from oceanway.pipeline.core import transactions as core
+from oceanway.pipeline.execution import transactions as execution
+from oceanway.pipeline.execution.documents import attempt_manifest, eligibility_fact
+from oceanway.pipeline.gateway import documents as reports
+from oceanway.pipeline.gateway import transactions as gateway
 from seapost.internal import write_timestamp
 
 if TYPE_CHECKING:

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import gc
 
-from oceanway.billing import consumers
-from oceanway.billing.catch_up import worker as catch_up
-from oceanway.billing.finalization import worker as finalization
-from oceanway.cli import hosting, main
-from oceanway.cli.composition import receipts, release
+from oceanway.cli import main
 from oceanway.contracts.base import Contract
-from oceanway.metering import consumer, worker
-from oceanway.operations import projector
+from oceanway.pipeline.billing import consumers
+from oceanway.pipeline.billing.catch_up import worker as catch_up
+from oceanway.pipeline.billing.finalization import worker as finalization
+from oceanway.pipeline.metering import consumer, worker
+from oceanway.pipeline.operations import projector
+from oceanway.runtime import hosting
+from oceanway.runtime.composition import receipts, release
 from seapost.internal import create_app
 
 MODULES = (catch_up, consumer, consumers, finalization, hosting, main, projector, create_app, worker)

@@ -12,7 +12,7 @@ from oceanway.client.errors import (
     NotFound,
     Unavailable,
 )
-from oceanway.client.models import (
+from oceanway.wire import (
     Account,
     Adjustment,
     Case,
@@ -30,8 +30,8 @@ from oceanway.client.models import (
     TagTotals,
     UsageRecord,
 )
-from oceanway.client.models.limits import SpendingLimit
-from oceanway.client.models.payments import Payment, UnbookedPayment
+from oceanway.wire.limits import SpendingLimit
+from oceanway.wire.payments import Payment, UnbookedPayment
 
 __all__ = [
     "Account",

@@ -8,9 +8,9 @@ from typing import Final
 from pydantic import TypeAdapter
 
 from oceanway.client.base import AsyncClientBase, ClientBase, async_operation, operation, pages
-from oceanway.client.models import PAGE_MAX
-from oceanway.client.models.accounts import Account, Case, Entry, Period, Statement
 from oceanway.client.operations import Amount, Operation, Steps, json_body, path_segment, period_query
+from oceanway.wire import PAGE_MAX
+from oceanway.wire.accounts import Account, Case, Entry, Period, Statement
 
 _ACCOUNTS: Final = TypeAdapter(list[Account])
 _CASES: Final = TypeAdapter(list[Case])

@@ -11,9 +11,9 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar, cast
 
 from pydantic import TypeAdapter
 
-from oceanway.client.models import PAGE_MAX
 from oceanway.client.operations import Operation, ResultT, Steps, given
 from oceanway.client.transport import AsyncTransport, Transport
+from oceanway.wire import PAGE_MAX
 
 ParametersT = ParamSpec("ParametersT")
 MethodT = TypeVar("MethodT", bound=Callable[..., Any])

@@ -8,8 +8,8 @@ from uuid import uuid4
 from pydantic import TypeAdapter
 
 from oceanway.client.base import AsyncClientBase, ClientBase, async_operation, operation, pages
-from oceanway.client.models.limits import LimitPeriod, SpendingLimit
 from oceanway.client.operations import Amount, Operation, Steps, json_body, path_segment
+from oceanway.wire.limits import LimitPeriod, SpendingLimit
 
 _LIMITS: Final = TypeAdapter(list[SpendingLimit])
 

@@ -8,9 +8,9 @@ from typing import Final
 from pydantic import TypeAdapter
 
 from oceanway.client.base import AsyncClientBase, ClientBase, async_operation, operation, pages
-from oceanway.client.models import Account
-from oceanway.client.models.payments import Payment, UnbookedPayment
 from oceanway.client.operations import Amount, Operation, Steps, json_body, path_segment
+from oceanway.wire import Account
+from oceanway.wire.payments import Payment, UnbookedPayment
 
 _PAYMENTS: Final = TypeAdapter(list[Payment])
 _UNBOOKED: Final = TypeAdapter(list[UnbookedPayment])

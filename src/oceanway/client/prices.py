@@ -10,9 +10,9 @@ from typing import Final
 from pydantic import TypeAdapter
 
 from oceanway.client.base import AsyncClientBase, ClientBase, async_operation, operation, pages
-from oceanway.client.models import PriceBook
 from oceanway.client.operations import Amount, Operation, Steps, json_body
-from oceanway.contracts.usage import rules_needed
+from oceanway.usage.reading import rules_needed
+from oceanway.wire import PriceBook
 
 _PRICE_BOOKS: Final = TypeAdapter(list[PriceBook])
 

@@ -10,9 +10,9 @@ from pydantic import TypeAdapter
 
 from oceanway.client.base import AsyncClientBase, ClientBase, async_operation, operation, pages
 from oceanway.client.errors import Conflict, Unavailable
-from oceanway.client.models import RecordResult, UsageRecord
-from oceanway.client.models.records import Import, SimilarRecords
 from oceanway.client.operations import Operation, Steps, json_body, path_segment
+from oceanway.wire import RecordResult, UsageRecord
+from oceanway.wire.records import Import, SimilarRecords
 
 _RESULTS: Final = TypeAdapter(list[RecordResult])
 _SIMILAR: Final = TypeAdapter(list[SimilarRecords])

@@ -18,7 +18,7 @@ from starlette.responses import Response
 from oceanway.console import books, pages, reviews, runs
 from oceanway.installation.layout import Database, Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
-from oceanway.operations.queries import Audience
+from oceanway.pipeline.operations.queries import Audience
 from seapost import runtime
 from seapost.console import Access, Console, Section, Visit, outbox_sections
 from seapost.errors import InvalidSetting

@@ -13,14 +13,14 @@ from oceanway.api import imports, listing, prices, statements
 from oceanway.api.accounts import list_entries
 from oceanway.api.limits import list_limits
 from oceanway.api.store import DEFAULT_TENANT, Session
-from oceanway.client.models.accounts import Month
-from oceanway.client.models.runs import State
 from oceanway.console import pages
 from oceanway.console.sessions import api_session, reading
 from oceanway.console.spend import exact
 from oceanway.contracts.errors import InvalidArgument, NotFound, OwnerConflict
 from oceanway.installation.layout import Database
 from oceanway.installation.settings import Settings
+from oceanway.wire.accounts import Month
+from oceanway.wire.runs import State
 from seapost.console import Problem, Visit
 from seapost.errors import InvalidSetting
 

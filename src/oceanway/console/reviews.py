@@ -13,12 +13,12 @@ from starlette.responses import Response
 from oceanway.api import reviews
 from oceanway.api.problems import REJECTIONS
 from oceanway.api.store import Row, Session
-from oceanway.client.models.runs import Decision, ListedCause
 from oceanway.console import pages
 from oceanway.console.sessions import WRITING, reading
 from oceanway.contracts import money
 from oceanway.installation.layout import Database, Kind
 from oceanway.installation.settings import Settings
+from oceanway.wire.runs import Decision, ListedCause
 from seapost.console import Visit
 from seapost.errors import InvalidSetting
 

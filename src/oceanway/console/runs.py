@@ -13,7 +13,7 @@ from oceanway.console.spend import exact
 from oceanway.contracts.errors import InvalidArgument
 from oceanway.installation.layout import Database, Kind
 from oceanway.installation.settings import Settings
-from oceanway.operations.queries import Audience, IdentifierKind, find
+from oceanway.pipeline.operations.queries import Audience, IdentifierKind, find
 from oceanway.upkeep.store import window_of
 from seapost.console import Visit
 from seapost.errors import InvalidSetting

@@ -18,7 +18,6 @@ from typing import TYPE_CHECKING, Any, Final
 
 import psycopg
 
-from oceanway.billing import admission as billing
 from oceanway.client import Client
 from oceanway.demo import seller, staging, store_day, store_platform, waves
 from oceanway.demo.ledger import LedgerWriter, prices
@@ -26,6 +25,7 @@ from oceanway.demo.operator import Operator
 from oceanway.demo.plan import CURRENCY, Day, PlannedRun, plan
 from oceanway.installation.layout import Database, Kind, process_of
 from oceanway.installation.settings import load_settings
+from oceanway.pipeline.billing import admission as billing
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -13,18 +13,18 @@ from typing import TYPE_CHECKING, Any, Final, Literal
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from oceanway.billing.late_commands.command import LateCommand, apply_late_command
-from oceanway.billing.resolution.command import ResolutionCommand, apply_resolution
 from oceanway.contracts.errors import OwnerConflict, Stale
 from oceanway.contracts.facts.resolution import InvestigationEvidenceReference
 from oceanway.demo import store_day
 from oceanway.demo.plan import Statement
 from oceanway.demo.staging import now
 from oceanway.demo.waves import statement_of
-from oceanway.execution import transactions as execution
-from oceanway.gateway import transactions as gateway
-from oceanway.metering import conflicts as metering
-from oceanway.operations import commands, commands_late
+from oceanway.pipeline.billing.late_commands.command import LateCommand, apply_late_command
+from oceanway.pipeline.billing.resolution.command import ResolutionCommand, apply_resolution
+from oceanway.pipeline.execution import transactions as execution
+from oceanway.pipeline.gateway import transactions as gateway
+from oceanway.pipeline.metering import conflicts as metering
+from oceanway.pipeline.operations import commands, commands_late
 
 if TYPE_CHECKING:
     from psycopg import Connection

@@ -23,8 +23,8 @@ from oceanway.contracts.release import PROJECTION, application
 from oceanway.installation.layout import Database
 from oceanway.installation.release import activate_release, register_release, version_of
 from oceanway.installation.settings import load_settings
-from oceanway.operations.projector import new_projection
 from oceanway.operations.versions import SERVER, rebuilt
+from oceanway.pipeline.operations.projector import new_projection
 from seapost.internal import (
     Cutover,
     CutoverSettings,

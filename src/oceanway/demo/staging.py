@@ -10,10 +10,10 @@ from oceanway.contracts.facts.execution import ChargeDimension
 from oceanway.contracts.facts.gateway import CostDimension
 from oceanway.contracts.facts.settlement import settlement_dimension_id
 from oceanway.contracts.subject import RunFields
-from oceanway.core import transactions as core
 from oceanway.demo.plan import CURRENCY, PRICE_BOOK
-from oceanway.execution import documents as attempts_of
-from oceanway.gateway import documents as reports_of
+from oceanway.pipeline.core import transactions as core
+from oceanway.pipeline.execution import documents as attempts_of
+from oceanway.pipeline.gateway import documents as reports_of
 from seapost.internal import write_timestamp
 
 if TYPE_CHECKING:

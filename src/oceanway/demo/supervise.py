@@ -19,9 +19,9 @@ import httpx
 import psycopg
 from psycopg import sql
 
-from oceanway.billing.finalization.gate import open_gate
 from oceanway.installation.databases import named_dsn
 from oceanway.installation.layout import PROCESSES, SERVED, Database, Kind
+from oceanway.pipeline.billing.finalization.gate import open_gate
 from seapost.database import EmbeddedServer
 from seapost.harness import DemoFailed, Supervisor, free_ports
 from seapost.internal import check_dsn, inherited_environment, scratch_folder

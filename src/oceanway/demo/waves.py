@@ -11,7 +11,6 @@ from datetime import timedelta
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from oceanway.billing import admission as billing
 from oceanway.contracts.errors import NotFound, OwnerConflict
 from oceanway.contracts.facts.execution import FailureFact, NotDispatchedFact, ResultFailed
 from oceanway.contracts.facts.execution import ResultSucceeded as Succeeded
@@ -20,14 +19,15 @@ from oceanway.contracts.facts.gateway import (
     AvailabilityPending,
     AvailabilityUnavailable,
 )
-from oceanway.core import transactions as core
 from oceanway.demo.plan import CURRENCY, text
 from oceanway.demo.staging import DAWN, DAY_SECONDS, now
-from oceanway.execution import documents as attempts_of
-from oceanway.execution import transactions as execution
-from oceanway.gateway import documents as reports_of
-from oceanway.gateway import transactions as gateway
-from oceanway.metering import conflicts as metering
+from oceanway.pipeline.billing import admission as billing
+from oceanway.pipeline.core import transactions as core
+from oceanway.pipeline.execution import documents as attempts_of
+from oceanway.pipeline.execution import transactions as execution
+from oceanway.pipeline.gateway import documents as reports_of
+from oceanway.pipeline.gateway import transactions as gateway
+from oceanway.pipeline.metering import conflicts as metering
 from seapost.internal import write_timestamp
 
 if TYPE_CHECKING:

@@ -6,11 +6,11 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from oceanway.contracts.providers import service_tier
-from oceanway.contracts.providers.counts import CACHED, INPUT
-from oceanway.contracts.usage import DETAILS, SYNONYMS
 from oceanway.imports import providers, responses, unmapped
 from oceanway.imports.options import Options, UnreadableFile
+from oceanway.usage.providers import service_tier
+from oceanway.usage.providers.counts import CACHED, INPUT
+from oceanway.usage.reading import DETAILS, SYNONYMS
 
 HEADINGS: Final = {
     "id": ("id", "request_id", "run_id"),

@@ -16,10 +16,10 @@ from itertools import islice
 from typing import Final
 
 from oceanway.client import Client
-from oceanway.client.models.records import EarlierRecord
 from oceanway.imports import importer
 from oceanway.imports.export import Export, Row
 from oceanway.imports.options import UnreadableFile
+from oceanway.wire.records import EarlierRecord
 
 MATCHES_MIN: Final = 3
 _GENERATED_ID: Final = re.compile(r"row-[0-9a-f]{32}-\d+")

@@ -16,11 +16,8 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeVar, cast
 from zoneinfo import ZoneInfo
 
-from oceanway.contracts import money, usage
+from oceanway.contracts import money
 from oceanway.contracts.errors import InvalidValue
-from oceanway.contracts.providers.counts import CACHED, TOKEN_UNITS
-from oceanway.contracts.providers.responses import recorded
-from oceanway.contracts.tiers import Tiered, UnpricedTier
 from oceanway.imports import checksums, files, providers, responses, survey, values
 from oceanway.imports.columns import (
     CACHED_SUBSET,
@@ -38,6 +35,10 @@ from oceanway.imports.files import BadRow
 from oceanway.imports.options import Options, UnreadableFile
 from oceanway.imports.values import CELL_LENGTH_MAX
 from oceanway.imports.workbooks import NO_RESULT
+from oceanway.usage import reading
+from oceanway.usage.providers.counts import CACHED, TOKEN_UNITS
+from oceanway.usage.providers.responses import recorded
+from oceanway.usage.tiers import Tiered, UnpricedTier
 
 USAGE_LENGTH_MAX: Final = 50_000
 ROWS_KEPT_MAX: Final = 200_000
@@ -48,7 +49,7 @@ _COUNT: Final = re.compile(r"[0-9]{1,18}")
 _SURROGATE: Final = re.compile(r"[\ud800-\udfff]")
 _ROUNDED_ID: Final = re.compile(r"\d([.,]\d+)?E\+\d+")
 
-_ALWAYS_KNOWN: Final = frozenset({*TOKEN_UNITS, *usage.SYNONYMS, *usage.DETAILS, TIER})
+_ALWAYS_KNOWN: Final = frozenset({*TOKEN_UNITS, *reading.SYNONYMS, *reading.DETAILS, TIER})
 
 ValueT = TypeVar("ValueT")
 
@@ -268,26 +269,26 @@ class Export:
         is_nested = cells.get(NESTED) not in (None, "")
         if not is_nested:
             if cells.get(CACHED) and (total := rest.get(responses.TOTAL, rest.get(responses.LOOSE_TOTAL))):
-                usage.require_additional_cache(self._numbers(cells | {responses.TOTAL: total}))
+                reading.require_additional_cache(self._numbers(cells | {responses.TOTAL: total}))
             rest = responses.beside_columns(rest, self._numbers)
         if (plain := _plain_counts(cells, units)) and not responses.adds_to(plain[0], rest):
             return plain[0], Content(plain[1], plain[1], plain[0])
         others = {name.removeprefix(UNBILLED): cells.pop(name) for name in list(cells) if name.startswith(UNBILLED)}
         reported = self._usage(cells)
-        usage.require_additional_cache(reported)  # the server would call a row that it has overbilled a duplicate
+        reading.require_additional_cache(reported)  # the server would call a row that it has overbilled a duplicate
         whole = responses.of_line(reported, rest) if is_nested else responses.of_columns(reported, rest)
         quantities, top_level = _read(whole, units, id_units := self._id_units.get(book, units))
         if is_export:
             count = self._numbers({"": requests}).get("")
             quantities = providers.as_sum(whole, count, window, units) or quantities
         if whole != reported:  # earlier releases made the ID from the usage alone
-            top_level = usage.identity(reported, id_units)
+            top_level = reading.identity(reported, id_units)
         columns = frozenset[str]()
         if not is_nested:
             unbilled = self._numbers(others if "id" not in cells else {})
             reported, whole = unbilled | reported, unbilled | whole
             columns = frozenset(name for name, one in reported.items() if not isinstance(one, dict)) - _ALWAYS_KNOWN
-        return quantities, Content(usage.all_counts(whole, columns), top_level, reported, columns)
+        return quantities, Content(reading.all_counts(whole, columns), top_level, reported, columns)
 
     def _numbers(self, cells: Mapping[str, Any]) -> dict[str, Decimal]:
         found: dict[str, Decimal] = {}
@@ -301,7 +302,7 @@ class Export:
         return values.instant(text, self._options.date_order, self.zone)
 
     def _usage(self, cells: dict[str, Any]) -> dict[str, Any]:
-        usage.require_input(cells)
+        reading.require_input(cells)
         found = {name: value for name, value in cells.items() if name not in HEADINGS and value not in (None, "")}
         tier = {TIER: found.pop(TIER)} if TIER in found else {}
         if NESTED in found:
@@ -335,13 +336,13 @@ def _read(
 ) -> tuple[dict[str, Any], dict[str, str]]:
     """What to send for a row's usage, and its identity."""
     try:
-        quantities = usage.parse(reported, units, usage.WHOLE_RESPONSE)
+        quantities = reading.parse(reported, units, reading.WHOLE_RESPONSE)
     except InvalidValue as error:
         if not isinstance(error, UnpricedTier) and not _has_older_reading(reported, units):
             raise
         quantities = None  # the server knows the row's version, and whether the row is billed already
-    identity = usage.identity(reported, id_units)
-    if quantities is not None and usage.canonical(quantities) == identity:
+    identity = reading.identity(reported, id_units)
+    if quantities is not None and reading.canonical(quantities) == identity:
         return quantities, identity
     text = json.dumps(reported, default=str, ensure_ascii=False)
     if len(text) > USAGE_LENGTH_MAX or _SURROGATE.search(text):
@@ -351,8 +352,8 @@ def _read(
 
 def _has_older_reading(reported: dict[str, Any], units: Collection[str]) -> bool:
     with suppress(InvalidValue):
-        return bool(usage.parse(reported, units, usage.ALL_COUNTS))
-    return usage.billed_by_0_2(reported, units) is not None
+        return bool(reading.parse(reported, units, reading.ALL_COUNTS))
+    return reading.billed_by_0_2(reported, units) is not None
 
 
 def _require_ascii(line: int, cells: Mapping[str, Any]) -> None:

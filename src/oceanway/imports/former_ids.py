@@ -16,14 +16,14 @@ from itertools import accumulate, groupby, islice
 from typing import NamedTuple
 
 from oceanway.client import Client, RecordResult
-from oceanway.client.models import BATCH_MAX, PriceBook
-from oceanway.contracts import usage
 from oceanway.contracts.errors import InvalidValue
-from oceanway.contracts.providers.counts import TOKEN_UNITS
 from oceanway.imports import importer
 from oceanway.imports.columns import TIER
 from oceanway.imports.export import Content, Export, Row
 from oceanway.imports.files import BadRow
+from oceanway.usage import reading
+from oceanway.usage.providers.counts import TOKEN_UNITS
+from oceanway.wire import BATCH_MAX, PriceBook
 
 _Units = frozenset[str]
 
@@ -67,7 +67,7 @@ class _History:
         for kept in self._readings(None if self._is_book_given else row.price_book, present):
             cells = {name: one for name, one in content.cells.items() if name in kept or name not in content.columns}
             with suppress(InvalidValue):
-                if identity := usage.identity(cells, kept):
+                if identity := reading.identity(cells, kept):
                     yield export.id_stem(row, identity, is_former=True), kept
         for unknown in {content.columns - units for units in self._known}:
             counts = {name: one for name, one in content.counts.items() if name not in unknown}

@@ -16,10 +16,10 @@ from typing import Final, TypeVar
 from pydantic import ValidationError
 
 from oceanway.client import Client, RecordResult, UsageRecord
-from oceanway.client.models import BATCH_MAX
 from oceanway.contracts import money
 from oceanway.imports.export import Row
 from oceanway.imports.files import BadRow
+from oceanway.wire import BATCH_MAX
 
 RUNS_PER_REQUEST_MAX: Final = 100
 """For whole runs. A request locks its accounts until it commits, and must not keep live admissions waiting long."""

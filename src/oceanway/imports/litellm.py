@@ -10,7 +10,7 @@ from decimal import Decimal
 from typing import Any, Final, cast
 
 from oceanway.contracts.errors import InvalidValue
-from oceanway.contracts.providers.counts import (
+from oceanway.usage.providers.counts import (
     CACHE_WRITE,
     CACHED,
     INPUT,
@@ -20,7 +20,7 @@ from oceanway.contracts.providers.counts import (
     REASONING,
     SEARCHES,
 )
-from oceanway.contracts.tiers import Tiered
+from oceanway.usage.tiers import Tiered
 
 _MEDIA: Final = ("audio", "image", "video")
 _UNITS: Final = {

@@ -13,12 +13,12 @@ from pydantic import ValidationError
 
 from oceanway.client import Client
 from oceanway.client.base import list_all, send
-from oceanway.client.models.prices import NewPriceBook, PriceBook, in_effect
 from oceanway.client.operations import post
 from oceanway.contracts import money
 from oceanway.contracts.errors import InvalidValue
-from oceanway.contracts.usage import TOP_LEVEL
 from oceanway.imports import litellm
+from oceanway.usage.reading import TOP_LEVEL
+from oceanway.wire.prices import NewPriceBook, PriceBook, in_effect
 
 CURRENCY: Final = "USD"
 _OLD_RULES: Final = "would have reading rules 1; pass --rules 3 once your program no longer bills nested counts itself"

@@ -7,10 +7,11 @@ from collections.abc import Collection, Mapping
 from decimal import Decimal
 from typing import Any, Final
 
-from oceanway.contracts import money, tiers, usage
+from oceanway.contracts import money
 from oceanway.contracts.errors import InvalidValue
-from oceanway.contracts.providers import service_tier
-from oceanway.contracts.providers.counts import CACHE_WRITE, CACHED, INPUT, OUTPUT, SEARCHES
+from oceanway.usage import reading, tiers
+from oceanway.usage.providers import service_tier
+from oceanway.usage.providers.counts import CACHE_WRITE, CACHED, INPUT, OUTPUT, SEARCHES
 
 CACHED_PART: Final = "input_tokens_details.cached_tokens"
 _REASONING: Final = "output_tokens_details.reasoning_tokens"
@@ -121,4 +122,5 @@ def as_sum(
         return None
     if length <= min(long.values()):
         return dict.fromkeys(long, 0) | reported
-    return usage.parse(reported, units, usage.WHOLE_RESPONSE)  # named by their tiers, the counts may exceed one context
+    # Named by their tiers, the counts may exceed one context.
+    return reading.parse(reported, units, reading.WHOLE_RESPONSE)

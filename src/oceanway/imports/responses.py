@@ -10,9 +10,9 @@ from typing import Any, Final, cast
 
 from oceanway.contracts import money
 from oceanway.contracts.errors import InvalidValue
-from oceanway.contracts.providers import service_tier
-from oceanway.contracts.providers.responses import NAMES, recorded
-from oceanway.contracts.usage import SYNONYMS
+from oceanway.usage.providers import service_tier
+from oceanway.usage.providers.responses import NAMES, recorded
+from oceanway.usage.reading import SYNONYMS
 
 TOTAL: Final = "total_tokens"
 LOOSE_TOTAL: Final = "total with ignored tokens "

@@ -20,13 +20,13 @@ from pydantic import ValidationError
 
 from oceanway.client import Client, NotFound
 from oceanway.client.base import send
-from oceanway.client.models.fields import BATCH_MAX, YEARS
-from oceanway.client.models.records import Import, PeriodRow, PeriodUsage
 from oceanway.client.operations import post
 from oceanway.contracts import money
 from oceanway.imports import importer
 from oceanway.imports.export import Export, Row
 from oceanway.imports.options import UnreadableFile
+from oceanway.wire.fields import BATCH_MAX, YEARS
+from oceanway.wire.records import Import, PeriodRow, PeriodUsage
 
 IMPORTS_SHOWN_MAX: Final = 10
 UNNAMED_SUMS_MAX: Final = 20_000

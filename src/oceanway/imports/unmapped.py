@@ -7,8 +7,8 @@ from collections.abc import Collection, Sequence
 from decimal import Decimal
 from typing import Final
 
-from oceanway.contracts.providers import service_tier
 from oceanway.imports import values
+from oceanway.usage.providers import service_tier
 
 _TIME: Final = re.compile(r"\b(\w*time|\w*stamp|date|ts|day|month|period|when|at$|datum|\w*zeit\w*|fecha)\b")
 _DURATION: Final = re.compile(r"latency|elapsed|response time|\b(ttft|queue|processing|first|total|took|zone|ms)\b")

@@ -35,7 +35,7 @@ def owner_tree(owner: str) -> SqlTree:
     """The schema of one service."""
     package = files("oceanway")
     return SqlTree(
-        package / owner / "sql",
+        package / "pipeline" / owner / "sql",
         owner,
         f"oceanway_{owner}_owner",
         stepwise=True,

@@ -12,11 +12,11 @@ from dataclasses import dataclass, field
 from typing import Any, Final, cast
 
 from oceanway.contracts.errors import InvalidValue
-from oceanway.contracts.providers.members import items, member
-from oceanway.contracts.providers.responses import usage_of
 from oceanway.litellm.deployments import Deployment
 from oceanway.litellm.requests import Refusal
 from oceanway.litellm.spool import ProviderCall
+from oceanway.usage.providers.members import items, member
+from oceanway.usage.providers.responses import usage_of
 
 _LAST_EVENTS: Final = frozenset({"response.completed", "response.incomplete", "response.failed"})
 _MESSAGE_EVENTS: Final = frozenset({"message_start", "message_delta", "message_stop"})

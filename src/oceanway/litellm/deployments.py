@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from oceanway.contracts.providers.counts import SEARCHES
-from oceanway.contracts.providers.members import member
+from oceanway.usage.providers.counts import SEARCHES
+from oceanway.usage.providers.members import member
 
 _VERSION: Final = re.compile(r"([-@]\d{4}-?\d\d-?\d\d|-\d{3,4}|-v\d+:\d+|:.*)+$")
 _PATH: Final = re.compile(

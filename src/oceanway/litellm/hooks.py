@@ -21,7 +21,6 @@ from uuid import uuid4
 from fastapi import HTTPException
 
 from oceanway.client import AsyncClient
-from oceanway.contracts.providers.members import member
 from oceanway.litellm import relays, requests, settings, watching
 from oceanway.litellm.attempts import Attempt, Request, is_only_usage, was_not_served
 from oceanway.litellm.biller import Biller
@@ -29,6 +28,7 @@ from oceanway.litellm.deployments import Deployment, bare, region_of
 from oceanway.litellm.requests import BILLED, GENERATING, ROUTES, Refusal
 from oceanway.litellm.spool import ProviderCall
 from oceanway.litellm.watching import ATTEMPT
+from oceanway.usage.providers.members import member
 from seapost.errors import InvalidSetting
 
 # By name, because LiteLLM is not installed where the types are checked.

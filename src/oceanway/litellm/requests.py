@@ -8,9 +8,9 @@ from hashlib import sha256
 from typing import Any, Final, cast
 
 from oceanway.contracts.errors import InvalidValue
-from oceanway.contracts.providers import service_tier
-from oceanway.contracts.providers.counts import MAPS, SEARCHES
-from oceanway.contracts.providers.members import items, member
+from oceanway.usage.providers import service_tier
+from oceanway.usage.providers.counts import MAPS, SEARCHES
+from oceanway.usage.providers.members import items, member
 
 GENERATING: Final = frozenset({"acompletion", "aresponses", "anthropic_messages"})
 BILLED: Final = GENERATING | {"aembedding"}

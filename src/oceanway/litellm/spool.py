@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from pydantic import BaseModel, ValidationError
 
-from oceanway.client.models.runs import Cause
+from oceanway.wire.runs import Cause
 from seapost.errors import InvalidSetting
 
 _LOG: Final = logging.getLogger("oceanway.litellm")

@@ -11,8 +11,8 @@ from importlib import import_module
 from inspect import iscoroutinefunction
 from typing import Any, Final
 
-from oceanway.contracts.providers.members import as_dict, member
 from oceanway.litellm.attempts import Attempt, is_only_usage, was_not_served
+from oceanway.usage.providers.members import as_dict, member
 
 litellm: Any = import_module("litellm")
 ChunkProcessor: Any = import_module("litellm.litellm_core_utils.streaming_chunk_builder_utils").ChunkProcessor

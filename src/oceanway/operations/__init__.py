@@ -1,1 +1,1 @@
-"""The operations service: runs, cases and timelines projected from events."""
+"""`versions`, which operators name on the command line. The service is `oceanway.pipeline.operations`."""

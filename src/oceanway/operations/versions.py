@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Any, Final
 from oceanway.contracts.release import PROJECTION, application
 from oceanway.installation.layout import Kind, process_of
 from oceanway.installation.settings import load_settings
-from oceanway.operations.answers import KeptAnswers
-from oceanway.operations.projector import build_projection
+from oceanway.pipeline.operations.answers import KeptAnswers
+from oceanway.pipeline.operations.projector import build_projection
 from seapost.internal import connect, part_dsn
 
 if TYPE_CHECKING:

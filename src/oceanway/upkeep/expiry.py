@@ -21,14 +21,14 @@ from oceanway.contracts.facts.execution import (
     ResultSucceeded,
 )
 from oceanway.contracts.facts.gateway import AttemptRouteBinding, AvailabilityNotReported
-from oceanway.core import transactions as core
-from oceanway.execution import transactions as execution
-from oceanway.execution.documents import eligibility_fact
-from oceanway.gateway import transactions as gateway
-from oceanway.gateway.documents import Statement
 from oceanway.installation.layout import Database, Kind
+from oceanway.pipeline.core import transactions as core
+from oceanway.pipeline.execution import transactions as execution
+from oceanway.pipeline.execution.documents import eligibility_fact
+from oceanway.pipeline.gateway import transactions as gateway
+from oceanway.pipeline.gateway.documents import Statement
+from oceanway.pipeline.works.isolation import is_connection_lost
 from oceanway.upkeep import store
-from oceanway.works.isolation import is_connection_lost
 from seapost.internal import get_logger, write_timestamp
 
 if TYPE_CHECKING:

@@ -19,7 +19,7 @@ from oceanway.upkeep import store
 
 if TYPE_CHECKING:
     from oceanway.installation.settings import Settings
-    from oceanway.reads.client import Reader
+    from oceanway.pipeline.reads.client import Reader
 
 PRODUCERS: Final = (Database.CORE, Database.BILLING)
 PAGE_SIZE: Final = 200

@@ -22,8 +22,8 @@ from psycopg import Connection
 
 from oceanway.installation.layout import DATABASE_OF, DESTINATIONS, DISPATCHED, Database
 from oceanway.installation.settings import Settings
+from oceanway.pipeline.works.loop import Pace, WorkLoop
 from oceanway.upkeep import store_retention as store
-from oceanway.works.loop import Pace, WorkLoop
 from seapost import internal, runtime
 from seapost.errors import ArchiveUnreadable, InvalidSetting
 from seapost.internal import get_logger, open_place

@@ -7,9 +7,9 @@ from contextlib import contextmanager
 from datetime import timedelta
 from typing import Final
 
-from oceanway.billing.store_metrics import count_overdue
 from oceanway.installation.settings import Settings
-from oceanway.works.loop import Pace, WorkLoop
+from oceanway.pipeline.billing.store_metrics import count_overdue
+from oceanway.pipeline.works.loop import Pace, WorkLoop
 from seapost.internal import Gauges, Kind, Metric, SyncPool, metrics
 
 UNBILLED: Final = Metric("oceanway_runs_overdue", Kind.GAUGE, "Runs still unbilled after policy.stuck_after_seconds.")

@@ -8,7 +8,7 @@ from unittest import mock
 
 import pytest
 
-from oceanway.reads.server import Serving
+from oceanway.pipeline.reads.server import Serving
 from seapost.dispatcher.settle import Settler
 from tests.compat.installation import empty
 from tests.oceanway.kit.lives import Life

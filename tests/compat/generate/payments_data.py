@@ -1,9 +1,9 @@
 """Adds a spending limit, an interim report, a chargeback and Stripe's payments to the books bundle."""
 
 from oceanway.api.stripe_endpoint import StripeEndpoint
-from oceanway.cli.composition import release
 from oceanway.installation.layout import Database
 from oceanway.installation.release import activate_release, version_of
+from oceanway.runtime.composition import release
 from tests.compat.books import post
 from tests.oceanway.kit.stripe_events import checkout, refunded
 

@@ -10,11 +10,11 @@ from contextlib import ExitStack
 import psycopg
 import pytest
 
-from oceanway.cli.composition import trees_of
 from oceanway.cli.main import run as oceanway
 from oceanway.installation.databases import install
 from oceanway.installation.layout import Database
 from oceanway.installation.store import grant_registry
+from oceanway.runtime.composition import trees_of
 from orbit.cli.main import run as orbit
 from seapost.cli.main import run as seapost
 from seapost.database.doctor import examine

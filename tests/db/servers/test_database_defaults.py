@@ -3,9 +3,9 @@
 import pytest
 from psycopg.conninfo import make_conninfo
 
-from oceanway.cli.composition import release
 from oceanway.installation.databases import install
 from oceanway.installation.schemas import owner_tree
+from oceanway.runtime.composition import release
 from orbit.cli.main import run as orbit
 from seapost.cli.main import run as seapost
 from seapost.database.pool import open_sync_pool

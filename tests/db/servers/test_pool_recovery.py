@@ -9,7 +9,7 @@ import psycopg_pool.base
 import pytest
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from oceanway.cli import health
+from oceanway.runtime import health
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.store.database import Database

@@ -12,8 +12,8 @@ import pytest
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 import seapost
-from oceanway.cli.health import Health
-from oceanway.works.isolation import isolated
+from oceanway.pipeline.works.isolation import isolated
+from oceanway.runtime.health import Health
 from orbit.cli.main import run as run_orbit
 from seapost.cli.main import run as run_seapost
 from seapost.database import checkout

@@ -17,9 +17,9 @@ from oceanway.api.balances import BalanceWatch
 from oceanway.api.store import Session, call
 from oceanway.cli.commands import accounts as commands
 from oceanway.client import Client, Conflict, InsufficientFunds, InvalidRequest, NotFound, UsageRecord
-from oceanway.client.models.accounts import NewPeriod
 from oceanway.installation.layout import Database
 from oceanway.upkeep import store_retention
+from oceanway.wire.accounts import NewPeriod
 
 pytestmark = pytest.mark.req("REF-37")
 NEXT_YEAR = datetime.now(UTC) + timedelta(days=365)

@@ -9,12 +9,12 @@ from itertools import product
 
 import pytest
 
-from oceanway.billing import store_settlement
-from oceanway.billing.late_commands.collector import DebtCollector
-from oceanway.billing.late_commands.command import LateCommand, apply_late_command
 from oceanway.client import Conflict, InvalidRequest, UsageRecord
 from oceanway.installation.layout import Database
-from oceanway.operations import commands_late
+from oceanway.pipeline.billing import store_settlement
+from oceanway.pipeline.billing.late_commands.collector import DebtCollector
+from oceanway.pipeline.billing.late_commands.command import LateCommand, apply_late_command
+from oceanway.pipeline.operations import commands_late
 from tests.kit.sessions import wait_until_blocked
 from tests.oceanway.kit.billing_settlement_commands import grant_key
 

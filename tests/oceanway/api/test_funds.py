@@ -8,13 +8,13 @@ import pytest
 
 from oceanway.api import accounts
 from oceanway.api.store import call
-from oceanway.billing.late_commands.collector import DebtCollector
-from oceanway.billing.late_commands.command import LateCommand, apply_late_command
-from oceanway.cli.composition import steps_of
 from oceanway.client import Conflict, InsufficientFunds, UsageRecord
 from oceanway.contracts.errors import Stale
 from oceanway.installation.layout import Database
-from oceanway.operations import commands_late
+from oceanway.pipeline.billing.late_commands.collector import DebtCollector
+from oceanway.pipeline.billing.late_commands.command import LateCommand, apply_late_command
+from oceanway.pipeline.operations import commands_late
+from oceanway.runtime.composition import steps_of
 from tests.oceanway.api.test_corrections import bill, cases_ever, rows, seen, settle
 from tests.oceanway.kit.billing_settlement_commands import grant_key
 

@@ -17,8 +17,8 @@ from oceanway.api import runs
 from oceanway.api.store import Session, call
 from oceanway.cli.main import run as oceanway
 from oceanway.client import AsyncClient, Client, InsufficientFunds, InvalidRequest, LimitExceeded, NotFound, UsageRecord
-from oceanway.client.models import Admission
 from oceanway.installation.layout import Database
+from oceanway.wire import Admission
 from tests.kit.eventually import eventually
 
 K1 = {"key": "k1"}

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from oceanway.client import InvalidRequest, UsageRecord
-from oceanway.contracts.providers import gemini
+from oceanway.usage.providers import gemini
 
 pytestmark = pytest.mark.req("REF-64")
 

@@ -13,12 +13,12 @@ import pytest
 from fastapi import HTTPException
 
 from oceanway.api.stripe_endpoint import PATH, StripeEndpoint
-from oceanway.cli.composition import release
 from oceanway.cli.main import run
 from oceanway.client import Client, Conflict, NotFound
 from oceanway.installation.layout import Database
 from oceanway.installation.release import activate_release, version_of
 from oceanway.installation.settings import load_settings
+from oceanway.runtime.composition import release
 from seapost.console import Access
 from seapost.errors import InvalidSetting
 from tests.kit.html_pages import all_rows, mounted

@@ -11,9 +11,9 @@ from psycopg.errors import QueryCanceled
 
 from oceanway.cli.commands import status
 from oceanway.client import InvalidRequest, UsageRecord
-from oceanway.contracts.providers import beside
 from oceanway.installation.settings import Settings
 from oceanway.upkeep.store import expired_last_day
+from oceanway.usage.providers import beside
 from tests.providers import answers
 
 PRICES = {"input_tokens": 2, "cached_input_tokens": "0.2", "cache_write_tokens": "2.5", "output_tokens": 10}

@@ -14,7 +14,7 @@ from oceanway.cli.failures import failure_of
 from oceanway.cli.main import run
 from oceanway.installation.errors import ReleaseIncomplete
 from oceanway.installation.layout import SERVED, WORKS
-from oceanway.operations import queries
+from oceanway.pipeline.operations import queries
 from seapost.runtime.cli.exit_codes import ExitCode as KernelExitCode
 
 SECRET = "hunter2"

@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from oceanway.cli.composition import events_of, projections_of, release
 from oceanway.contracts import (
     reads_billing,
     reads_execution,
@@ -19,6 +18,7 @@ from oceanway.contracts.events import EVENTS
 from oceanway.contracts.reads import ReadOperation
 from oceanway.installation.keys import CALLERS
 from oceanway.installation.layout import DESTINATIONS, DISPATCHED, OWNERS, SERVED, Database
+from oceanway.runtime.composition import events_of, projections_of, release
 
 OPERATIONS: list[ReadOperation[Any, Any]] = [
     one

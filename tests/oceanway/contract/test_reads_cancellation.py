@@ -6,10 +6,10 @@ import threading
 import pytest
 from starlette.requests import Request
 
-from oceanway.reads.call import MEDIA_TYPE, PATH, encode_request
-from oceanway.reads.endpoint import ReadsEndpoint
-from oceanway.reads.errors import OwnerUnreadable
-from oceanway.reads.http import HttpReader, ReadLimits
+from oceanway.pipeline.reads.call import MEDIA_TYPE, PATH, encode_request
+from oceanway.pipeline.reads.endpoint import ReadsEndpoint
+from oceanway.pipeline.reads.errors import OwnerUnreadable
+from oceanway.pipeline.reads.http import HttpReader, ReadLimits
 from tests.kit.cancelling import cancel_at_each_await
 from tests.kit.serving import peer, read_request, response
 from tests.oceanway.kit.questions import CALLER, OWNER, READ_SHIP, Harbour, question

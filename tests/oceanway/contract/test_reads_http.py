@@ -14,10 +14,10 @@ import psycopg
 import pytest
 from psycopg_pool import PoolTimeout
 
-from oceanway.reads.call import PATH, encode_request
-from oceanway.reads.endpoint import ReadsEndpoint
-from oceanway.reads.errors import OwnerUnreadable, ReadRefused
-from oceanway.reads.http import HttpReader, ReadLimits
+from oceanway.pipeline.reads.call import PATH, encode_request
+from oceanway.pipeline.reads.endpoint import ReadsEndpoint
+from oceanway.pipeline.reads.errors import OwnerUnreadable, ReadRefused
+from oceanway.pipeline.reads.http import HttpReader, ReadLimits
 from seapost.model.errors import InvalidSetting
 from tests.kit.serving import peer
 from tests.oceanway.kit.port import listening_at

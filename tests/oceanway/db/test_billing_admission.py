@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from psycopg import Connection
 
-from oceanway.billing import admission
 from oceanway.contracts.errors import InvalidArgument, NotCovered, NotFound, OwnerConflict
+from oceanway.pipeline.billing import admission
 from seapost.model.errors import SeapostError
 from tests.kit.database import TestDatabase
 from tests.oceanway.kit.billing_finalization import Billing, running_billing

@@ -11,7 +11,7 @@ import psycopg
 import pytest
 from psycopg import Connection
 
-from oceanway.operations.answers import KeptAnswers
+from oceanway.pipeline.operations.answers import KeptAnswers
 from seapost.database.pool import open_sync_pool
 from seapost.testing.databases import TestDatabase
 from tests.oceanway.kit.operations import Life

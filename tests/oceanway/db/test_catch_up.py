@@ -13,9 +13,9 @@ from hypothesis import HealthCheck, Phase, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
-from oceanway.billing import store_settlement as store
-from oceanway.billing.finalization.gate import close_gate, open_gate
-from oceanway.billing.finalization.worker import FinalizationRunner
+from oceanway.pipeline.billing import store_settlement as store
+from oceanway.pipeline.billing.finalization.gate import close_gate, open_gate
+from oceanway.pipeline.billing.finalization.worker import FinalizationRunner
 from seapost.model.outcome import Acknowledged
 from tests.oceanway.kit.billing_settlement import Billing, running_billing
 from tests.oceanway.kit.billing_settlement_commands import carry_out, late_command

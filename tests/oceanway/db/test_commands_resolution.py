@@ -15,7 +15,7 @@ from oceanway.contracts.errors import Incomplete, InvalidArgument, NotFound, Own
 from oceanway.contracts.facts.resolution import FinalizationReconciliationGrant, InvestigationEvidenceReference
 from oceanway.contracts.facts.transitions import LateSettlementGrant
 from oceanway.contracts.identity import Quad, quad_of
-from oceanway.operations import commands, commands_late
+from oceanway.pipeline.operations import commands, commands_late
 from seapost.model.errors import ContractError
 from seapost.testing.databases import TestDatabase
 from seapost.transport.token import key_id

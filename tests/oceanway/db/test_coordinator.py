@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 
-from oceanway.billing.reads_finalization import register
 from oceanway.contracts.reads_billing import (
     READ_BILLING_FINALIZATION_COORDINATOR_CONSUMER_RECEIPT,
     READ_BILLING_FINALIZATION_DECISION_FOR_OPERATIONS,
@@ -21,8 +20,9 @@ from oceanway.contracts.reads_billing import (
     ResolutionForOperations,
 )
 from oceanway.contracts.receipts.coordinator import BillingFinalizationCoordinatorConsumerReceipt
-from oceanway.reads.client import LocalReader, ReadRefused
-from oceanway.reads.server import Serving
+from oceanway.pipeline.billing.reads_finalization import register
+from oceanway.pipeline.reads.client import LocalReader, ReadRefused
+from oceanway.pipeline.reads.server import Serving
 from seapost.database.pool import open_sync_pool
 from seapost.model.errors import ContractError
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Retryable

@@ -16,8 +16,8 @@ from oceanway.contracts.events.core import RunCreated, WalletReserved
 from oceanway.contracts.facts.admission import RunAdmissionManifest
 from oceanway.contracts.identity import quad_fields
 from oceanway.contracts.subject import RunFields
-from oceanway.core import store
-from oceanway.core.transactions import RunAdmission, admit, admit_many
+from oceanway.pipeline.core import store
+from oceanway.pipeline.core.transactions import RunAdmission, admit, admit_many
 from tests.oceanway.kit.core import LATER, NOW, STEPS, new_admission, new_manifest
 from tests.oceanway.kit.core_faults import (
     APPENDED,

@@ -16,8 +16,8 @@ from oceanway.contracts.events.execution import AttemptEligibilityFinalized
 from oceanway.contracts.facts.admission import RunAdmissionManifest
 from oceanway.contracts.facts.execution import AttemptExecutionManifest, ExecutionEligibilityFact
 from oceanway.contracts.identity import quad_fields, quad_of
-from oceanway.execution import documents, store
-from oceanway.execution.transactions import (
+from oceanway.pipeline.execution import documents, store
+from oceanway.pipeline.execution.transactions import (
     close_run,
     close_runs,
     finalize_eligibility,

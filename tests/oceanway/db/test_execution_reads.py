@@ -23,9 +23,9 @@ from oceanway.contracts.reads_execution import (
     ManifestForEligibility,
     RunFinalizationQuestion,
 )
-from oceanway.execution import documents
-from oceanway.execution.reads import register
-from oceanway.execution.transactions import (
+from oceanway.pipeline.execution import documents
+from oceanway.pipeline.execution.reads import register
+from oceanway.pipeline.execution.transactions import (
     Closed,
     Finalized,
     close_run,
@@ -38,7 +38,7 @@ from oceanway.execution.transactions import (
     repair_finalization,
     start_attempt,
 )
-from oceanway.reads.client import LocalReader
+from oceanway.pipeline.reads.client import LocalReader
 from seapost.database.pool import open_sync_pool
 from tests.oceanway.kit.core import LATER, NOW, new_manifest
 from tests.oceanway.kit.database import OwnerDatabase, TestDatabase

@@ -14,13 +14,13 @@ import pytest
 from psycopg import sql
 from psycopg.types.json import Jsonb
 
-from oceanway.billing import admission
-from oceanway.billing import store_finalization as store
-from oceanway.billing.finalization.evaluator import AwaitingEvent, Finalized
-from oceanway.billing.finalization.worker import finalization_of
-from oceanway.billing.store_finalization import PriceKey
 from oceanway.contracts.errors import Incomplete, InvalidArgument, OwnerConflict, Stale
 from oceanway.contracts.works.finalization import OutcomeClosureEventNotApplied
+from oceanway.pipeline.billing import admission
+from oceanway.pipeline.billing import store_finalization as store
+from oceanway.pipeline.billing.finalization.evaluator import AwaitingEvent, Finalized
+from oceanway.pipeline.billing.finalization.worker import finalization_of
+from oceanway.pipeline.billing.store_finalization import PriceKey
 from seapost.model.errors import SeapostError
 from tests.kit.database import TestDatabase
 from tests.oceanway.kit.billing_finalization import AT_ONCE, Billing, FinalizationRunner, running_billing

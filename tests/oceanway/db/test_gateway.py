@@ -19,8 +19,8 @@ from oceanway.contracts.facts.gateway import (
     AvailabilityUnavailable,
     EvidenceChain,
 )
-from oceanway.gateway import documents, store
-from oceanway.gateway.transactions import (
+from oceanway.pipeline.gateway import documents, store
+from oceanway.pipeline.gateway.transactions import (
     advance_availability,
     bind_routes,
     current_availability,

@@ -27,10 +27,10 @@ from oceanway.contracts.reads_gateway import (
     RouteValidation,
     SourceEventQuestion,
 )
-from oceanway.gateway import documents
-from oceanway.gateway.documents import Statement
-from oceanway.gateway.reads import register
-from oceanway.gateway.transactions import (
+from oceanway.pipeline.gateway import documents
+from oceanway.pipeline.gateway.documents import Statement
+from oceanway.pipeline.gateway.reads import register
+from oceanway.pipeline.gateway.transactions import (
     advance_availability,
     bind_routes,
     declare_binding_conflict,
@@ -39,7 +39,7 @@ from oceanway.gateway.transactions import (
     repair_binding,
     repair_evidence,
 )
-from oceanway.reads.client import LocalReader
+from oceanway.pipeline.reads.client import LocalReader
 from seapost.database.pool import open_sync_pool
 from tests.oceanway.kit.core import LATER, NOW
 from tests.oceanway.kit.database import OwnerDatabase, TestDatabase

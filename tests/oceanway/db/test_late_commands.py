@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from oceanway.billing import reads_settlement
 from oceanway.contracts.errors import GrantConsumed, InvalidArgument, NotFound, OwnerConflict, Stale
 from oceanway.contracts.events.settlement import CaseResolutionApplied
 from oceanway.contracts.facts.transitions import late_settlement_case_ref
@@ -23,7 +22,8 @@ from oceanway.contracts.reads_billing import (
     OwnerFactLateCommandResult,
 )
 from oceanway.contracts.receipts.catch_up import BillingSettlementCatchUpConsumerReceipt
-from oceanway.reads.errors import ReadRefused
+from oceanway.pipeline.billing import reads_settlement
+from oceanway.pipeline.reads.errors import ReadRefused
 from seapost.model.errors import ContractError, InvalidToken
 from tests.oceanway.kit.billing_settlement import Billing, running_billing
 from tests.oceanway.kit.billing_settlement_commands import carry_out, grant_for, late_command
@@ -31,7 +31,7 @@ from tests.oceanway.kit.reading import local_reader, new_serving
 
 if TYPE_CHECKING:
     from oceanway.contracts.facts.transitions import LateSettlementCommandResult
-    from oceanway.reads.client import Reader
+    from oceanway.pipeline.reads.client import Reader
     from seapost.testing.databases import TestDatabase
     from tests.oceanway.kit.billing_settlement_facts import Run
 

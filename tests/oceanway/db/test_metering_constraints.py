@@ -12,10 +12,10 @@ import pytest
 from psycopg import sql
 
 from oceanway.contracts.errors import Incomplete, InvalidArgument, Stale
-from oceanway.metering import lanes, store
-from oceanway.metering.committing import commit
-from oceanway.metering.documents import read
-from oceanway.metering.outcomes import Applied, LocalConflict, Processed
+from oceanway.pipeline.metering import lanes, store
+from oceanway.pipeline.metering.committing import commit
+from oceanway.pipeline.metering.documents import read
+from oceanway.pipeline.metering.outcomes import Applied, LocalConflict, Processed
 from seapost.contracts.canonical import encode
 from tests.kit.database import TestDatabase
 from tests.oceanway.kit.metering import AT_ONCE, Metering, running_metering

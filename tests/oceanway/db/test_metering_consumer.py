@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from oceanway.contracts.errors import OwnerConflict
-from oceanway.metering import store
+from oceanway.pipeline.metering import store
 from seapost.contracts.canonical import encode
 from tests.kit.database import TestDatabase
 from tests.oceanway.kit.metering import Metering, running_metering

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from oceanway.contracts.facts.metering import ProviderCostAvailabilityProcessingFact
-from oceanway.metering.provider_cost import AVAILABILITY, ROUTE
+from oceanway.pipeline.metering.provider_cost import AVAILABILITY, ROUTE
 from tests.kit.database import TestDatabase
 from tests.oceanway.kit.metering import Metering, running_metering
 from tests.oceanway.kit.metering_facts import COST, conflict_quad

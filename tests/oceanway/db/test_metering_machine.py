@@ -22,7 +22,7 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
-from oceanway.metering.outcomes import Task
+from oceanway.pipeline.metering.outcomes import Task
 from tests.kit.database import TestDatabase
 from tests.oceanway.kit.metering import Metering, running_metering
 from tests.oceanway.kit.metering_facts import COST, MOMENT, USAGE, Attempt, Told, conflict_quad

@@ -18,10 +18,10 @@ from oceanway.contracts.reads_metering import (
     SettlementInputQuestion,
     SettlementInputValidation,
 )
-from oceanway.metering.conflicts import declare_settlement_conflict, repair
-from oceanway.metering.documents import ATTEMPT, QUAD, Document, part, quad
-from oceanway.metering.reads import register
-from oceanway.reads.client import LocalReader
+from oceanway.pipeline.metering.conflicts import declare_settlement_conflict, repair
+from oceanway.pipeline.metering.documents import ATTEMPT, QUAD, Document, part, quad
+from oceanway.pipeline.metering.reads import register
+from oceanway.pipeline.reads.client import LocalReader
 from seapost.database.pool import open_sync_pool
 from tests.kit.database import TestDatabase
 from tests.oceanway.kit.metering import Metering, running_metering

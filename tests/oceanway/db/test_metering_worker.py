@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from oceanway.metering.documents import Document
-from oceanway.metering.documents import read as read_document
-from oceanway.metering.eligibility import VALIDATION
-from oceanway.metering.provider_cost import AVAILABILITY, ROUTE
+from oceanway.pipeline.metering.documents import Document
+from oceanway.pipeline.metering.documents import read as read_document
+from oceanway.pipeline.metering.eligibility import VALIDATION
+from oceanway.pipeline.metering.provider_cost import AVAILABILITY, ROUTE
 from tests.kit.database import TestDatabase
 from tests.oceanway.kit.metering import Metering, running_metering
 from tests.oceanway.kit.metering_facts import COST, USAGE, Attempt, conflict_quad

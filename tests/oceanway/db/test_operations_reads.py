@@ -20,10 +20,10 @@ from oceanway.contracts.reads_operations import (
     ProjectionReceiptQuestion,
 )
 from oceanway.contracts.receipts.operations import OperationsProjectionAppliedReceipt
-from oceanway.operations import identity, store_identity
-from oceanway.operations.reads import register
-from oceanway.reads.errors import ReadRefused
-from oceanway.reads.server import Serving
+from oceanway.pipeline.operations import identity, store_identity
+from oceanway.pipeline.operations.reads import register
+from oceanway.pipeline.reads.errors import ReadRefused
+from oceanway.pipeline.reads.server import Serving
 from seapost.database.pool import open_sync_pool
 from seapost.model.errors import DigestMismatch
 from seapost.testing.databases import TestDatabase

@@ -9,9 +9,9 @@ from threading import Event, Thread
 import psycopg
 import pytest
 
-from oceanway.cli.starting import wait_for_release
 from oceanway.installation.databases import install
 from oceanway.installation.errors import ReleaseIncomplete
+from oceanway.runtime.starting import wait_for_release
 from seapost import Application
 from seapost import Event as SomethingHappened
 from seapost.testing.databases import DatabaseServer, TestDatabase

@@ -11,13 +11,13 @@ from typing import Any
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from oceanway.billing import store_finalization as store
-from oceanway.billing.finalization.gate import COMMAND_CHAIN
-from oceanway.billing.grants import sign_grant
-from oceanway.billing.resolution.command import ResolutionCommand
 from oceanway.contracts.errors import GateClosed, GrantConsumed, InvalidArgument, NotFound, OwnerConflict, Stale
 from oceanway.contracts.events import FinalizationReconciliationResolutionAppliedEvent
 from oceanway.contracts.facts.resolution import InvestigationEvidenceReference
+from oceanway.pipeline.billing import store_finalization as store
+from oceanway.pipeline.billing.finalization.gate import COMMAND_CHAIN
+from oceanway.pipeline.billing.grants import sign_grant
+from oceanway.pipeline.billing.resolution.command import ResolutionCommand
 from seapost.model.errors import ContractError, InvalidToken
 from seapost.model.outcome import Acknowledged, NonRetryable
 from seapost.telemetry import metrics

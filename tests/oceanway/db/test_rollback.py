@@ -2,10 +2,10 @@
 
 import pytest
 
-from oceanway.cli.composition import release, trees_of
 from oceanway.installation.databases import drop_obsolete, install
 from oceanway.installation.layout import Database
 from oceanway.installation.release import active_event_types
+from oceanway.runtime.composition import release, trees_of
 from seapost.errors import SchemaNewer
 from tests.kit.next_release import next_tree
 

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from oceanway.billing import store_settlement as store
-from oceanway.billing.store_settlement import Advance
 from oceanway.contracts.errors import InvalidArgument, Stale
+from oceanway.pipeline.billing import store_settlement as store
+from oceanway.pipeline.billing.store_settlement import Advance
 from seapost.model.outcome import Acknowledged, NonRetryable, Retryable
 from tests.oceanway.kit.billing_settlement import Billing, running_billing
 

@@ -12,7 +12,7 @@ import pytest
 from psycopg import Connection
 
 from oceanway.contracts.errors import InvalidArgument
-from oceanway.operations.queries import OPERATIONS_MAX, Audience, IdentifierKind, find
+from oceanway.pipeline.operations.queries import OPERATIONS_MAX, Audience, IdentifierKind, find
 from seapost.testing.databases import TestDatabase
 from tests.oceanway.kit.operations import Life, Told
 from tests.oceanway.kit.operations_cases import BillingPeer

@@ -15,7 +15,7 @@ from oceanway.contracts.events import EVENTS
 from oceanway.contracts.release import application
 from oceanway.installation.layout import Database
 from oceanway.installation.release import activate_release, check_release, current_view, projected_versions, version_of
-from oceanway.operations.queries import Audience, IdentifierKind, find
+from oceanway.pipeline.operations.queries import Audience, IdentifierKind, find
 from seapost.cli.main import run
 from seapost.model.errors import InvalidSetting
 from seapost.model.outcome import Acknowledged

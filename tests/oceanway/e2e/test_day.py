@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from oceanway.billing.admission import deposit
 from oceanway.demo import waves
 from oceanway.demo.audit import audit
 from oceanway.demo.plan import plan
 from oceanway.demo.staging import account_id
 from oceanway.installation.layout import Database
+from oceanway.pipeline.billing.admission import deposit
 from seapost.testing.databases import DatabaseServer
 from tests.oceanway.kit.execution_day import PlayedDay
 from tests.oceanway.kit.pipeline import Pipeline

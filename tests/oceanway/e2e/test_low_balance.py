@@ -12,12 +12,12 @@ from standardwebhooks import Webhook
 from oceanway.api import accounts
 from oceanway.api.keys import create_key
 from oceanway.api.store import Session
-from oceanway.cli import dispatching, installing
 from oceanway.client import Client
-from oceanway.client.models.accounts import LowBalance
 from oceanway.demo import supervise
 from oceanway.installation.layout import Database
 from oceanway.installation.settings import WebhookSettings
+from oceanway.runtime import dispatching, installing
+from oceanway.wire.accounts import LowBalance
 from seapost.errors import InvalidSetting
 from seapost.harness import Supervisor, free_ports
 from tests.kit.eventually import eventually

@@ -6,20 +6,20 @@ from unittest import mock
 
 import pytest
 
-from oceanway.billing import admission as billing
 from oceanway.contracts.errors import InvalidArgument, InvalidValue, NotCovered
 from oceanway.contracts.facts.admission import RunAdmissionManifest
 from oceanway.contracts.facts.execution import FailureFact, ResultFailed
 from oceanway.contracts.facts.gateway import AvailabilityPending
-from oceanway.core import transactions as core
-from oceanway.core.transactions import admission_manifest
-from oceanway.execution import transactions as execution
-from oceanway.gateway import documents
-from oceanway.gateway import transactions as gateway
 from oceanway.installation.layout import Database
 from oceanway.installation.settings import Settings
-from oceanway.metering.worker import build_runners
-from oceanway.reads.server import Serving
+from oceanway.pipeline.billing import admission as billing
+from oceanway.pipeline.core import transactions as core
+from oceanway.pipeline.core.transactions import admission_manifest
+from oceanway.pipeline.execution import transactions as execution
+from oceanway.pipeline.gateway import documents
+from oceanway.pipeline.gateway import transactions as gateway
+from oceanway.pipeline.metering.worker import build_runners
+from oceanway.pipeline.reads.server import Serving
 from oceanway.upkeep import store
 from oceanway.upkeep.expiry import Expiry
 from oceanway.upkeep.receipts import PRODUCERS, check_receipts

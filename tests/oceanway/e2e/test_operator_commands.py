@@ -13,10 +13,10 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.main import run
-from oceanway.execution import documents, transactions
 from oceanway.installation.grant_keys import ensure_grant_keys
 from oceanway.installation.keys import ensure_keys
 from oceanway.installation.layout import Database
+from oceanway.pipeline.execution import documents, transactions
 from seapost.testing.databases import DatabaseServer
 from tests.oceanway.kit.lives import MOMENT, Life
 from tests.oceanway.kit.pipeline import Pipeline

@@ -15,9 +15,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from psycopg import conninfo
 
 from oceanway.bench.single import Calls
-from oceanway.billing.store_metrics import count_overdue
 from oceanway.cli.exit_codes import ExitCode
-from oceanway.cli.installing import prepare
 from oceanway.cli.main import run
 from oceanway.demo import supervise
 from oceanway.demo.store_platform import finalized
@@ -25,6 +23,8 @@ from oceanway.demo.supervise import Platform
 from oceanway.installation.layout import DISPATCHED, OWNERS, PROCESSES, Database, Kind, Process
 from oceanway.installation.logins import processes_of
 from oceanway.installation.settings import load_settings
+from oceanway.pipeline.billing.store_metrics import count_overdue
+from oceanway.runtime.installing import prepare
 from seapost.harness.scratch import free_port
 from seapost.harness.supervisor import CRASHES_MAX, DemoFailed, Supervisor
 from seapost.model.errors import InvalidSetting

@@ -9,15 +9,15 @@ from unittest.mock import patch
 import psycopg
 import pytest
 
-from oceanway.billing.store_chain import settlement_chain as billing_chain
 from oceanway.contracts.errors import AlreadyClosed, NotFound, Stale
-from oceanway.core import transactions as core
-from oceanway.execution import transactions as execution
 from oceanway.installation.layout import Database
 from oceanway.installation.schemas import api_tree
 from oceanway.installation.settings import load_settings
-from oceanway.metering.store_chain import settlement_chain as metering_chain
-from oceanway.operations.projector import new_projection
+from oceanway.pipeline.billing.store_chain import settlement_chain as billing_chain
+from oceanway.pipeline.core import transactions as core
+from oceanway.pipeline.execution import transactions as execution
+from oceanway.pipeline.metering.store_chain import settlement_chain as metering_chain
+from oceanway.pipeline.operations.projector import new_projection
 from oceanway.upkeep import retention, store_retention
 from seapost.database import migrate
 from seapost.errors import ArchiveUnreadable, InvalidSetting

@@ -10,16 +10,16 @@ from typing import Any, LiteralString, TypeVar
 import pytest
 from psycopg import Connection
 
-from oceanway.billing import store_chain as billing_chain
-from oceanway.billing.store_chain import BillingChain
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.main import run
 from oceanway.contracts.release import PROJECTION
 from oceanway.installation.layout import Database
 from oceanway.installation.schemas import api_tree
-from oceanway.metering import store_chain as metering_chain
-from oceanway.metering.store_chain import MeteringChain
-from oceanway.operations.projector import new_projection
+from oceanway.pipeline.billing import store_chain as billing_chain
+from oceanway.pipeline.billing.store_chain import BillingChain
+from oceanway.pipeline.metering import store_chain as metering_chain
+from oceanway.pipeline.metering.store_chain import MeteringChain
+from oceanway.pipeline.operations.projector import new_projection
 from seapost.database.installer import migrate
 from seapost.projections.completeness import Proof, prove
 from seapost.testing.databases import DatabaseServer

@@ -8,11 +8,11 @@ import psycopg
 import pytest
 
 from oceanway.api.keys import create_key
-from oceanway.cli import installing
 from oceanway.cli.main import run
 from oceanway.client import Client
 from oceanway.demo import supervise
 from oceanway.installation.layout import Database
+from oceanway.runtime import installing
 from seapost.harness import Supervisor, free_ports
 from tests.kit.eventually import eventually
 from tests.oceanway.kit.stripe_events import JSON, checkout, dispute, signed

@@ -13,7 +13,7 @@ import psycopg
 import pytest
 
 from benchmarks import usage_import
-from oceanway.cli import hosting, local
+from oceanway.runtime import hosting, local
 from seapost.model.errors import InvalidSetting
 
 SEED = 1

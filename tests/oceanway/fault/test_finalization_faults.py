@@ -8,7 +8,7 @@ import psycopg
 import pytest
 from psycopg import sql
 
-from oceanway.billing import admission
+from oceanway.pipeline.billing import admission
 from seapost.model.outcome import Acknowledged, Retryable
 from tests.kit.database import TestDatabase
 from tests.oceanway.kit.billing_finalization import Billing, running_billing

@@ -9,7 +9,7 @@ import psycopg
 import pytest
 from psycopg import Connection
 
-from oceanway.operations import identity
+from oceanway.pipeline.operations import identity
 from seapost.model.outcome import Acknowledged
 from seapost.testing.databases import TestDatabase
 from tests.oceanway.kit.core_faults import DEFERRED, failing

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any, Final
 import psycopg
 import pytest
 
-from oceanway.billing import store_settlement as store
-from oceanway.billing.catch_up.evaluator import Blocked, CaughtUp, Evaluator, LeasedWork, Rebased
+from oceanway.pipeline.billing import store_settlement as store
+from oceanway.pipeline.billing.catch_up.evaluator import Blocked, CaughtUp, Evaluator, LeasedWork, Rebased
 from seapost.model.outcome import Retryable
 from tests.oceanway.kit.billing_settlement import Billing, running_billing
 from tests.oceanway.kit.billing_settlement_commands import carry_out, grant_for, late_command

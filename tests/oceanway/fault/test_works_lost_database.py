@@ -8,7 +8,7 @@ import psycopg
 import pytest
 from psycopg import sql
 
-from oceanway.works.loop import Pace, WorkLoop
+from oceanway.pipeline.works.loop import Pace, WorkLoop
 from seapost.database.pool import open_sync_pool
 from seapost.testing.databases import TestDatabase
 from tests.kit.eventually import eventually

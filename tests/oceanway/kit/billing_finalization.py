@@ -12,15 +12,15 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, Any, Final, LiteralString
 from uuid import UUID, uuid4
 
-from oceanway.billing import admission
-from oceanway.billing import store_finalization as store
-from oceanway.billing.consumers import build_inboxes
-from oceanway.billing.finalization.claimed import ClaimedWork
-from oceanway.billing.finalization.evaluator import Ending, Evaluator
-from oceanway.billing.finalization.gate import close_gate, open_gate
-from oceanway.billing.finalization.worker import FinalizationRunner, write_endings
-from oceanway.billing.resolution.command import ResolutionCommand, apply_resolution
-from oceanway.works.loop import Backoff
+from oceanway.pipeline.billing import admission
+from oceanway.pipeline.billing import store_finalization as store
+from oceanway.pipeline.billing.consumers import build_inboxes
+from oceanway.pipeline.billing.finalization.claimed import ClaimedWork
+from oceanway.pipeline.billing.finalization.evaluator import Ending, Evaluator
+from oceanway.pipeline.billing.finalization.gate import close_gate, open_gate
+from oceanway.pipeline.billing.finalization.worker import FinalizationRunner, write_endings
+from oceanway.pipeline.billing.resolution.command import ResolutionCommand, apply_resolution
+from oceanway.pipeline.works.loop import Backoff
 from seapost.database.pool import SyncPool, open_pool, open_sync_pool
 from seapost.inbox.receive import Receiving
 from seapost.model.delivery import Claim, Fence

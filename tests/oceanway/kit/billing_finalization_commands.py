@@ -10,8 +10,6 @@ from uuid import uuid4
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from oceanway.billing.grants import sign_grant
-from oceanway.billing.resolution.command import ResolutionCommand
 from oceanway.contracts.facts.resolution import (
     FinalizationReconciliationCandidate,
     FinalizationReconciliationDecision,
@@ -22,6 +20,8 @@ from oceanway.contracts.facts.resolution import (
     resolution_operation_id,
 )
 from oceanway.contracts.identity import quad_fields
+from oceanway.pipeline.billing.grants import sign_grant
+from oceanway.pipeline.billing.resolution.command import ResolutionCommand
 from seapost.contracts.content_addressed import Quad
 from tests.oceanway.kit.billing_finalization_runs import ALGORITHM, DIGEST, MOMENT
 

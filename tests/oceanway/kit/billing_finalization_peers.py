@@ -12,7 +12,7 @@ from oceanway.contracts.base import Contract
 from oceanway.contracts.facts.cases import FinalizationReconciliationCaseIdentityReservation
 from oceanway.contracts.identity import quad_fields
 from oceanway.contracts.reads import ReadOperation
-from oceanway.reads.errors import OwnerUnreadable
+from oceanway.pipeline.reads.errors import OwnerUnreadable
 from seapost.contracts.content_addressed import ContentAddressed
 from tests.oceanway.kit.billing_finalization_runs import Run
 

@@ -15,7 +15,6 @@ from decimal import Decimal
 from typing import Any, Final
 from uuid import UUID, uuid4
 
-from oceanway.billing.admission import ReservationAdmission
 from oceanway.contracts.envelopes import envelope_of
 from oceanway.contracts.events import OwnerEvent, RunFinalizationClosed, SettlementInputCurrentChanged
 from oceanway.contracts.facts.admission import AdmittedStep, RunAdmissionManifest
@@ -35,6 +34,7 @@ from oceanway.contracts.facts.settlement import (
 )
 from oceanway.contracts.identity import quad_fields, quint_fields, quint_of
 from oceanway.contracts.quints import Absent, SettlementInputPresent
+from oceanway.pipeline.billing.admission import ReservationAdmission
 from seapost.contracts.content_addressed import Quad
 
 MOMENT: Final = "2026-06-01T10:00:00.000000Z"

@@ -27,14 +27,14 @@ from uuid import uuid4
 
 from psycopg.rows import dict_row
 
-from oceanway.billing.admission import PriceKey, admit, deposit, enter_price, open_account
-from oceanway.billing.catch_up.consumer import CONSUMER, DESTINATION, build_catch_up_inbox
-from oceanway.billing.catch_up.worker import CatchUpRunner
-from oceanway.billing.finalization import coordinator
-from oceanway.billing.finalization.closure_round import ClosureRound
-from oceanway.billing.finalization.worker import FinalizationRunner
 from oceanway.contracts.events.execution import RunFinalizationClosed
-from oceanway.works.loop import Backoff
+from oceanway.pipeline.billing.admission import PriceKey, admit, deposit, enter_price, open_account
+from oceanway.pipeline.billing.catch_up.consumer import CONSUMER, DESTINATION, build_catch_up_inbox
+from oceanway.pipeline.billing.catch_up.worker import CatchUpRunner
+from oceanway.pipeline.billing.finalization import coordinator
+from oceanway.pipeline.billing.finalization.closure_round import ClosureRound
+from oceanway.pipeline.billing.finalization.worker import FinalizationRunner
+from oceanway.pipeline.works.loop import Backoff
 from seapost.contracts.envelope import read_envelope
 from seapost.database.pool import open_pool, open_sync_pool
 from seapost.inbox.deciding import Arrived, Deciding

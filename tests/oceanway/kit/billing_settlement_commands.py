@@ -9,9 +9,6 @@ from uuid import uuid4
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from oceanway.billing.grants import sign_grant
-from oceanway.billing.late_commands.command import LateCommand, apply_late_command
-from oceanway.billing.ledger import text
 from oceanway.contracts.facts.transitions import (
     LateSettlementCommand,
     LateSettlementCommandResult,
@@ -19,6 +16,9 @@ from oceanway.contracts.facts.transitions import (
     late_settlement_operation_id,
 )
 from oceanway.contracts.identity import det
+from oceanway.pipeline.billing.grants import sign_grant
+from oceanway.pipeline.billing.late_commands.command import LateCommand, apply_late_command
+from oceanway.pipeline.billing.ledger import text
 
 if TYPE_CHECKING:
     from tests.oceanway.kit.billing_settlement import Billing

@@ -7,7 +7,6 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final
 from uuid import UUID, uuid4
 
-from oceanway.billing.admission import ReservationAdmission
 from oceanway.contracts.envelopes import envelope_of
 from oceanway.contracts.events.execution import RunFinalizationClosed
 from oceanway.contracts.events.metering import SettlementInputCurrentChanged
@@ -25,6 +24,7 @@ from oceanway.contracts.facts.settlement import (
 )
 from oceanway.contracts.identity import Quad, det, quad_fields, quint_fields, quint_of
 from oceanway.contracts.quints import Absent, SettlementInputPresent
+from oceanway.pipeline.billing.admission import ReservationAdmission
 from seapost.contracts.envelope import new_event_id
 
 if TYPE_CHECKING:

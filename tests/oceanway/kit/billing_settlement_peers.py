@@ -22,7 +22,7 @@ from oceanway.contracts.reads_metering import (
     SettlementInputValidationAnswer,
 )
 from oceanway.contracts.reads_operations import CaseIdentityReservationAnswer, CaseIdentityReserved
-from oceanway.reads.errors import OwnerUnreadable
+from oceanway.pipeline.reads.errors import OwnerUnreadable
 from seapost.contracts.contract import Contract
 from tests.oceanway.kit.billing_settlement_facts import NOW, Run
 

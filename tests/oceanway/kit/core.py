@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 from uuid import uuid4
 
 from oceanway.contracts.subject import RunFields
-from oceanway.core.transactions import RunAdmission, admission_manifest
+from oceanway.pipeline.core.transactions import RunAdmission, admission_manifest
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -17,10 +17,10 @@ from typing import Final
 
 import pytest
 
-from oceanway.cli.composition import projections_of, release
 from oceanway.installation.databases import install
 from oceanway.installation.layout import OWNERS, Database
 from oceanway.installation.schemas import owner_tree
+from oceanway.runtime.composition import projections_of, release
 from seapost.database.installer import GuardLevel
 from seapost.testing.databases import DatabaseServer, TestDatabase
 

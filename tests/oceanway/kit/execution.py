@@ -12,7 +12,7 @@ from oceanway.contracts.facts.execution import (
     ResultFailed,
     ResultSucceeded,
 )
-from oceanway.execution import documents
+from oceanway.pipeline.execution import documents
 from tests.oceanway.kit.core import LATER, NOW
 
 if TYPE_CHECKING:

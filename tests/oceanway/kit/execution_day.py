@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING, Final
 
 import psycopg
 
-from oceanway.billing import admission as billing
-from oceanway.billing.finalization.gate import open_gate
 from oceanway.demo import staging, store_day, store_platform, waves
 from oceanway.demo.audit import Audit, audit
 from oceanway.demo.ledger import LedgerWriter, prices
 from oceanway.demo.operator import Operator
 from oceanway.demo.plan import CURRENCY, Day
 from oceanway.installation.layout import Database
+from oceanway.pipeline.billing import admission as billing
+from oceanway.pipeline.billing.finalization.gate import open_gate
 
 if TYPE_CHECKING:
     from oceanway.demo.staging import StagedRun

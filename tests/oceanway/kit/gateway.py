@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 from uuid import uuid4
 
 from oceanway.contracts.facts.gateway import CostDimension
-from oceanway.gateway.documents import Statement, evidence, route_binding, route_snapshot
+from oceanway.pipeline.gateway.documents import Statement, evidence, route_binding, route_snapshot
 from tests.oceanway.kit.core import NOW, new_manifest
 from tests.oceanway.kit.execution import attempt_of
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
         GatewayRouteSnapshot,
         ProviderEvidenceKind,
     )
-    from oceanway.gateway.documents import Report
+    from oceanway.pipeline.gateway.documents import Report
 
 DEPLOYMENT: Final = "deployment-1"
 

@@ -8,22 +8,22 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, Final
 from uuid import uuid4
 
-from oceanway.billing import admission as billing
 from oceanway.contracts.facts.execution import ChargeDimension, ResultFailed, ResultSucceeded
 from oceanway.contracts.facts.gateway import CostDimension
 from oceanway.contracts.subject import RunFields
-from oceanway.core import transactions as core
-from oceanway.execution import documents as execution_documents
-from oceanway.execution import transactions as execution
-from oceanway.gateway import documents as gateway_documents
-from oceanway.gateway import transactions as gateway
 from oceanway.installation.layout import Database
+from oceanway.pipeline.billing import admission as billing
+from oceanway.pipeline.core import transactions as core
+from oceanway.pipeline.execution import documents as execution_documents
+from oceanway.pipeline.execution import transactions as execution
+from oceanway.pipeline.gateway import documents as gateway_documents
+from oceanway.pipeline.gateway import transactions as gateway
 
 if TYPE_CHECKING:
     from oceanway.contracts.facts.admission import RunAdmissionManifest
     from oceanway.contracts.facts.execution import AttemptExecutionManifest, NotDispatchedFact
     from oceanway.contracts.facts.gateway import AttemptRouteBinding, ProviderEvidenceKind
-    from oceanway.gateway.documents import Report
+    from oceanway.pipeline.gateway.documents import Report
     from tests.oceanway.kit.pipeline import Pipeline
 
 MOMENT: Final = "2026-01-05T08:00:00.000000Z"

@@ -20,9 +20,9 @@ from typing import TYPE_CHECKING, Any, Final, LiteralString
 
 from psycopg.rows import dict_row
 
-from oceanway.metering.lanes import COST, ELIGIBILITY
-from oceanway.metering.worker import Runner, build_runners
-from oceanway.works.loop import Backoff
+from oceanway.pipeline.metering.lanes import COST, ELIGIBILITY
+from oceanway.pipeline.metering.worker import Runner, build_runners
+from oceanway.pipeline.works.loop import Backoff
 from seapost.contracts.canonical import encode
 from seapost.database.pool import open_sync_pool
 from seapost.model.outcome import Acknowledged
@@ -34,7 +34,7 @@ from tests.oceanway.kit.metering_peers import Peers
 if TYPE_CHECKING:
     from psycopg import Connection
 
-    from oceanway.metering.documents import Document
+    from oceanway.pipeline.metering.documents import Document
     from seapost.database.pool import SyncPool
     from seapost.testing.databases import TestDatabase
 

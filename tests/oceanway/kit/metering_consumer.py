@@ -10,7 +10,7 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, Any, Final
 from uuid import uuid4
 
-from oceanway.metering.consumer import CONSUMER, DESTINATION, build_inbox
+from oceanway.pipeline.metering.consumer import CONSUMER, DESTINATION, build_inbox
 from seapost.database.pool import open_pool, open_sync_pool
 from seapost.inbox.receive import Receiving
 from seapost.model.delivery import Claim, Fence
@@ -20,7 +20,7 @@ from seapost.transport.protocol import pack
 from tests.oceanway.kit.metering_facts import Told
 
 if TYPE_CHECKING:
-    from oceanway.reads.client import Reader
+    from oceanway.pipeline.reads.client import Reader
     from seapost.inbox.deciding import DecidingInbox
     from seapost.testing.databases import TestDatabase
 

@@ -25,7 +25,7 @@ from oceanway.contracts.facts.gateway import (
     GatewayEvidenceConflictFact,
     GatewayRouteSnapshot,
 )
-from oceanway.metering.documents import ATTEMPT, Document, Sealed, named, part, quad, quint, seal
+from oceanway.pipeline.metering.documents import ATTEMPT, Document, Sealed, named, part, quad, quint, seal
 from seapost.contracts.envelope import Tenant
 
 MOMENT: Final = "2026-06-01T10:00:00.000000Z"

@@ -9,9 +9,9 @@ from typing import TypeVar
 from oceanway.contracts.base import Contract
 from oceanway.contracts.facts.metering import CurrentValidationReceipt
 from oceanway.contracts.reads import ReadOperation
-from oceanway.metering.documents import Document, part, quad, seal
-from oceanway.metering.eligibility import validated_of
-from oceanway.reads.errors import OwnerUnreadable
+from oceanway.pipeline.metering.documents import Document, part, quad, seal
+from oceanway.pipeline.metering.eligibility import validated_of
+from oceanway.pipeline.reads.errors import OwnerUnreadable
 from tests.oceanway.kit.metering_facts import COST, MOMENT, Attempt
 
 A = TypeVar("A", bound=Contract)

@@ -40,8 +40,8 @@ from oceanway.contracts.reads_billing import (
     ExposureChainFound,
     ResolutionFound,
 )
-from oceanway.operations import identity
-from oceanway.reads.client import OwnerUnreadable
+from oceanway.pipeline.operations import identity
+from oceanway.pipeline.reads.client import OwnerUnreadable
 from tests.oceanway.kit.operations import MOMENT, Life, Told, some_quad
 
 REFERENCES: Final = [
@@ -176,7 +176,7 @@ class BillingPeer:
         return self.cases.setdefault(life.run_id, Cases(life))
 
     def call(self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
-        """See `oceanway.reads.client.Reader`."""
+        """See `oceanway.pipeline.reads.client.Reader`."""
         self.asked += [operation.name] * len(arguments)
         if self.during is not None:
             self.during()

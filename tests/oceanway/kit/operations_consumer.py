@@ -12,7 +12,7 @@ from uuid import uuid4
 
 from psycopg import sql
 
-from oceanway.operations.projector import CONSUMER, DESTINATION, build_projection
+from oceanway.pipeline.operations.projector import CONSUMER, DESTINATION, build_projection
 from seapost.database.pool import open_pool, open_sync_pool
 from seapost.inbox.receive import Receiving
 from seapost.model.delivery import Claim, Fence
@@ -24,7 +24,7 @@ from tests.oceanway.kit.operations import Told
 if TYPE_CHECKING:
     from psycopg import Connection
 
-    from oceanway.reads.client import Reader
+    from oceanway.pipeline.reads.client import Reader
     from seapost.testing.databases import TestDatabase
 
 ROLE: Final = "operations_test_consumer"

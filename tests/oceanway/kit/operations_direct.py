@@ -22,8 +22,8 @@ from oceanway.contracts.events import (
     SettlementTransitionCommitted,
     WalletReserved,
 )
-from oceanway.operations.projector import Handlers
-from oceanway.operations.projector_cases import CaseHandlers
+from oceanway.pipeline.operations.projector import Handlers
+from oceanway.pipeline.operations.projector_cases import CaseHandlers
 from seapost.contracts.envelope import Aggregate, Correlation, Tenant
 from seapost.inbox.deciding import Arrived, Deciding
 from seapost.inbox.metadata import Received
@@ -32,7 +32,7 @@ from tests.oceanway.kit.operations import MOMENT, Told
 if TYPE_CHECKING:
     from psycopg import Connection
 
-    from oceanway.reads.client import Reader
+    from oceanway.pipeline.reads.client import Reader
 
 
 def received(told: Told) -> Received:

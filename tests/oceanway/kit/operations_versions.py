@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from oceanway.contracts.release import application
 from oceanway.installation.release import register_release
-from oceanway.operations.projector import new_projection
 from oceanway.operations.versions import rebuilt
+from oceanway.pipeline.operations.projector import new_projection
 from seapost.database.pool import open_sync_pool
 from seapost.projections.completeness import Proof, prove
 from seapost.projections.cutover import Cutover, CutoverSettings

@@ -15,11 +15,11 @@ from typing import TYPE_CHECKING, Any, Final, Self
 import psycopg
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from oceanway.cli.composition import inboxes_of, receipts, register_reads, steps_of
 from oceanway.installation.keys import CALLERS, WorkloadVerifier
 from oceanway.installation.layout import DATABASE_OF, DESTINATIONS, DISPATCHED, SERVED, WORKS, Database
-from oceanway.reads.client import LocalReader
-from oceanway.reads.server import Serving
+from oceanway.pipeline.reads.client import LocalReader
+from oceanway.pipeline.reads.server import Serving
+from oceanway.runtime.composition import inboxes_of, receipts, register_reads, steps_of
 from seapost.database.pool import open_pool, open_sync_pool
 from seapost.inbox.receive import Receiving, needs_sync_pool
 from seapost.testing import drain
@@ -28,7 +28,7 @@ from seapost.transport.token import TokenSigner
 from tests.oceanway.kit.database import new_database
 
 if TYPE_CHECKING:
-    from oceanway.works.loop import Step
+    from oceanway.pipeline.works.loop import Step
     from seapost.database.pool import AsyncPool, SyncPool
     from seapost.inbox.inbox import Inbox
 

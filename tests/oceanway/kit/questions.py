@@ -9,8 +9,8 @@ from pydantic import Field
 
 from oceanway.contracts.base import Contract
 from oceanway.contracts.reads import ReadOperation
-from oceanway.reads.call import Caller
-from oceanway.reads.server import Serving
+from oceanway.pipeline.reads.call import Caller
+from oceanway.pipeline.reads.server import Serving
 from tests.oceanway.kit.reading import new_serving
 
 OWNER: Final = "harbour"

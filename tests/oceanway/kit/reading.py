@@ -14,8 +14,8 @@ from typing import Final
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from oceanway.reads.client import LocalReader
-from oceanway.reads.server import Serving
+from oceanway.pipeline.reads.client import LocalReader
+from oceanway.pipeline.reads.server import Serving
 from seapost.transport.token import TokenSigner, TokenVerifier
 
 ISSUER: Final = "oceanway"

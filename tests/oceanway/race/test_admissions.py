@@ -6,11 +6,11 @@ from threading import Barrier
 
 import pytest
 
-from oceanway.billing import admission as billing
 from oceanway.contracts.errors import NotCovered
 from oceanway.contracts.subject import RunFields
-from oceanway.core.transactions import admission_manifest
 from oceanway.installation.layout import Database
+from oceanway.pipeline.billing import admission as billing
+from oceanway.pipeline.core.transactions import admission_manifest
 from seapost.database.pool import open_sync_pool
 from tests.oceanway.kit.database import new_database
 from tests.oceanway.kit.lives import MOMENT

@@ -12,7 +12,7 @@ from uuid import uuid4
 import pytest
 from psycopg import Connection
 
-from oceanway.operations import identity
+from oceanway.pipeline.operations import identity
 from seapost.testing.databases import TestDatabase
 from tests.kit.eventually import eventually
 from tests.oceanway.kit.operations import Life, Told

@@ -12,15 +12,15 @@ from psycopg import Connection
 from oceanway.contracts.errors import AlreadyClosed, OceanWayError, Stale
 from oceanway.contracts.facts.gateway import AvailabilityNotReported, AvailabilityPending
 from oceanway.contracts.release import PROJECTION, application
-from oceanway.execution.transactions import (
+from oceanway.installation.release import activate_release
+from oceanway.pipeline.execution.transactions import (
     close_run,
     finalize_eligibility,
     open_runs,
     register_attempts,
     start_attempt,
 )
-from oceanway.gateway.transactions import advance_availability, bind_routes
-from oceanway.installation.release import activate_release
+from oceanway.pipeline.gateway.transactions import advance_availability, bind_routes
 from tests.kit.backends import backends
 from tests.oceanway.kit.core import LATER, NOW, new_manifest
 from tests.oceanway.kit.core_faults import waiting_for

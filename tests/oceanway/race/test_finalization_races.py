@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 import psycopg
 import pytest
 
-from oceanway.billing import admission
 from oceanway.contracts.errors import OceanWayError, OwnerConflict, Stale
+from oceanway.pipeline.billing import admission
 from tests.kit.backends import backends
 from tests.kit.database import TestDatabase
 from tests.oceanway.kit.billing_finalization import Billing, running_billing

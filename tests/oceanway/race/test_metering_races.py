@@ -11,9 +11,9 @@ import psycopg
 import pytest
 
 from oceanway.contracts.errors import Stale
-from oceanway.metering import lanes, store
-from oceanway.metering.committing import commit
-from oceanway.metering.outcomes import Task
+from oceanway.pipeline.metering import lanes, store
+from oceanway.pipeline.metering.committing import commit
+from oceanway.pipeline.metering.outcomes import Task
 from tests.kit.backends import backends
 from tests.kit.database import TestDatabase
 from tests.oceanway.kit.metering import AT_ONCE, Metering, running_metering

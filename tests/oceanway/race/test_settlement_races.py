@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING, Any, LiteralString
 
 import pytest
 
-from oceanway.billing import store_settlement as store
-from oceanway.billing.catch_up.documents import caught_up_finish
-from oceanway.billing.catch_up.evaluator import Blocked, CaughtUp, Ending, Evaluator, LeasedWork, Rebased
-from oceanway.billing.catch_up.worker import CatchUpRunner
-from oceanway.billing.late_commands.command import LateCommand, apply_late_command
 from oceanway.contracts.errors import Incomplete, InvalidArgument, NotCovered, Stale
 from oceanway.contracts.identity import Quad
 from oceanway.contracts.reads_metering import SettlementInputValidation
+from oceanway.pipeline.billing import store_settlement as store
+from oceanway.pipeline.billing.catch_up.documents import caught_up_finish
+from oceanway.pipeline.billing.catch_up.evaluator import Blocked, CaughtUp, Ending, Evaluator, LeasedWork, Rebased
+from oceanway.pipeline.billing.catch_up.worker import CatchUpRunner
+from oceanway.pipeline.billing.late_commands.command import LateCommand, apply_late_command
 from seapost.model.outcome import Acknowledged
 from tests.kit.backends import backends
 from tests.oceanway.kit.billing_settlement import AT_ONCE, LONG_LEASE, Billing, running_billing

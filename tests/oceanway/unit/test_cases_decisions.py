@@ -7,7 +7,7 @@ from uuid import UUID
 
 import pytest
 
-from oceanway.operations.cases import Request, Resolution, decide
+from oceanway.pipeline.operations.cases import Request, Resolution, decide
 
 GENERATIONS = (1, 2, 3, 4)
 

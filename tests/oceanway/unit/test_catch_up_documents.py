@@ -7,7 +7,13 @@ from typing import Any, cast
 
 import pytest
 
-from oceanway.billing.catch_up.documents import (
+from oceanway.contracts.events.metering import SettlementInputCurrentChanged
+from oceanway.contracts.facts.settlement import SettlementInputSnapshot
+from oceanway.contracts.identity import quint_fields, quint_of
+from oceanway.contracts.quints import Absent, SettlementInputQuint, SettlementInputSnapshotItem
+from oceanway.contracts.receipts.catch_up import BillingSettlementCatchUpConsumerReceipt
+from oceanway.contracts.works.catch_up import BillingSettlementCatchUpWork
+from oceanway.pipeline.billing.catch_up.documents import (
     Attempt,
     OpenedDimension,
     opening_works,
@@ -16,14 +22,8 @@ from oceanway.billing.catch_up.documents import (
     successor_work,
     superseded_finish,
 )
-from oceanway.billing.catch_up.watermark import Advanced, AlreadyObserved, Conflict, Unbound, decide, examine
-from oceanway.billing.transitions.documents import Dimension, validation_for
-from oceanway.contracts.events.metering import SettlementInputCurrentChanged
-from oceanway.contracts.facts.settlement import SettlementInputSnapshot
-from oceanway.contracts.identity import quint_fields, quint_of
-from oceanway.contracts.quints import Absent, SettlementInputQuint, SettlementInputSnapshotItem
-from oceanway.contracts.receipts.catch_up import BillingSettlementCatchUpConsumerReceipt
-from oceanway.contracts.works.catch_up import BillingSettlementCatchUpWork
+from oceanway.pipeline.billing.catch_up.watermark import Advanced, AlreadyObserved, Conflict, Unbound, decide, examine
+from oceanway.pipeline.billing.transitions.documents import Dimension, validation_for
 from seapost.contracts.envelope import read_envelope
 from seapost.inbox.metadata import Received
 from seapost.model.errors import ContractError, DigestMismatch

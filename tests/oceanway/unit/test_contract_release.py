@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from oceanway.cli import installing
 from oceanway.contracts.events import EVENTS
 from oceanway.contracts.receipts.registry import RECEIPTS
 from oceanway.contracts.release import CONSUMERS, PROJECTION, application, check_definition
+from oceanway.runtime import installing
 from seapost.contracts.delivery_set import (
     DeliverySetDefinition,
     DeliverySetMember,

@@ -4,9 +4,9 @@ from decimal import Decimal
 
 import pytest
 
-from oceanway.contracts import estimates, usage
 from oceanway.contracts.errors import InvalidValue
 from oceanway.litellm.deployments import Deployment, region_of
+from oceanway.usage import estimates, reading
 
 PRICES = {"input_tokens": Decimal(1), "input_tokens__priority": Decimal(2)}
 
@@ -43,17 +43,17 @@ def test_openais_fast_tier_has_the_priority_prices_unless_it_has_its_own():
     """In holds and in bills. Anthropic's fast mode is something else."""
     fast = {"input_tokens": 10, "service_tier": "fast"}
     for prices, cost in ((PRICES, 20), (PRICES | {"input_tokens__fast": Decimal(3)}, 30)):
-        assert usage.cost(usage.read(fast, prices, 3), prices) == cost
+        assert reading.cost(reading.read(fast, prices, 3), prices) == cost
         assert estimates.highest_cost({"input_tokens": Decimal(10)}, prices, "fast") == cost
     with pytest.raises(InvalidValue, match="input_tokens__fast"):
-        usage.read({"input_tokens": 10, "speed": "fast"}, PRICES, 3)
+        reading.read({"input_tokens": 10, "speed": "fast"}, PRICES, 3)
 
 
 def test_reasoning_is_cut_to_an_output_count_that_the_total_confirms():
     """Without a total, nothing shows which count is wrong."""
     report = {"prompt_tokens": 1000, "completion_tokens": 102, "completion_tokens_details": {"reasoning_tokens": 109}}
     for unit in ("output_tokens", "reasoning_tokens"):
-        found = usage.read(report | {"total_tokens": 1102}, {"input_tokens", "output_tokens", unit}, 3)
-        assert usage.canonical(found) == {"input_tokens": "1000", unit: "102"}
+        found = reading.read(report | {"total_tokens": 1102}, {"input_tokens", "output_tokens", unit}, 3)
+        assert reading.canonical(found) == {"input_tokens": "1000", unit: "102"}
     with pytest.raises(InvalidValue, match="must not exceed"):
-        usage.read(report, {"input_tokens", "output_tokens"}, 3)
+        reading.read(report, {"input_tokens", "output_tokens"}, 3)

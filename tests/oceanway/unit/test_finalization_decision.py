@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
-from oceanway.billing.finalization.claimed import ClaimedWork
-from oceanway.billing.finalization.evaluator import Evaluator, Finalized
-from oceanway.billing.finalization.schedule import first_generation
-from oceanway.billing.store_finalization import ClaimedRow, PriceKey
 from oceanway.contracts.identity import quad_fields
 from oceanway.contracts.reads_execution import RunFinalizationFound
 from oceanway.contracts.reads_metering import SettlementInputFound
-from oceanway.works.loop import Later
+from oceanway.pipeline.billing.finalization.claimed import ClaimedWork
+from oceanway.pipeline.billing.finalization.evaluator import Evaluator, Finalized
+from oceanway.pipeline.billing.finalization.schedule import first_generation
+from oceanway.pipeline.billing.store_finalization import ClaimedRow, PriceKey
+from oceanway.pipeline.works.loop import Later
 from seapost.contracts.content_addressed import Quad
 from tests.oceanway.kit.billing_finalization_peers import Peers
 from tests.oceanway.kit.billing_finalization_runs import ALGORITHM, DIGEST, MOMENT, Run, new_run

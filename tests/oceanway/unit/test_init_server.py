@@ -2,7 +2,7 @@
 
 import pytest
 
-from oceanway.cli import installing
+from oceanway.runtime import installing
 from seapost.errors import InvalidSetting
 
 

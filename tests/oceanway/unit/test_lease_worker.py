@@ -8,8 +8,8 @@ import psycopg
 import pytest
 
 from oceanway.contracts.errors import NotCovered, Stale
-from oceanway.reads.errors import OwnerUnreadable
-from oceanway.works.loop import Later, LeaseWorker
+from oceanway.pipeline.reads.errors import OwnerUnreadable
+from oceanway.pipeline.works.loop import Later, LeaseWorker
 
 
 class Numbers(LeaseWorker[int, int]):

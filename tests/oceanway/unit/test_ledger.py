@@ -10,8 +10,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from pydantic import TypeAdapter
 
-from oceanway.billing.ledger import price_of, rounded, text
 from oceanway.contracts.fields import Amount
+from oceanway.pipeline.billing.ledger import price_of, rounded, text
 from tests.kit.properties import examples
 
 

@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from oceanway.metering import eligibility, lanes, provider_cost
-from oceanway.metering.documents import Document, quad
-from oceanway.metering.eligibility import Basis
-from oceanway.metering.outcomes import LocalConflict, OwnerConflicting, Processed, Task, Waiting
-from oceanway.metering.provider_cost import Candidate
+from oceanway.pipeline.metering import eligibility, lanes, provider_cost
+from oceanway.pipeline.metering.documents import Document, quad
+from oceanway.pipeline.metering.eligibility import Basis
+from oceanway.pipeline.metering.outcomes import LocalConflict, OwnerConflicting, Processed, Task, Waiting
+from oceanway.pipeline.metering.provider_cost import Candidate
 from tests.oceanway.kit.metering_facts import COST, MOMENT, USAGE, Attempt, Told, new_attempt
 
 

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from oceanway.contracts.errors import OwnerConflict
-from oceanway.metering import lanes
-from oceanway.metering.lanes import Source
+from oceanway.pipeline.metering import lanes
+from oceanway.pipeline.metering.lanes import Source
 from tests.oceanway.kit.metering_facts import COST, USAGE, Attempt, Told, new_attempt
 
 

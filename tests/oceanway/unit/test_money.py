@@ -7,7 +7,7 @@ import pytest
 
 from oceanway.contracts.errors import InvalidValue
 from oceanway.contracts.money import parse_amount, parse_price, parse_quantity, text
-from oceanway.works.isolation import isolated
+from oceanway.pipeline.works.isolation import isolated
 
 PLACES = {parse_amount: 27, parse_price: 18, parse_quantity: 9}
 

@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from oceanway.contracts import tiers, usage
 from oceanway.contracts.errors import InvalidValue
-from oceanway.contracts.providers.responses import usage_of
+from oceanway.usage import reading, tiers
+from oceanway.usage.providers.responses import usage_of
 
 IN, OUT, READ, SEARCH = "input_tokens", "output_tokens", "cached_input_tokens", "web_search_requests"
 TIERS = ("", "__above_1k", "__above_2500", "__batch", "__batch__above_1k", "__flex", "__fast_us")
@@ -20,7 +20,7 @@ BEDROCK = {"inputTokens": 9, "outputTokens": 4}
 
 def billed(response, units=UNITS):
     """What the server stores for a response that the client was given."""
-    stored = usage.canonical(usage.priced(usage.parse(usage_of(response), units), units))
+    stored = reading.canonical(reading.priced(reading.parse(usage_of(response), units), units))
     return {unit: int(quantity) for unit, quantity in stored.items()}
 
 
@@ -106,7 +106,7 @@ def test_a_tier_without_a_price_is_refused(reported, reason):
 def test_a_correction_changes_the_tier_only_if_it_says_so(earlier, correction, is_accepted):
     """The earlier usage may be a sum of short requests, or in a service tier."""
     try:
-        usage.require_tier(correction, UNITS, lambda: dict.fromkeys(earlier, Decimal(1)))
+        reading.require_tier(correction, UNITS, lambda: dict.fromkeys(earlier, Decimal(1)))
     except InvalidValue:
         assert not is_accepted
     else:

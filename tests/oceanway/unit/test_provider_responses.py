@@ -6,9 +6,9 @@ from types import SimpleNamespace
 import pytest
 from pydantic import BaseModel
 
-from oceanway.contracts import usage
 from oceanway.contracts.errors import InvalidValue
-from oceanway.contracts.providers.responses import usage_of
+from oceanway.usage import reading
+from oceanway.usage.providers.responses import usage_of
 
 USAGE = {"input_tokens": 9, "output_tokens": 4}
 START = {"type": "message_start", "message": {"id": "a", "usage": {"input_tokens": 9, "output_tokens": 1}}}
@@ -183,11 +183,11 @@ def test_a_null_output_count_is_refused_unless_there_was_no_output(rules):
     """An embedding shows that by its total, or by a price book without an output price."""
     lost = {"prompt_tokens": 9, "completion_tokens": None}
     with pytest.raises(InvalidValue, match="completion_tokens: must not be null"):
-        usage.read(lost, USAGE, rules)
+        reading.read(lost, USAGE, rules)
     for reported, units in ((lost | {"total_tokens": 9}, USAGE), (lost, ["input_tokens"])):
-        assert usage.canonical(usage.read(reported, units, rules)) == {"input_tokens": "9"}
+        assert reading.canonical(reading.read(reported, units, rules)) == {"input_tokens": "9"}
     with pytest.raises(InvalidValue, match=r"must not be null|exceeds the sum"):
-        usage.read(lost | {"total_tokens": 13}, USAGE, rules)
+        reading.read(lost | {"total_tokens": 13}, USAGE, rules)
 
 
 def test_a_cut_stream_and_its_retry_are_refused_without_ids_too():

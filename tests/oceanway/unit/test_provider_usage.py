@@ -5,8 +5,8 @@ from copy import deepcopy
 
 import pytest
 
-from oceanway.contracts import usage
 from oceanway.contracts.errors import InvalidValue
+from oceanway.usage import reading
 
 IN, OUT, READ, WRITE = "input_tokens", "output_tokens", "cached_input_tokens", "cache_write_tokens"
 HOUR, AUDIO, THINK = "cache_write_1h_tokens", "input_audio_tokens", "reasoning_tokens"
@@ -19,7 +19,7 @@ TURN = {"type": "message", IN: 100, OUT: 20}
 
 def billed(reported, *units):
     """The quantities that a price book with these units bills, without zeros."""
-    quantities = usage.priced(usage.parse(reported, units), units)
+    quantities = reading.priced(reading.parse(reported, units), units)
     return {unit: quantity for unit, quantity in quantities.items() if quantity}
 
 
@@ -302,8 +302,8 @@ def test_usage_keeps_the_identity_that_release_0_2_0_stored(reported):
     """Otherwise a repeated record would conflict, and an imported row would get a new ID and be billed again."""
     units = (*BASIC, AUDIO, "web_search_requests", "unitemized_tokens")
     assert billed(reported, *units) != {IN: 100, OUT: 20}
-    assert usage.identity(reported, units) == {IN: "100", OUT: "20"}
-    assert usage.billed_by_0_2(reported, (IN, OUT)) == {IN: "100", OUT: "20"}
+    assert reading.identity(reported, units) == {IN: "100", OUT: "20"}
+    assert reading.billed_by_0_2(reported, (IN, OUT)) == {IN: "100", OUT: "20"}
 
 
 def test_the_identity_of_other_usage_is_its_counts():
@@ -311,4 +311,4 @@ def test_the_identity_of_other_usage_is_its_counts():
     rest = {"promptTokenCount": 9, "promptTokensDetails": [{"modality": "AUDIO", "tokenCount": 4}]}
     sdk = {"prompt_token_count": "9", "prompt_tokens_details": [{"modality": "AUDIO", "token_count": 4}]}
     expected = {"usage.prompt_token_count": "9", "usage.prompt_tokens_details.0.token_count": "4"}
-    assert usage.identity(rest, BASIC) == usage.identity(sdk, (IN, AUDIO)) == expected
+    assert reading.identity(rest, BASIC) == reading.identity(sdk, (IN, AUDIO)) == expected

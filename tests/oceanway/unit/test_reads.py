@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from oceanway.reads.call import SCOPE, call_bindings, encode_request
-from oceanway.reads.errors import CallRefused, OwnerUnreadable, ReadRefused
+from oceanway.pipeline.reads.call import SCOPE, call_bindings, encode_request
+from oceanway.pipeline.reads.errors import CallRefused, OwnerUnreadable, ReadRefused
 from seapost.model.errors import InvalidSetting, Retry
 from seapost.model.outcome import UNCOUNTED_CODES
 from seapost.transport.token import TokenSigner

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
-from oceanway.billing.transitions.evaluate import Change, Money, evaluate
+from oceanway.pipeline.billing.transitions.evaluate import Change, Money, evaluate
 from tests.kit.properties import examples
 
 AMOUNTS = st.decimals(min_value=0, max_value=1000, places=2)

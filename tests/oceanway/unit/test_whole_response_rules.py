@@ -2,8 +2,8 @@
 
 import pytest
 
-from oceanway.contracts import usage
 from oceanway.contracts.errors import InvalidValue
+from oceanway.usage import reading
 
 IN, OUT, SEARCHES = "input_tokens", "output_tokens", "web_search_requests"
 CHAT = {"prompt_tokens": 9, "completion_tokens": 4}
@@ -25,7 +25,9 @@ SEARCHING = CHAT | {"prompt_tokens_details": {SEARCHES: 3}}
 def test_rules_3_bill_more_and_rules_2_as_before(reported, before, now):
     """A tool that the usage object counts is billed once."""
     units = IN, OUT, SEARCHES, f"svg_{IN}", f"svg_{OUT}"
-    assert [usage.read(reported, units, rules) for rules in (2, 3)] == [{IN: 9, OUT: 4} | one for one in (before, now)]
+    assert [reading.read(reported, units, rules) for rules in (2, 3)] == [
+        {IN: 9, OUT: 4} | one for one in (before, now)
+    ]
 
 
 @pytest.mark.parametrize(
@@ -41,13 +43,13 @@ def test_rules_3_bill_more_and_rules_2_as_before(reported, before, now):
 def test_usage_without_a_price_is_refused(reported, reason):
     """The error names what is missing."""
     with pytest.raises(InvalidValue, match=reason):
-        usage.read(reported, (IN, OUT), 3)
+        reading.read(reported, (IN, OUT), 3)
 
 
 def test_a_fee_per_prompt_is_paid_once():
     """Bare quantities of several searches could be those of several prompts."""
     units = IN, OUT, "web_search_prompts"
     for reported in (SEARCHING, {IN: 9, OUT: 4, SEARCHES: 1}):
-        assert usage.read(reported, units, 3) == {IN: 9, OUT: 4, "web_search_prompts": 1}
+        assert reading.read(reported, units, 3) == {IN: 9, OUT: 4, "web_search_prompts": 1}
     with pytest.raises(InvalidValue, match="has no price"):
-        usage.read({SEARCHES: 3}, units, 3)
+        reading.read({SEARCHES: 3}, units, 3)

@@ -8,8 +8,8 @@ from threading import Event, Thread
 
 import pytest
 
-from oceanway.works.activity import QUIET_SECONDS, Activity
-from oceanway.works.loop import REST_FACTOR, Pace, WorkLoop, run_loops
+from oceanway.pipeline.works.activity import QUIET_SECONDS, Activity
+from oceanway.pipeline.works.loop import REST_FACTOR, Pace, WorkLoop, run_loops
 from seapost.model.errors import InvalidSetting
 from tests.kit.eventually import eventually
 from tests.kit.monotonic import ManualClock

@@ -7,11 +7,11 @@ import pytest
 from oceanway.api import accounts
 from oceanway.api.statements import read_statement
 from oceanway.api.store import Session
-from oceanway.client.models import NewAccount
 from oceanway.contracts.errors import NotFound
 from oceanway.contracts.facts.execution import AttemptExecutionManifest
 from oceanway.contracts.facts.gateway import AttemptRouteBinding
 from oceanway.installation.layout import Database
+from oceanway.wire import NewAccount
 from tests.compat.installation import restored
 from tests.oceanway.kit.lives import Attempt, Life
 from tests.oceanway.upgrade.rounded_bills import BUNDLE, TOKENS, report

@@ -10,8 +10,8 @@ from fastapi import Query, Response
 from oceanway.api import accounts, statements
 from oceanway.api.requests import AccountReader, Manager, Reader
 from oceanway.api.routes.base import Bound, Limit, Offset, new_router
-from oceanway.client.models import Id
-from oceanway.client.models import accounts as models
+from oceanway.wire import Id
+from oceanway.wire import accounts as models
 
 router: Final = new_router()
 

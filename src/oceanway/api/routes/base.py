@@ -9,8 +9,8 @@ from fastapi import APIRouter, Query, Security
 from fastapi.security import HTTPBearer
 from pydantic import BeforeValidator
 
+from oceanway import wire
 from oceanway.api.requests import AuthenticatedRoute
-from oceanway.client import models
 
 _PROBLEM: Final = {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
 
@@ -36,7 +36,7 @@ def _bound(value: str) -> str:
 
 
 Bound = Annotated[
-    Annotated[models.Instant, BeforeValidator(_bound)] | None, Query(description="A time, or a date for midnight UTC.")
+    Annotated[wire.Instant, BeforeValidator(_bound)] | None, Query(description="A time, or a date for midnight UTC.")
 ]
 Offset = Annotated[int, Query(ge=0, lt=2**31)]
-Limit = Annotated[int, Query(ge=1, le=models.PAGE_MAX)]
+Limit = Annotated[int, Query(ge=1, le=wire.PAGE_MAX)]

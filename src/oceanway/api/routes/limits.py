@@ -9,8 +9,8 @@ from fastapi import Response
 from oceanway.api import limits
 from oceanway.api.requests import Manager, Reader
 from oceanway.api.routes.base import Limit, Offset, new_router
-from oceanway.client.models import Id
-from oceanway.client.models.limits import LimitName, NewLimit, SpendingLimit
+from oceanway.wire import Id
+from oceanway.wire.limits import LimitName, NewLimit, SpendingLimit
 
 router: Final = new_router()
 

@@ -9,10 +9,10 @@ from fastapi import Response
 from oceanway.api import accounts, payments
 from oceanway.api.requests import Manager, Reader
 from oceanway.api.routes.base import Limit, Offset, new_router
-from oceanway.client.models import Account, Id
-from oceanway.client.models import payments as models
-from oceanway.client.models.accounts import CashPage, Month
-from oceanway.client.models.fields import TagValue
+from oceanway.wire import Account, Id
+from oceanway.wire import payments as models
+from oceanway.wire.accounts import CashPage, Month
+from oceanway.wire.fields import TagValue
 
 router: Final = new_router()
 

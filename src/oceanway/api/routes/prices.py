@@ -6,23 +6,23 @@ from typing import Final
 
 from fastapi import Response
 
+from oceanway import wire
 from oceanway.api import prices
 from oceanway.api.requests import Manager, Meter, Reader
 from oceanway.api.routes.base import Limit, Offset, new_router
-from oceanway.client import models
-from oceanway.client.models.fields import Id, Instant, Name
-from oceanway.client.models.prices import Candidates
+from oceanway.wire.fields import Id, Instant, Name
+from oceanway.wire.prices import Candidates
 
 router: Final = new_router()
 
 
-@router.post("/price-books", response_model=models.PriceBook)
-def publish_prices(caller: Manager, body: models.NewPriceBook, *, imported: bool = False) -> Response:
+@router.post("/price-books", response_model=wire.PriceBook)
+def publish_prices(caller: Manager, body: wire.NewPriceBook, *, imported: bool = False) -> Response:
     """Publish a version of a price book; `imported` if it comes from a price file. Scope: `manage`."""
     return caller.respond(lambda session: prices.publish_prices(session, body, is_imported=imported))
 
 
-@router.get("/price-books", response_model=list[models.PriceBook])
+@router.get("/price-books", response_model=list[wire.PriceBook])
 def list_price_books(
     caller: Reader, offset: Offset = 0, limit: Limit = 100, name: Name | None = None, *, own: bool = False
 ) -> Response:
@@ -36,7 +36,7 @@ def choose_price_book(caller: Meter, body: Candidates) -> Response:
     return caller.respond(lambda session: prices.choose(session, body.names, body.former_names))
 
 
-@router.get("/price-books/find", response_model=models.PriceBook)
+@router.get("/price-books/find", response_model=wire.PriceBook)
 def read_price_book(caller: Reader, name: Name, version: Id | None = None, at: Instant | None = None) -> Response:
     """Read a version of a price book, by default the one in effect at `at`, or now. Scope: `read`."""
     return caller.respond(lambda session: prices.read_price_book(session, name, version, at))

@@ -6,20 +6,20 @@ from typing import Annotated, Final
 
 from fastapi import Depends, Query, Response
 
+from oceanway import wire
 from oceanway.api import accounts, listing, reviews, runs
 from oceanway.api.requests import AccountReader, Meter, Reader
 from oceanway.api.routes.base import Bound, Limit, Offset, new_router
 from oceanway.api.store import Session
-from oceanway.client import models
-from oceanway.client.models import Id
-from oceanway.client.models.fields import TagName, TagValue
-from oceanway.client.models.runs import Decision, Listed, ListedCause, NewReview, Review, RunPage, RunReport, TagTotals
+from oceanway.wire import Id
+from oceanway.wire.fields import TagName, TagValue
+from oceanway.wire.runs import Decision, Listed, ListedCause, NewReview, Review, RunPage, RunReport, TagTotals
 
 router: Final = new_router()
 
 
-@router.post("/runs", response_model=models.Run)
-def admit(caller: Meter, body: models.Admission) -> Response:
+@router.post("/runs", response_model=wire.Run)
+def admit(caller: Meter, body: wire.Admission) -> Response:
     """Reserve funds for a run; 402 if they are insufficient, or a spending limit is reached. Scope: `meter`."""
     return caller.respond(lambda session: runs.admit(session, body))
 
@@ -54,26 +54,26 @@ def total_by_tag(caller: AccountReader, by: TagName, selection: _Selected, after
     return caller.respond(lambda session: listing.total_by_tag(session, selection, by, after))
 
 
-@router.post("/runs/lookup", response_model=list[models.Run])
-def read_runs(caller: AccountReader, body: models.Lookup) -> Response:
+@router.post("/runs/lookup", response_model=list[wire.Run])
+def read_runs(caller: AccountReader, body: wire.Lookup) -> Response:
     """Read several runs. Unknown IDs are left out. Scope: `read`."""
     return caller.respond(lambda session: runs.read_runs(session, body.ids))
 
 
-@router.get("/runs/{run}", response_model=models.Run)
+@router.get("/runs/{run}", response_model=wire.Run)
 def read_run(caller: AccountReader, run: Id) -> Response:
     """Read a run and its bill. Scope: `read`."""
     return caller.respond(lambda session: runs.read_run(session, run))
 
 
-@router.post("/runs/{run}/usage", response_model=models.Run)
+@router.post("/runs/{run}/usage", response_model=wire.Run)
 def report_usage(caller: Meter, run: Id, body: RunReport) -> Response:
     """Report a run's usage. Scope: `meter`."""
     return caller.respond(lambda session: runs.report(session, run, body.usage, is_interim=body.interim))
 
 
-@router.post("/runs/{run}/close", response_model=models.Run)
-def close_run(caller: Meter, run: Id, body: models.Closure) -> Response:
+@router.post("/runs/{run}/close", response_model=wire.Run)
+def close_run(caller: Meter, run: Id, body: wire.Closure) -> Response:
     """End a run, so that it is billed. Scope: `meter`."""
     return caller.respond(lambda session: runs.close(session, run, body))
 
@@ -99,13 +99,13 @@ def list_reviews(
     return caller.respond(read)
 
 
-@router.post("/runs/{run}/review", response_model=models.Run)
+@router.post("/runs/{run}/review", response_model=wire.Run)
 def open_review(caller: Meter, run: Id, body: NewReview) -> Response:
     """End a call that cannot be billed as expired, and list it until it is decided. Scope: `meter`."""
     return caller.respond(lambda session: reviews.open_review(session, run, body))
 
 
-@router.post("/runs/{run}/decision", response_model=models.RecordResult)
+@router.post("/runs/{run}/decision", response_model=wire.RecordResult)
 def decide_review(caller: Meter, run: Id, body: Decision) -> Response:
     """Bill or waive an expired call, and release its hold. Scope: `meter`."""
     return caller.respond(lambda session: reviews.decide(session, run, body))

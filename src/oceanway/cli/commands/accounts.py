@@ -212,8 +212,8 @@ def cash(
     from oceanway.api.statements import write_csv
     from oceanway.client import Client
     from oceanway.client.base import send
-    from oceanway.client.models.accounts import CashMovement, CashPage
     from oceanway.client.operations import get
+    from oceanway.wire.accounts import CashMovement, CashPage
 
     if as_csv and as_json:
         raise typer.BadParameter("cannot be combined with --json", param_hint="--csv")

@@ -52,7 +52,7 @@ late_app = typer.Typer(
 @case_app.command("preview")
 def case_preview(case_ref: CaseArgument, config: ConfigOption = None, as_json: JsonOption = False) -> ExitCode:
     """Show a case and the effect of resolving it."""
-    from oceanway.operations import commands  # noqa: PLC0415 - for this command alone
+    from oceanway.pipeline.operations import commands  # noqa: PLC0415 - for this command alone
 
     with _session(config) as connection:
         shown = asdict(commands.preview(connection, case_ref))
@@ -72,7 +72,7 @@ def case_request(
     as_json: JsonOption = False,
 ) -> ExitCode:
     """Request re-evaluation of an open case."""
-    from oceanway.operations import commands  # noqa: PLC0415 - for this command alone
+    from oceanway.pipeline.operations import commands  # noqa: PLC0415 - for this command alone
 
     with _session(config) as connection:
         made = commands.request_resolution(connection, case_ref, actor=actor, references=_references(reference))
@@ -93,7 +93,7 @@ def case_approve(
     as_json: JsonOption = False,
 ) -> ExitCode:
     """Approve a request made by a different operator."""
-    from oceanway.operations import commands  # noqa: PLC0415 - for this command alone
+    from oceanway.pipeline.operations import commands  # noqa: PLC0415 - for this command alone
 
     with _session(config) as connection:
         decision = commands.preview(connection, case_ref).decision
@@ -119,7 +119,7 @@ def case_resolve(
 
     Records the decision, then writes a single-use authorization (grant) and its supporting documents to a new file.
     """
-    from oceanway.operations import commands  # noqa: PLC0415 - for this command alone
+    from oceanway.pipeline.operations import commands  # noqa: PLC0415 - for this command alone
 
     with _session(config) as connection:
         _ = commands.prepare_candidate(connection, case_ref)
@@ -146,7 +146,7 @@ def late_request(
     as_json: JsonOption = False,
 ) -> ExitCode:
     """Request that a case's outstanding amount be charged or waived."""
-    from oceanway.operations import commands_late  # noqa: PLC0415 - for this command alone
+    from oceanway.pipeline.operations import commands_late  # noqa: PLC0415 - for this command alone
 
     if action != "charge" and action != "waive":  # noqa: PLR1714 - narrows the type
         raise typer.BadParameter("must be charge or waive", param_hint="action")
@@ -160,7 +160,7 @@ def late_approve(
     case_ref: CaseArgument, actor: ActorOption, config: ConfigOption = None, as_json: JsonOption = False
 ) -> ExitCode:
     """Approve a charge or waiver requested by a different operator."""
-    from oceanway.operations import commands_late  # noqa: PLC0415 - for this command alone
+    from oceanway.pipeline.operations import commands_late  # noqa: PLC0415 - for this command alone
 
     with _session(config) as connection:
         made = commands_late.approve(connection, case_ref, approver=actor)
@@ -180,7 +180,7 @@ def late_grant(
 
     Writes the command and its single-use authorization (grant) to a new file.
     """
-    from oceanway.operations import commands_late  # noqa: PLC0415 - for this command alone
+    from oceanway.pipeline.operations import commands_late  # noqa: PLC0415 - for this command alone
 
     with _session(config) as connection:
         granted = commands_late.mint_grant(connection, case_ref, key=_key(key, config), bound_workload=workload)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 
-from oceanway.cli.composition import trees_of
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
 from oceanway.installation.doctor import examine_database
 from oceanway.installation.layout import Database
 from oceanway.installation.settings import load_settings
+from oceanway.runtime.composition import trees_of
 from seapost.internal import AuditOption, Block, Output, examination_blocks
 
 

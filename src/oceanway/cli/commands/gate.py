@@ -36,7 +36,7 @@ def gate_show(config: ConfigOption = None, as_json: JsonOption = False) -> ExitC
 
     While it is closed, billing retries a run with conflicting records instead of opening a case.
     """
-    from oceanway.billing import store_finalization as store  # noqa: PLC0415 - for this command alone
+    from oceanway.pipeline.billing import store_finalization as store  # noqa: PLC0415 - for this command alone
 
     with _billing(config, administrator=True) as connection:
         state = store.read_gate(connection)
@@ -51,7 +51,7 @@ def gate_open(actor: ActorOption, config: ConfigOption = None, as_json: JsonOpti
 
     Running workers follow it without a restart. Resolve cases with `oceanway case`.
     """
-    from oceanway.billing.finalization.gate import open_gate  # noqa: PLC0415 - as above
+    from oceanway.pipeline.billing.finalization.gate import open_gate  # noqa: PLC0415 - as above
 
     with _billing(config, administrator=True) as connection:
         open_gate(connection, actor=actor)
@@ -65,7 +65,7 @@ def gate_close(actor: ActorOption, config: ConfigOption = None, as_json: JsonOpt
 
     Billing retries the affected runs instead. Open cases can still be resolved.
     """
-    from oceanway.billing.finalization.gate import close_gate  # noqa: PLC0415 - as above
+    from oceanway.pipeline.billing.finalization.gate import close_gate  # noqa: PLC0415 - as above
 
     with _billing(config, administrator=True) as connection:
         close_gate(connection, actor=actor)
@@ -90,9 +90,9 @@ def apply(
     The grant must be signed with a key that `oceanway init` registered, and issued to the calling workload.
     A grant is applied once. Repeating the command returns the original result.
     """
-    from oceanway.billing.grants import authenticate, caller_token  # noqa: PLC0415 - for this command alone
     from oceanway.installation import grant_keys  # noqa: PLC0415 - as above
     from oceanway.installation.keys import load_signer  # noqa: PLC0415 - as above
+    from oceanway.pipeline.billing.grants import authenticate, caller_token  # noqa: PLC0415 - for this command alone
 
     documents, trust = _documents(file), load_settings(config).trust
     keys = grant_keys.load_grant_keys(trust.source)
@@ -114,8 +114,8 @@ def apply(
 
 
 def _apply_resolution(connection: Connection[Any], documents: dict[str, Any], workload: str, keys: list[Any]) -> Any:  # noqa: ANN401
-    from oceanway.billing.resolution.command import ResolutionCommand, apply_resolution  # noqa: PLC0415 - as above
     from oceanway.contracts.facts import resolution  # noqa: PLC0415 - as above
+    from oceanway.pipeline.billing.resolution.command import ResolutionCommand, apply_resolution  # noqa: PLC0415 - as above
 
     command = ResolutionCommand(
         resolution.FinalizationReconciliationRequest.decode(documents["request"]),
@@ -127,8 +127,8 @@ def _apply_resolution(connection: Connection[Any], documents: dict[str, Any], wo
 
 
 def _apply_late(connection: Connection[Any], documents: dict[str, Any], workload: str, keys: list[Any]) -> Any:  # noqa: ANN401
-    from oceanway.billing.late_commands.command import LateCommand, apply_late_command  # noqa: PLC0415 - as above
     from oceanway.contracts.facts.transitions import LateSettlementCommand  # noqa: PLC0415 - as above
+    from oceanway.pipeline.billing.late_commands.command import LateCommand, apply_late_command  # noqa: PLC0415 - as above
 
     late = LateCommand(LateSettlementCommand.decode(documents["command"]), documents["grant"])
     return apply_late_command(connection, late, caller=workload, keys=keys)

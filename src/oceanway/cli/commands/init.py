@@ -51,8 +51,8 @@ def init(
     With --server, creates missing databases and writes a settings file if none exists. Otherwise uses the connection
     strings in the settings file, whose users must be able to create roles. Safe to repeat.
     """
-    from oceanway.cli import installing  # noqa: PLC0415 - needs every schema, for this command alone
     from oceanway.installation.settings import DEFAULT_FILE  # noqa: PLC0415 - as above
+    from oceanway.runtime import installing  # noqa: PLC0415 - needs every schema, for this command alone
 
     file = (config or Path(DEFAULT_FILE)).absolute()
     output = Output(as_json=as_json)

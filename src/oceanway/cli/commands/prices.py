@@ -15,12 +15,12 @@ import typer
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import JsonOption, YesOption, confirm
 from oceanway.contracts import money
-from oceanway.contracts.tiers import Tiered
+from oceanway.usage.tiers import Tiered
 from seapost.internal import Fields, Output, Table
 
 if TYPE_CHECKING:
-    from oceanway.client.models.prices import NewPriceBook, PriceBook
     from oceanway.imports.prices import Gap, Plan
+    from oceanway.wire.prices import NewPriceBook, PriceBook
 
 FILE_BYTES_MAX: Final = 100_000_000
 _WAY_BACK: Final = """To go back to your own prices, run this in Python:
@@ -187,7 +187,7 @@ def list_prices(
     from itertools import groupby
 
     from oceanway.client import Client, NotFound
-    from oceanway.client.models.prices import in_effect
+    from oceanway.wire.prices import in_effect
 
     with Client() as client:
         books = sorted(client.price_books(name), key=lambda book: book.name)

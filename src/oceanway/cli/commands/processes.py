@@ -64,7 +64,7 @@ def serve(
     """Run a service's HTTP server for event deliveries and read requests."""
     settings = load_settings(config)
     start_logging(log_level)
-    from oceanway.cli import serving  # noqa: PLC0415 - slow, and needed by this command alone
+    from oceanway.runtime import serving  # noqa: PLC0415 - slow, and needed by this command alone
 
     report = asyncio.run(serving.run(settings, owner.value, wait_seconds=wait))
     return _stopped(report, as_json=as_json)
@@ -85,7 +85,7 @@ def dispatch(
     """Deliver events from one database's outbox to their consumers."""
     settings = load_settings(config)
     start_logging(log_level)
-    from oceanway.cli import dispatching  # noqa: PLC0415 - slow, and needed by this command alone
+    from oceanway.runtime import dispatching  # noqa: PLC0415 - slow, and needed by this command alone
 
     report = asyncio.run(dispatching.run(settings, producer, metrics_port=metrics_port))
     return _stopped(report, as_json=as_json)
@@ -106,7 +106,7 @@ def work(
     """
     settings = load_settings(config)
     start_logging(log_level)
-    from oceanway.cli import working  # noqa: PLC0415 - slow, and needed by this command alone
+    from oceanway.runtime import working  # noqa: PLC0415 - slow, and needed by this command alone
 
     report = working.run(settings, loop.value, wait_seconds=wait, metrics_port=metrics_port)
     Output(as_json=as_json).emit(report, "stopped")

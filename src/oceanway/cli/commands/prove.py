@@ -14,8 +14,8 @@ from oceanway.installation.settings import Settings, load_settings
 from seapost.internal import Output, RoleTimeouts, SessionOptions, Table, connect, part_dsn
 
 if TYPE_CHECKING:
-    from oceanway.billing.store_chain import BillingChain
-    from oceanway.metering.store_chain import MeteringChain
+    from oceanway.pipeline.billing.store_chain import BillingChain
+    from oceanway.pipeline.metering.store_chain import MeteringChain
     from oceanway.upkeep.receipts import ReceiptCheck
     from oceanway.upkeep.windows import WindowCheck
 
@@ -36,8 +36,8 @@ def prove(
     checked independently, each at its own point in time. Also checks every call against its spending window, and every
     window against the ledger. Exits with 7 if anything is incomplete or wrong.
     """
-    from oceanway.billing.store_chain import settlement_chain as of_billing  # noqa: PLC0415 - for this command alone
-    from oceanway.metering.store_chain import settlement_chain as of_metering  # noqa: PLC0415 - as above
+    from oceanway.pipeline.billing.store_chain import settlement_chain as of_billing  # noqa: PLC0415 - for this command alone
+    from oceanway.pipeline.metering.store_chain import settlement_chain as of_metering  # noqa: PLC0415 - as above
     from oceanway.upkeep.windows import check_windows  # noqa: PLC0415 - as above
 
     settings = load_settings(config)
@@ -62,7 +62,7 @@ def prove(
 
 def _receipts(settings: Settings) -> dict[str, ReceiptCheck]:
     from oceanway.installation.keys import load_signer  # noqa: PLC0415 - for this option alone
-    from oceanway.reads.http import HttpReader  # noqa: PLC0415 - as above
+    from oceanway.pipeline.reads.http import HttpReader  # noqa: PLC0415 - as above
     from oceanway.upkeep.receipts import PRODUCERS, check_receipts  # noqa: PLC0415 - as above
 
     checks: dict[str, ReceiptCheck] = {}

@@ -90,8 +90,8 @@ def review(
 def in_review(client: Client, start: datetime | None, end: datetime | None, **only: str | None) -> list[_Call]:
     """The calls in review that match, as JSON."""
     from oceanway.client.base import list_all
-    from oceanway.client.models.runs import Review
     from oceanway.client.operations import period_query
+    from oceanway.wire.runs import Review
 
     found = list_all(client, "reviews", list[Review], **only, **period_query(start, end))
     return [*{one.id: one.model_dump(mode="json") for one in found}.values()]  # a new review shifts the pages
@@ -106,12 +106,13 @@ def table(calls: list[_Call], *more: str) -> Table:
 def _warn_of_zeros(client: Client, output: Output, run: str, counts: dict[str, str], *, ask: bool) -> bool:
     """Name the call's units that `counts` leaves out, and ask if it has counts so far. Returns whether it warned."""
     from oceanway.client import ApiError
-    from oceanway.contracts import errors, tiers, usage
+    from oceanway.contracts import errors
+    from oceanway.usage import reading, tiers
 
     try:
         call = client.run(run)
         units = set(call.units).difference(tiers.tiered_units(call.units))
-        given = [unit for unit, count in usage.parse(counts, units).items() if count]
+        given = [unit for unit, count in reading.parse(counts, units).items() if count]
         omitted = ", ".join(sorted(units.difference(counts, given)))
     except (ApiError, errors.InvalidValue):  # a key can bill without the scope `read`; the API judges the usage
         output.note("Warning: every unit that --usage leaves out is billed as zero.")

@@ -61,7 +61,7 @@ def timeline(
     The identifier must match exactly; searching and listing are not supported. For a call of the API, it shows the
     run of the call's spending window.
     """
-    from oceanway.operations import queries  # noqa: PLC0415 - for this command alone
+    from oceanway.pipeline.operations import queries  # noqa: PLC0415 - for this command alone
 
     settings = load_settings(config)
     dsn = settings.process_dsn(process_of(Kind.DRIVE, Database.CORE.value))

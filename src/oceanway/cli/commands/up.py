@@ -47,8 +47,8 @@ def up(
     Uses the databases in the settings file if it names any. Keys, the embedded server's data and the client's
     credentials are kept in `.oceanway` beside that file. Without --log-level, it logs only warnings and errors.
     """
-    from oceanway.cli import hosting, local
     from oceanway.client.transport import CREDENTIALS_FILE
+    from oceanway.runtime import hosting, local
     from seapost.internal import listen, url_of
 
     start_logging(log_level or "warning")
@@ -85,7 +85,7 @@ def api(
     log_level: LogLevelOption = None,
 ) -> ExitCode:
     """Run the HTTP API as a separate process. Any number can run at once."""
-    from oceanway.cli import hosting
+    from oceanway.runtime import hosting
     from seapost.internal import listen, url_of
 
     settings = load_settings(config)

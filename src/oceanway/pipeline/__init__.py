@@ -1,0 +1,1 @@
+"""The six services, with the reads between them and their workers' loop."""

@@ -1,0 +1,94 @@
+"""Metering's consumer of execution and gateway events, which share one fence per attempt (MTR-01 to MTR-09).
+
+Before the transaction, it reads the attempt's manifest from execution and compares it with the event (AMB-35). The
+transaction locks the fence and the lane, compares the event with its watermark, and writes the changes with the receipt
+(TX-17). Usage goes to the eligibility lane, and cost to a lane of its own.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from typing_extensions import override
+
+from oceanway.contracts.events import AttemptEligibilityFinalized, GatewayEvidenceAvailabilityCurrentChanged
+from oceanway.contracts.receipts.metering import MeteringInputProcessorConsumerReceipt
+from oceanway.contracts.receipts.registry import RECEIPTS
+from oceanway.pipeline.metering import lanes
+from oceanway.pipeline.metering.lane_round import LaneRound, refusing
+from oceanway.pipeline.metering.manifests import KnownManifest, Manifests
+from oceanway.pipeline.metering.receipts import frozen_lane, receipt_of
+from oceanway.pipeline.works.isolation import isolating
+from seapost import Arrived, DecidingInbox
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from psycopg import Connection
+
+    from oceanway.pipeline.reads.client import Reader
+    from seapost import Deciding, Event
+    from seapost.contracts import Receipt
+
+CONSUMER: Final = "metering_input_processor_consumer"
+DESTINATION: Final = "metering_input_processor"
+
+
+class MeteringInbox(DecidingInbox):
+    """Sorts the events of a transaction by attempt and lane, so that transactions cannot deadlock."""
+
+    @override
+    def order(self, item: Arrived, /) -> tuple[object, ...]:
+        """Sort by attempt, lane, source and version. The worker locks lanes in the same order."""
+        payload: Any = item.event
+        attempt = payload.execution_attempt_id
+        if isinstance(payload, GatewayEvidenceAvailabilityCurrentChanged):
+            place = (payload.provider_evidence_kind, payload.gateway_deployment_id, payload.evidence_dimension_key)
+            return (attempt, *place, payload.current_availability_state_version, item.received.event_id.int)
+        return (attempt, lanes.ELIGIBILITY_SOURCE, "", "", 1, item.received.event_id.int)
+
+    @override
+    def begin(self, transaction: Connection[Any], items: Sequence[Arrived], /) -> LaneRound:
+        """Lock the lanes of all events."""
+        return LaneRound(transaction, items)
+
+
+def new_inbox() -> MeteringInbox:
+    """Return the inbox without handlers, which is enough to read its receipts."""
+    return MeteringInbox(
+        CONSUMER,
+        destination=DESTINATION,
+        receipt=MeteringInputProcessorConsumerReceipt,
+        moment="committed_at",
+        receipts=RECEIPTS,
+    )
+
+
+def build_inbox(reader: Reader) -> DecidingInbox:
+    """Return the inbox with its handlers, which read manifests through `reader`."""
+    inbox = new_inbox()
+    manifests = Manifests(reader)
+    _ = inbox.consumer(AttemptEligibilityFinalized, prepare=isolating(manifests.for_eligibility))(accept)
+    _ = inbox.consumer(GatewayEvidenceAvailabilityCurrentChanged, prepare=isolating(manifests.for_availability))(accept)
+    return inbox
+
+
+def accept(_transaction: Connection[Any], _event: Event, context: Deciding) -> Receipt:
+    """Accept an event from either source. The inbox answers redeliveries without calling this.
+
+    Raises:
+        Reject: a different event with this version was already accepted (MTR-07).
+    """
+    known: KnownManifest = context.prepared
+    surrounding: LaneRound = context.surrounding
+    one = surrounding.input(context.received.event_id)
+    lane = one.lane
+    with refusing():
+        outcome = lanes.observe(one.source, lane.watermarks)
+    row = lane.row
+    if outcome == "advanced" or row is None:
+        made = lanes.advance(
+            one.source, lane.watermarks, row, lane.active_work, manifest=known.document, now=context.committed_at
+        )
+        row = surrounding.advance(one, made)
+    return receipt_of(context.common, one.envelope, one.source, outcome, frozen_lane(one.source, row))

@@ -1,0 +1,1 @@
+"""The operations service: runs, cases and timelines projected from events."""

@@ -1,0 +1,1 @@
+"""Assembles the services, the API and their workers into processes."""
