@@ -169,10 +169,18 @@ class OceanWay(Deployment):
         with self._processes(release, port, env):
             yield f"http://127.0.0.1:{port}"
 
+    @contextmanager
     def _processes(self, release, port, env):
+        """The console's login has its own grants, so its balances are read too."""
         (folder := self.site.folder / str(port)).mkdir()
         shutil.copy(self.site.folder / "oceanway.toml", folder)
-        return release.running(f"oceanway up --no-console --port {port}", port=port, folder=folder, **env)
+        console, token = free_port(), token_hex()
+        line = f"oceanway up --port {port} --console-port {console}"
+        with release.running(line, port=port, folder=folder, SEAPOST_CONSOLE_TOKEN=token, **env):
+            yield
+            headers = {"authorization": f"Bearer {token}"}
+            page = httpx.get(f"http://127.0.0.1:{console}/accounts", headers=headers, trust_env=False)
+            assert "88" in page.raise_for_status().text
 
     def use(self, release, *urls):
         """Each API bills calls."""
