@@ -15,7 +15,9 @@ from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject
 from seapost.model.delivery import Claim
 from seapost.model.delivery_set import Member
 from seapost.store import delivery, inbox
+from seapost.store.calls import call_async
 
+RECEIVE: Final = "select from seapost.inbox_receive_v1(%b, %b, %b, %b, %b)"
 SWEEP_SECONDS: Final = 1.0
 SWEEP_PAUSE_FACTOR: Final = 20.0
 
@@ -80,7 +82,7 @@ class Settling:
             )
             for claim, subject in ((claim, _subject(claim)) for claim in claims)
         ]
-        _ = await inbox.receive_at_async(self._connection, consumer=self._destination, receipts=receipts)
+        _ = await call_async(self._connection, RECEIVE, inbox.receipt_arguments(self._destination, receipts))
 
     async def acknowledge(self, claims: Sequence[Claim]) -> None:
         """Confirm the claims; raise RuntimeError when one was refused."""

@@ -11,10 +11,12 @@ from typing_extensions import override
 
 from benchmarks.events import Measured, install, prepare
 from benchmarks.fencing.scenario import GONE, Scenario, Worker
+from benchmarks.settling import RECEIVE
 from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject
 from seapost.model.delivery import Claim
 from seapost.outbox.append import append_many_async
 from seapost.store import delivery, inbox
+from seapost.store.calls import call_async
 
 DESTINATION: Final = "one"
 LEASE_SECONDS: Final = 0.1
@@ -76,7 +78,7 @@ class Seapost(Scenario):
         subject = _subject(claim)
         reference, candidate = self._writer.reference(subject), self._writer.candidate(subject)
         receipt = inbox.NewReceipt(claim.fence.event_id, claim.event_digest, reference, candidate)
-        _ = await inbox.receive_at_async(self._session, consumer=DESTINATION, receipts=[receipt])
+        _ = await call_async(self._session, RECEIVE, inbox.receipt_arguments(DESTINATION, [receipt]))
         refusals = await delivery.acknowledge(
             self._session,
             destination=DESTINATION,

@@ -45,9 +45,9 @@ def shared(database_server: DatabaseServer) -> Iterator[TestDatabase]:
 
 
 def _meet(*event_ids: UUID, digest: bytes = DIGEST) -> Callable[[psycopg.Connection[Any]], Known]:
-    return lambda connection: inbox.lock_events(connection, consumer="c", events=[(one, digest) for one in event_ids])[
-        0
-    ]
+    query = "select * from seapost.inbox_meet_v1('c', %s::uuid[], %s::bytea[])"
+    arguments = [*event_ids], [digest] * len(event_ids)
+    return lambda connection: {row[0]: inbox.KnownReceipt(*row) for row in connection.execute(query, arguments)}
 
 
 def _record(ref: str, *event_ids: UUID) -> Call:

@@ -8,21 +8,13 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from uuid import UUID
 
 from seapost.store.arrays import ByteaArray, TextArray, UuidArray, columns
-from seapost.store.calls import Row, call, call_async
+from seapost.store.calls import call, call_async
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     import psycopg
 
-_RECEIVE_AT: Final = (
-    "select seapost.inbox_committed_at_v1(), r.* from (values (1)) as one (n)"
-    " left join seapost.inbox_receive_v1(%b, %b, %b, %b, %b) as r on true"
-)
-_MEET: Final = (
-    "select seapost.inbox_committed_at_v1(), r.* from (values (1)) as one (n)"
-    " left join seapost.inbox_meet_v1(%b, %b, %b) as r on true"
-)
 _RECORD: Final = "select seapost.inbox_record_v1(%b, %b, %b, %b, %b)"
 _COMMITTED_AT: Final = "select seapost.inbox_committed_at_v1()"
 _READ: Final = "select * from seapost.inbox_read_v1(%b, %b, %b, %b, %b)"
@@ -71,31 +63,6 @@ class ReadReceipt:
     committed_at: datetime | None
 
 
-def receive_at(
-    connection: psycopg.Connection[Any], *, consumer: str, receipts: Sequence[NewReceipt]
-) -> tuple[dict[UUID, KnownReceipt], datetime]:
-    """Write the receipts of new events; return the known ones by event, and `committed_at` (DLV-14, DLV-20)."""
-    return _known_at(call(connection, _RECEIVE_AT, receipt_arguments(consumer, receipts)))
-
-
-async def receive_at_async(
-    connection: psycopg.AsyncConnection[Any], *, consumer: str, receipts: Sequence[NewReceipt]
-) -> tuple[dict[UUID, KnownReceipt], datetime]:
-    """The same as `receive_at`, on an async connection."""
-    return _known_at(await call_async(connection, _RECEIVE_AT, receipt_arguments(consumer, receipts)))
-
-
-def lock_events(
-    connection: psycopg.Connection[Any], *, consumer: str, events: Sequence[tuple[UUID, bytes]]
-) -> tuple[dict[UUID, KnownReceipt], datetime]:
-    """Lock events, given with their digests, for this transaction; return the known receipts and `committed_at`.
-
-    If another transaction holds an event, wait for it; its receipt is returned if it commits (DLV-14, DLV-20).
-    """
-    event_ids, digests = UuidArray(item[0] for item in events), ByteaArray(item[1] for item in events)
-    return _known_at(call(connection, _MEET, (consumer, event_ids, digests)))
-
-
 def record(connection: psycopg.Connection[Any], *, consumer: str, receipts: Sequence[NewReceipt]) -> datetime:
     """Write the receipts that handlers made; return their `committed_at`.
 
@@ -138,12 +105,6 @@ def read_sync(
     """The same as `read`, on a sync connection."""
     [row] = call(connection, _READ, (consumer, event_id, event_digest, receipt_ref, receipt_digest))
     return ReadReceipt(*row)
-
-
-def _known_at(rows: list[Row]) -> tuple[dict[UUID, KnownReceipt], datetime]:
-    """Every row has the timestamp. If no receipt was known, there is one row without an event."""
-    timestamp: datetime = rows[0][0]
-    return {row[1]: KnownReceipt(*row[1:]) for row in rows if row[1] is not None}, timestamp
 
 
 def receipt_arguments(consumer: str, receipts: Sequence[NewReceipt]) -> tuple[object, ...]:

@@ -27,6 +27,7 @@ from examples.flights.producer import ProducerSettings, produce
 from seapost.inbox.inbox import Inbox
 from seapost.model.delivery import Claim
 from seapost.store import inbox as store
+from seapost.store.calls import call
 from seapost.store.inbox import NewReceipt
 from tests.kit.builders import receipt_for
 from tests.kit.database import DatabaseServer
@@ -47,7 +48,8 @@ def apply(consumer: Connection, name: str, claims: list[Claim]) -> None:
         for claim in claims
     ]
     with consumer.transaction():
-        known, _ = store.receive_at(consumer, consumer=name, receipts=receipts)
+        receive = "select event_id from seapost.inbox_receive_v1(%b, %b, %b, %b, %b)"
+        known = {one for (one,) in call(consumer, receive, store.receipt_arguments(name, receipts))}
         for claim in claims:
             if claim.fence.event_id not in known:
                 handler = INBOXES[name].handlers[claim.member.event_type, claim.member.schema_version]

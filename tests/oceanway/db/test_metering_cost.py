@@ -6,7 +6,6 @@ from collections.abc import Iterator
 
 import pytest
 
-from oceanway.contracts.facts.metering import ProviderCostAvailabilityProcessingFact
 from oceanway.pipeline.metering.provider_cost import AVAILABILITY, ROUTE
 from tests.kit.database import TestDatabase
 from tests.oceanway.kit.metering import Metering, running_metering
@@ -119,13 +118,3 @@ def test_other_content_for_known_evidence_is_a_conflict_of_the_repository(meteri
     assert metering.lane(attempt, "spend")["state"] == "availability_processed"
     assert len(metering.documents("cost_processing", attempt)) == 2
     metering.check()
-
-
-def test_a_processing_fact_derives_the_operation_of_its_work_item(metering):
-    """`operation_for` is part of release 0.1.0."""
-    attempt = metering.costly()
-    metering.work()
-    [processing] = metering.documents("cost_processing", attempt)
-    [finish] = metering.documents("work_finish", attempt)
-    fact = ProviderCostAvailabilityProcessingFact.decode(processing)
-    assert fact.operation_for(finish["laneTriggerDigest"]) == finish["meteringInputWorkOperationId"]

@@ -27,7 +27,6 @@ from oceanway.contracts.quads import (
 )
 from oceanway.contracts.quints import Absent, CostAvailabilityQuint, CurrentAvailabilityQuint, Validated
 from oceanway.contracts.reasons import AvailabilityReason, NotBillableReason
-from oceanway.contracts.works.metering import LaneProviderCost, metering_input_work_operation_id
 from seapost.contracts import Algorithm, ContentAddressed, Digest, Identifier, Revision, Timestamp
 
 
@@ -159,14 +158,6 @@ class ProviderCostAvailabilityProcessingFact(
         Field(discriminator="state"),
     ]
     processed_at: Timestamp
-
-    def operation_for(self, trigger_digest: str) -> str:
-        """The operation ID that this fact must have for a work item with this trigger."""
-        lane = LaneProviderCost(
-            gateway_deployment_id=self.gateway_deployment_id,
-            source_evidence_dimension_key=self.source_evidence_dimension_key,
-        )
-        return metering_input_work_operation_id(self.execution_attempt_id, lane, self.work_generation, trigger_digest)
 
 
 class SubjectAvailability(EvidenceChain):
