@@ -11,6 +11,7 @@ from oceanway.installation.layout import Database
 from tests.compat import since
 from tests.compat.books import answers, import_usage, post, post_windows
 from tests.compat.installation import restored, unchanged
+from tests.compat.releases import LAST
 from tests.compat.services import oceanway_api
 from tests.kit.eventually import eventually
 from tests.oceanway.kit.stripe_events import refunded
@@ -127,7 +128,7 @@ def test_oceanway_keeps_the_books_and_continues_them(release):
         assert site.rows("oceanway_billing", KEEP_OPEN)
         with unchanged(site, ["oceanway_billing"], FACTS):
             site.run("oceanway init")
-            if release in since("0.6.0"):  # its objects stay until then, for a rollback
+            if release == LAST:  # its objects stay until then, for a rollback
                 site.run("oceanway init --post")
         released = site.client["answers"]
         with site.pipeline() as pipeline, oceanway_api(site) as connect, connect(site.client["key"]) as client:

@@ -11,8 +11,9 @@ from oceanway.contracts.facts.admission import RunAdmissionManifest
 from oceanway.contracts.facts.execution import AttemptExecutionManifest
 from oceanway.contracts.facts.gateway import AttemptRouteBinding
 from orbit.sdk import EventConnection, TaskClaim, Worker
-from tests.compat import RELEASES, since
+from tests.compat import RELEASES
 from tests.compat.installation import restored, unchanged
+from tests.compat.releases import LAST
 from tests.kit.eventually import eventually
 from tests.kit.serving import free_port
 from tests.oceanway.kit.lives import Attempt, Life
@@ -142,7 +143,7 @@ def test_oceanway_settles_runs_from_every_stage(release):
         secrets = {path: path.read_bytes() for path in (site.folder / ".oceanway").rglob("*") if path.is_file()}
         with unchanged(site, OCEANWAY, FACTS):
             site.run("oceanway init")
-            if release in since("0.6.0"):  # its objects stay until then, for a rollback
+            if release == LAST:  # its objects stay until then, for a rollback
                 site.run("oceanway init --post")
         assert secrets
         assert all(content in path.read_bytes() for path, content in secrets.items())

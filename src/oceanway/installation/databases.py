@@ -76,7 +76,7 @@ def install(
         migrated=any(report.changed for report in reports),
         activated=activated,
         has_obsolete=any(report.plan.post_pending for report in reports),
-        allows_rollback=any(report.plan.allows_rollback for report in reports),
+        allows_rollback=all(report.plan.allows_rollback for report in reports),
         is_newer=is_newer,
     )
 

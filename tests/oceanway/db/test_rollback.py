@@ -17,7 +17,7 @@ def test_the_previous_release_installs_over_the_next(empty_database, tmp_path):
     new = [next_tree(one, tmp_path / one.schema, f"create table {one.schema}.spare ();") for one in old]
     install(dsn, old, release())
     before = active_event_types(dsn)
-    assert install(dsn, new, release(has_webhook=True), version="99").allows_rollback
+    assert install(dsn, new, release(has_webhook=True), version="99").changed
     undone = install(dsn, old, release())
     assert (undone.is_newer, undone.changed) == (True, False)
     assert active_event_types(dsn) > before
