@@ -3,15 +3,15 @@
 import sys
 from uuid import uuid4
 
-from orbit.sdk import EventConnection, ManagementClient, Worker
+from orbit.sdk import EventConnection, ManagementClient, TaskClient
 
 token, *urls = sys.argv[1:]
 for first, second in zip(urls, reversed(urls), strict=True):
     name = uuid4().hex
     with (
         ManagementClient(first, token) as management,
-        Worker(first, token, worker_id="first") as producer,
-        Worker(second, token, worker_id="second") as worker,
+        TaskClient(first, token, worker_id="first") as producer,
+        TaskClient(second, token, worker_id="second") as worker,
     ):
         subscription = management.create_subscription(name=name, queue="billing").subscription_id
         producer.submit("billing", name)
