@@ -30,6 +30,7 @@ from oceanway.imports.columns import (
     TIER,
     UNBILLED,
     Columns,
+    is_quantity,
 )
 from oceanway.imports.files import BadRow
 from oceanway.imports.options import Options, UnreadableFile
@@ -203,7 +204,7 @@ class Export:
             if kind := survey.skipped_as(cells, self.zone):
                 self.skipped[line] = kind
                 continue
-            if self._text.is_damaged:
+            if self._text.is_guessed:
                 _require_ascii(line, cells)
             try:
                 yield self._row(line, cells, occurrences)
@@ -357,10 +358,11 @@ def _has_older_reading(reported: dict[str, Any], units: Collection[str]) -> bool
 
 
 def _require_ascii(line: int, cells: Mapping[str, Any]) -> None:
-    """The absence of U+FFFD proves nothing: some names in other code pages are valid UTF-8 for other letters."""
+    """Other code pages agree with cp1252 in ASCII, and in the no-break space that groups digits."""
     totals = {name: cells[REST].get(name) for name in (responses.TOTAL, responses.LOOSE_TOTAL)}
     for name, value in {**cells, **totals}.items():
-        if isinstance(value, str) and not value.isascii():
+        space = " " if is_quantity(name) or name in totals else "\xa0"
+        if isinstance(value, str) and not value.replace("\xa0", space).isascii():
             raise UnreadableFile(f"Line {line}, {name}: cannot decode the text; pass --encoding, such as cp1252.")
 
 

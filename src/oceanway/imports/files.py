@@ -42,10 +42,10 @@ Cells = tuple[int, dict[str, Any]]
 
 
 class Text(NamedTuple):
-    """A file's content. If it `is_damaged`, some bytes did not fit its encoding, and only its ASCII is certain."""
+    """A file's content. If it `is_guessed` to be cp1252, only its ASCII is certain."""
 
     content: str
-    is_damaged: bool = False
+    is_guessed: bool = False
     sheet: workbooks.Sheet | None = None
 
 
@@ -63,18 +63,24 @@ def read_text(path: Path, encoding: str | None, columns: Columns) -> Text:
         return Text(text, sheet=sheet)
     if content.startswith((b"\xd0\xcf\x11\xe0", b"\x1f\x8b")):
         raise UnreadableFile("The file is an archive, or an old or encrypted workbook; extract or save it as CSV.")
-    return _decoded(content, encoding or json.detect_encoding(content))
+    return _decoded(content, encoding)
 
 
-def _decoded(content: bytes, encoding: str) -> Text:
+def _decoded(content: bytes, named: str | None) -> Text:
+    encoding, is_guessed = named or json.detect_encoding(content), False
     try:
-        text = content.decode(encoding, errors="replace")
-    except (LookupError, UnicodeError):
+        text = content.decode(encoding)
+    except LookupError:
         raise UnreadableFile(f"--encoding: {encoding} is unknown.") from None
+    except UnicodeDecodeError as error:
+        if named or encoding != "utf-8":
+            line = content.count(b"\n", 0, error.start) + 1
+            raise UnreadableFile(f"Line {line} is not {encoding}; pass --encoding, such as cp1252.") from None
+        # Stored checksums cover the headings in this reading. Without its letters, a heading could pass for another.
+        text, is_guessed = content.decode("cp1252", errors="replace"), True
     if "\0" in text:
         raise UnreadableFile("The file contains NUL characters; if it is text, pass --encoding, such as utf-16-le.")
-    is_damaged = text != content.decode(encoding, errors="ignore")  # a sound file can contain U+FFFD too
-    return Text(text.replace("\ufeff", "").replace("\r\n", "\n").replace("\r", "\n").rstrip("\x1a"), is_damaged)
+    return Text(text.replace("\ufeff", "").replace("\r\n", "\n").replace("\r", "\n").rstrip("\x1a"), is_guessed)
 
 
 def split(file: Text, columns: Columns) -> Iterator[Cells | BadRow]:

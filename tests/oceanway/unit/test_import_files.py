@@ -57,8 +57,7 @@ SAME = {
     "array": lambda: json.dumps(OBJECTS),
     "indented array": lambda: "\ufeff" + json.dumps(OBJECTS, indent=2) + "\n",
     "long prompt": lambda: CLEAN.replace("100,\n", '100,"' + 'a ""word"",\n' * 20_000 + '"\n'),
-    "cp1252": lambda: CLEAN.replace("100,\n", "100,Café\n").encode("cp1252"),
-    "cut-off prompt": lambda: b"\xef\xbb\xbf" + CLEAN.replace(",\n", ",é\n").encode().replace(b"\xa9", b""),
+    "cp1252": lambda: CLEAN.replace("100,\n", "100,Café\n").replace("4100", "4\xa0100").encode("cp1252"),
     "commas": lambda: CLEAN.replace("4100", '"4,100"').replace("1025000", '"1,025,000"'),
     "points": lambda: CLEAN.replace(",", ";").replace("4100", "4.100").replace(";7;", ";7,00;"),
     "workbook": lambda: workbook(["Usage"], [], HEADER, *([datetime.fromisoformat(r[0]), *r[1:5]] for r in ROWS)),
@@ -81,10 +80,11 @@ REFUSED = {
     "'4,100' has either": lambda: CLEAN.replace("4100,100", '"4,100","1,5"').replace(",7,", ",0.5,"),
     "input_tokens: '4,100' has": lambda: CLEAN.replace("4100,100", '"4,100","1,5"'),
     "Line 2, account.*--encoding": lambda: CLEAN.replace("acme", "café").encode("cp1252"),
-    "Line 2, input_tokens.*--encoding": lambda: CLEAN.replace("4100", "4\xa0100").encode("cp1252"),
+    "Line 2 is not utf-8": lambda: b"\xef\xbb\xbf" + CLEAN.replace(",\n", ",é\n").encode("cp1252"),
     "Line 2, total_tokens.*--encoding": lambda: (
-        CLEAN.replace("note", "total_tokens").replace(",\n", ",4\xa0300\n").encode("cp1252")
+        CLEAN.replace("note", "total_tokens").replace(",\n", ",4\u2019300\n").encode("mac_roman")
     ),
+    "seems to count tokens": lambda: CLEAN.replace("output_tokens", "Output tokens лимит").encode("cp1251"),
     "valid JSON. Expecting.*line 1": lambda: json.dumps(OBJECTS)[:-1],
     "valid JSON. Extra data: line 1": lambda: json.dumps(OBJECTS) * 2,
     "without repeated keys": lambda: '[{"id": 1, "id": 2}]',
@@ -149,10 +149,16 @@ def test_a_name_that_is_valid_utf_8_by_chance_is_not_misread(read):
 
 def test_a_heading_in_a_code_page_needs_the_encoding(read):
     """The refusal says so, because the user sees that column in the file."""
-    content, columns = CLEAN.replace("account", "Société").encode("cp1252"), {"account": "Société"}
-    with pytest.raises(UnreadableFile, match=r"no column 'Société'.*--encoding"):
+    content, columns = CLEAN.replace("account", "Клиент").encode("cp1251"), {"account": "Клиент"}
+    with pytest.raises(UnreadableFile, match=r"no column 'Клиент'.*--encoding"):
         read(content, columns=columns)
-    assert [row.account for row in read(content, columns=columns, encoding="cp1252")] == ["acme", "acme"]
+    assert [row.account for row in read(content, columns=columns, encoding="cp1251")] == ["acme", "acme"]
+
+
+def test_naming_cp1252_changes_no_row(read):
+    """Stored checksums cover the headings. With others, a second import of the file would be billed again."""
+    content = "time,account,model,input_tokens,Durée\n2026-03-01T10:00:00Z,acme,large,7,3\n".encode("cp1252")
+    assert list(read(content)) == list(read(content, encoding="cp1252"))
 
 
 def test_one_refusal_lists_every_column_that_needs_a_decision(read):
