@@ -12,7 +12,6 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Final
 
 from seapost.harness import ChaosLoop, Deadline, Fault, Steps, schedule
-from seapost.harness import Incident as Incident  # noqa: PLC0414 - released under this path
 from seapost.internal import KILL
 
 if TYPE_CHECKING:

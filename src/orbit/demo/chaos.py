@@ -17,7 +17,6 @@ from orbit.demo import maintenance
 from orbit.demo.platform import KILLED, PAUSED, Platform
 from orbit.sdk import ManagementClient
 from seapost.harness import ChaosLoop, Deadline, Fault, Steps, Supervisor, schedule
-from seapost.harness import Incident as Incident  # noqa: PLC0414 - released under this path
 from seapost.internal import KILL
 
 SERVER: Final = "server"

@@ -13,7 +13,6 @@ from enum import StrEnum
 from typing import Final
 
 from seapost.harness import FLIGHTS_MAX, open_flights
-from seapost.harness import DataMissing as DataMissing  # noqa: PLC0414 - released under this path
 
 STEP_MAX: Final = 29
 

@@ -6,7 +6,6 @@ Cases that are already open can still be resolved.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from oceanway.pipeline.billing import store_finalization as store
@@ -19,17 +18,8 @@ COMMAND_CHAIN: Final = (*ROUTES, "decision_store", "command_handler")
 """The parts of the resolution workflow, which the gate stores. Every installation has all of them."""
 
 
-@dataclass(frozen=True, slots=True)
-class CommandChain:
-    """An argument of `open_gate` that has no effect."""
-
-    routes: frozenset[str]
-    decision_store: bool
-    command_handler: bool
-
-
-def open_gate(connection: Connection[Any], chain: CommandChain | None = None, *, actor: str) -> None:  # noqa: ARG001
-    """Enable case creation. `chain` is accepted for released callers, and ignored."""
+def open_gate(connection: Connection[Any], *, actor: str) -> None:
+    """Enable case creation."""
     store.set_gate(connection, enabled=True, command_chain=COMMAND_CHAIN, actor=actor)
 
 
