@@ -14,6 +14,7 @@ from sqlalchemy import event as events
 from sqlalchemy.orm import Session, SessionTransaction
 
 from seapost.adapters.uncommitted import caller
+from seapost.model.jobs import JOB_ONLY
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
@@ -23,7 +24,7 @@ ADVICE: Final = (
 )
 _WRITE: Final = re.compile(r"(?i)\b(?:insert\s+into|merge\s+into|delete\s+from|update\s+(?:\S+\s+){1,3}set)\b")
 
-_used: Final[ContextVar[dict[Session, str] | None]] = ContextVar("seapost_sessions", default=None)
+_used: Final[ContextVar[dict[Session, str] | None]] = ContextVar(f"{JOB_ONLY}sessions", default=None)
 """The sessions that the running function has used, each with the first line that did."""
 _observed: Final[WeakSet[Session]] = WeakSet()
 _written: Final[WeakSet[Session]] = WeakSet()

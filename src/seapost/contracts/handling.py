@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from seapost.contracts.envelope import Tenant
+from seapost.model.jobs import JOB_ONLY
 
 HANDLED_TENANT: Final[ContextVar[Callable[[], Tenant] | None]] = ContextVar("seapost_handled_tenant", default=None)
 """Finds the tenant of the event that is being handled. Most handlers never need it, so it is not read before."""
@@ -27,5 +28,5 @@ class PendingAppend:
     is_discarded: bool = False
 
 
-TASK_APPENDS: Final[ContextVar[list[PendingAppend]]] = ContextVar("seapost_task_appends")
+TASK_APPENDS: Final[ContextVar[list[PendingAppend]]] = ContextVar(f"{JOB_ONLY}task_appends")
 """Collects those of the running task of a `Queue`."""

@@ -11,6 +11,7 @@ from time import monotonic
 from typing import Final
 from weakref import WeakSet
 
+from seapost.model.jobs import JOB_ONLY
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
@@ -74,7 +75,7 @@ class Caller:
                 get_logger("seapost.inbox").warning(LogEvent.CONNECTION_AWAITED, advice=_ADVICE)
 
 
-CALLER: Final[ContextVar[Caller]] = ContextVar("seapost_caller")
+CALLER: Final[ContextVar[Caller]] = ContextVar(f"{JOB_ONLY}caller")
 
 
 class Permits:

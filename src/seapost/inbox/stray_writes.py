@@ -11,8 +11,9 @@ from functools import cache
 from typing import Any, Final
 
 from seapost.database.statement_monitor import monitor_of, text_of
+from seapost.model.jobs import JOB_ONLY
 
-WATCHED: Final[ContextVar[Watched | None]] = ContextVar("seapost_projection_handler", default=None)
+WATCHED: Final[ContextVar[Watched | None]] = ContextVar(f"{JOB_ONLY}projection_handler", default=None)
 _REPORTED: Final[dict[int, tuple[object]]] = {}
 _QUOTED: Final = re.compile(r"""--[^\n]*|/\*.*?\*/|'[^']*'|"[^"]*"|`[^`]*`""", re.DOTALL)
 _WRITE: Final = re.compile(

@@ -7,7 +7,9 @@ from contextvars import ContextVar
 from enum import Enum, auto
 from typing import Final
 
-IN_JOB: Final = ContextVar("seapost_in_job", default=False)
+JOB_ONLY: Final = "seapost_job_"
+"""Begins the name of each context variable that guards a job's own work. The thread of the log handlers gets none."""
+IN_JOB: Final = ContextVar(f"{JOB_ONLY}running", default=False)
 """Set for a call of a handler, effect or task."""
 
 

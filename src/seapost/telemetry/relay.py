@@ -6,14 +6,14 @@ import atexit
 import os
 from collections.abc import Callable
 from contextlib import suppress
-from contextvars import copy_context
+from contextvars import Context, copy_context
 from functools import partial
 from queue import Empty, SimpleQueue
 from threading import Event, Lock, Thread
 from time import monotonic
 from typing import Final
 
-from seapost.model.jobs import CLEAN_UPS, Occasion
+from seapost.model.jobs import CLEAN_UPS, JOB_ONLY, Occasion
 
 RECORDS_MAX: Final = 1_000
 WAIT_SECONDS_MAX: Final = 0.25
@@ -45,7 +45,7 @@ class Relay:
             _ = on_lost()
             return
         self._last = done = Event()
-        self._queue.put((partial(copy_context().run, log), on_lost, done))
+        self._queue.put((partial(_outside_job().run, log), on_lost, done))
         now = monotonic()
         credit = min(self._credit_seconds + WAIT_SHARE * (now - self._credit_at), WAIT_SECONDS_MAX)
         _ = done.wait(credit)
@@ -69,6 +69,15 @@ class Relay:
                     clean_up(Occasion.THREAD_END)
             done.set()
             del log  # an attached exception holds the variables of its job
+
+
+def _outside_job() -> Context:
+    """The caller's context variables, except those that would take a log handler's writes for the job's."""
+    context = Context()
+    for variable, value in copy_context().items():
+        if not variable.name.startswith(JOB_ONLY):
+            _ = context.run(variable.set, value)
+    return context
 
 
 RELAY: Final = Relay()

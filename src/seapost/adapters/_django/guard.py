@@ -27,6 +27,7 @@ from seapost.database.statement_monitor import Scope
 from seapost.inbox.link import Link
 from seapost.inbox.stray_writes import WATCHED, is_write, keywords_of
 from seapost.model.errors import InvalidSetting
+from seapost.model.jobs import JOB_ONLY
 
 _COPY_FROM: Final = re.compile(r"\bfrom\s+stdin\b")
 
@@ -58,7 +59,7 @@ class _Handling:
         return error
 
 
-_handling: Final[ContextVar[_Handling | None]] = ContextVar("seapost_django_handling", default=None)
+_handling: Final[ContextVar[_Handling | None]] = ContextVar(f"{JOB_ONLY}django_handling", default=None)
 
 
 @contextmanager

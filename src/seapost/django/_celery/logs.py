@@ -10,18 +10,19 @@ from copy import copy
 from io import TextIOWrapper
 from typing import Final
 
-from celery import signals
+from celery import current_task, signals
 from celery.app.log import TaskFormatter
 from celery.utils.log import logger_isa, task_logger
 from django.utils.log import AdminEmailHandler
 
 from seapost.django._celery.send import APP, SENDER
-from seapost.telemetry.forwarding import handlers_of, is_console, print_once
+from seapost.telemetry.forwarding import divert, handlers_of, is_console, print_once
 from seapost.telemetry.logging import prints_details
 from seapost.telemetry.sink import SINK
 
 _REPLACED: Final = ("", "celery", "celery.task")
 """The loggers whose handlers Celery's worker removes."""
+_OF_FAILURES: Final = ("celery.app.trace", "celery.worker.request")
 
 
 class _Console(logging.NullHandler):
@@ -48,6 +49,8 @@ def set_up_logs() -> None:
     root = logging.getLogger()
     root.addHandler(_Console())
     logging.getLogger("celery.app.trace").addFilter(_print_once)
+    for name in _OF_FAILURES:
+        logging.getLogger(name).addFilter(_divert)
     if isinstance(sys.stdout, TextIOWrapper):  # or a task's `print` would wait in the buffer
         sys.stdout.reconfigure(line_buffering=True)
     if signals.setup_logging.receivers:  # Celery then leaves logging alone
@@ -77,3 +80,13 @@ def _print_once(record: logging.LogRecord) -> bool:
         record.seapost_printed = True
         print_once(handlers_of(logging.getLogger(record.name)))
     return True
+
+
+def _divert(record: logging.LogRecord) -> bool:
+    """Take Celery's record of a failure, a rejection or an expiry out of the task's thread."""
+    if record.levelno < logging.WARNING:
+        return True
+    if current_task:  # which only this thread knows
+        record.task_name, record.task_id = current_task.name, current_task.request.id
+    divert(record, logging.getLogger(record.name).callHandlers)  # its filters have run
+    return False
