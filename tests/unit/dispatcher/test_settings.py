@@ -91,3 +91,8 @@ def test_the_connections_of_a_dispatcher_are_known() -> None:
     """A dispatcher uses one connection per lane, one to renew and one to recover."""
     destinations = [DestinationSettings(name="billing", lanes=3), DestinationSettings(name="search")]
     assert pool_size(destinations) == 3 + 4 + 2
+
+
+def test_the_delays_of_a_queue_grow_also_where_its_inbox_is_absent():
+    """A first delay above the general maximum is valid only because a queue's maximum is an hour."""
+    assert DestinationSettings(name="queue-default", backoff_base_seconds=600).resolved().backoff_max_seconds == 3_600
