@@ -97,7 +97,7 @@ class Admin(TransactionTestCase):
     def test_actions(self):
         self.allow("view_delivery", "retry_delivery", "retire_delivery")
         for state, row in self.rows.items():
-            text = self.client.get(LIST, {"state": state}).content.decode()
+            text = self.client.get(LIST, {"state": state.replace("failing", "retrying")}).content.decode()
             self.assertEqual([one for one in self.rows.values() if one in text], [row])
         self.assertContains(self.client.get(LIST, {"state": "x"}), "must be a list of", status_code=400)
         self.assertContains(self.post("retire"), "Give up 3 deliveries?")

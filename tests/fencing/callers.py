@@ -257,6 +257,8 @@ def _parameters(call: Call) -> dict[str, Any]:
 
 def _literal(value: object) -> str:
     match value:
+        case None:
+            return "null"
         case list():
             items = cast("list[object]", value)
             return f"array[{', '.join(map(_literal, items))}]"
