@@ -6,7 +6,6 @@ import psycopg
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.installation.errors import ReleaseIncomplete
-from seapost.errors import SchemaMissing
 from seapost.internal import Failure
 from seapost.internal import failure_of as kernel_failure_of
 
@@ -25,8 +24,6 @@ def failure_of(error: BaseException) -> Failure:
             text = (error.diag.message_primary or "the schema is missing").removesuffix(".")
             message = f"The schema does not match this release: {text}; run `oceanway init`."
             return Failure(ExitCode.SCHEMA, type(error).__name__, message)
-        case SchemaMissing():
-            return Failure(ExitCode.SCHEMA, "SchemaMissing", "The schema is missing or older; run `oceanway init`.")
         case BaseExceptionGroup():
             return failure_of(error.exceptions[0])  # the first exception of a group is the cause
         case _:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 import psycopg
 
 from oceanway.installation.release import check_release
-from seapost.internal import check_schema, connect, part_dsn, write_stderr
+from seapost.internal import connect, part_dsn, write_stderr
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -33,7 +33,6 @@ def wait_for_release(
     """Wait until the database answers and its active delivery set has these events. Return False if stopped first.
 
     Raises:
-        SchemaMissing, SchemaNewer: the database does not serve this release of the code.
         ReleaseIncomplete: the delivery set lacks one of them (SET-37).
         psycopg.OperationalError: the database did not answer in time; this is its last error.
     """
@@ -42,7 +41,6 @@ def wait_for_release(
     while not stop.is_set():
         try:
             with connect(part_dsn(dsn, "start", program="oceanway"), autocommit=True) as connection:
-                check_schema(connection)
                 check_release(connection, application, written)
                 return True
         except psycopg.OperationalError as error:

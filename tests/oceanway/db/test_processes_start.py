@@ -9,13 +9,11 @@ from threading import Event, Thread
 import psycopg
 import pytest
 
-from oceanway.cli.failures import failure_of
 from oceanway.installation.databases import install
 from oceanway.installation.errors import ReleaseIncomplete
 from oceanway.runtime.starting import wait_for_release
 from seapost import Application
 from seapost import Event as SomethingHappened
-from seapost.errors import SchemaMissing
 from seapost.testing.databases import DatabaseServer, TestDatabase
 
 
@@ -51,17 +49,6 @@ def test_a_producer_starts_when_its_release_is_active_and_ends_when_it_is_not(sh
     assert wait_for_release(shop.dsn, routes(), [OrderPlaced], wait_seconds=0, stop=Event())
     with pytest.raises(ReleaseIncomplete):
         _ = wait_for_release(shop.dsn, other, [OrderPlaced], wait_seconds=60, stop=Event())
-
-
-def test_a_process_does_not_start_on_the_schema_of_an_earlier_release(empty_database) -> None:
-    """Its requests would fail one by one. The message names the remedy."""
-    install(empty_database.dsn, [], routes())
-    empty_database.connect(autocommit=True).execute(
-        "delete from seapost.schema_migration where number = (select max(number) from seapost.schema_migration)"
-    )
-    with pytest.raises(SchemaMissing) as caught:
-        wait_for_release(empty_database.dsn, routes(), [OrderPlaced], wait_seconds=60, stop=Event())
-    assert "run `oceanway init`" in failure_of(caught.value).message
 
 
 def test_a_database_that_does_not_come_up_ends_the_wait(capsys: pytest.CaptureFixture[str]) -> None:
