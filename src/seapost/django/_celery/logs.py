@@ -8,7 +8,7 @@ import logging
 import sys
 from copy import copy
 from io import TextIOWrapper
-from typing import Final
+from typing import Any, Final, cast
 
 from celery import current_task, signals
 from celery.app.log import TaskFormatter
@@ -86,7 +86,7 @@ def _divert(record: logging.LogRecord) -> bool:
     """Take Celery's record of a failure, a rejection or an expiry out of the task's thread."""
     if record.levelno < logging.WARNING:
         return True
-    if current_task:  # which only this thread knows
-        record.task_name, record.task_id = current_task.name, current_task.request.id
+    if task := cast("Any", current_task):  # which only this thread knows
+        record.task_name, record.task_id = task.name, task.request.id
     divert(record, logging.getLogger(record.name).callHandlers)  # its filters have run
     return False
