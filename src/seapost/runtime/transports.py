@@ -219,7 +219,6 @@ def _nats_listener(endpoint: Endpoint, receive: Receiver, is_ready: Callable[[],
 
     keys = messages.Keys(endpoint.destination, *endpoint.consumer_keys())
     concurrency = endpoint.settings.receiver.concurrency_max
-    assert endpoint.read_receipt is not None  # noqa: S101 - a consumer gives one to each listener
     return listener.NatsListener(address, keys, receive, is_ready, concurrency, read=endpoint.read_receipt)
 
 

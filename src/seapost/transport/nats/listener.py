@@ -64,7 +64,7 @@ class NatsListener:
         is_ready: Callable[[], Awaitable[bool]],
         concurrency: int | None = None,
         *,
-        read: ReceiptReader,
+        read: ReceiptReader | None = None,
     ) -> None:
         self._channels = Channels(address, keys, "consumers")
         self._connection = self._channels.connection
@@ -182,7 +182,7 @@ class NatsListener:
                 await self._send(channel, kind, body)
 
     async def _handle(self, body: bytes, mask: str, seconds: float, channel: Channel, slot: Slot) -> bytes:
-        if body.startswith(READ_PREFIX):
+        if self._read is not None and body.startswith(READ_PREFIX):
             try:
                 async with asyncio.timeout(seconds):
                     return await self._read(body.removeprefix(READ_PREFIX))
