@@ -68,9 +68,13 @@ async def test_large_values_that_wait_for_the_database_hold_calls_back(database,
         started.append(None)
         return "x" * 1_000_000
 
+    @jobs.task
+    async def warm_up():  # after quick calls, the worker claims many at once
+        pass
+
     database.route(jobs)
     with database.connect() as connection:
-        seapost.append_many(connection, [render.event() for _ in range(80)])
+        seapost.append_many(connection, [warm_up.event() for _ in range(1_000)] + [render.event() for _ in range(80)])
     blocker = database.connect()
     blocker.execute("lock table seapost.task_result in share mode")
     async with Worker(jobs, dsn=database.dsn):
@@ -78,5 +82,5 @@ async def test_large_values_that_wait_for_the_database_hold_calls_back(database,
         await asyncio.sleep(0.5)  # in which all others would have run
         assert len(started) <= 9 + 20
         blocker.rollback()
-        await eventually_async(lambda: column(RECEIPTS) == [80])
+        await eventually_async(lambda: column(RECEIPTS) == [1_080])
     assert max(column("select count(*) from seapost.task_result group by xmin::text")) <= 9
