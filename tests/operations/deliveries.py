@@ -132,7 +132,7 @@ class Deliveries(Model):
         elif scope == "event" and steps:
             steps = [steps[pick % len(steps)]]
             option = f"--event {events[steps[0]].event_id}"
-        done = site.run(f"destination replay {self.destination(role)} {option} {JOB}")
+        done = site.run(f"destination replay {self.destination(role)} {option} --withdrawn {JOB}")
         excused = {step for step in steps if done.code and (self.is_old(step) or step in self.unreadable())}
         if "error" in done.document:
             assert excused or self.horizon_days or self.unreadable(), f"refused without a reason: {done.stdout}"

@@ -334,7 +334,7 @@ async def test_a_claim_during_a_retirement_does_not_strand_the_key(database, lea
 
 
 async def test_a_retired_delivery_is_not_delivered_after_a_purge_either(database, lean_kernel, tmp_path):
-    """Reconciliation does not take it for received or bring it back; a replay of undelivered events does."""
+    """Reconciliation does not take it for received or bring it back; a replay of withdrawn events does."""
     kernel, jobs, clock = lean_kernel, await Jobs.open(database), Clock(lean_kernel.connection)
     kernel.append(*old_events.envelopes(clock.now, 1, PLACED))
     kernel.quarantine(claim := kernel.claim_one())
@@ -344,7 +344,8 @@ async def test_a_retired_delivery_is_not_delivered_after_a_purge_either(database
     assert purge(database).left == 1
     preview = await jobs.preview("reconcile", destination=BILLING)
     assert (preview.total, preview.skipped) == (0, {"retired": 1})
-    assert await jobs.run("replay", destination=BILLING, undelivered=True) == 1
+    assert (await jobs.preview("replay", destination=BILLING, undelivered=True)).skipped == {"withdrawn": 1}
+    assert await jobs.run("replay", destination=BILLING, undelivered=True, withdrawn=True) == 1
 
 
 @pytest.mark.req("ORD-05")

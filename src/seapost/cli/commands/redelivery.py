@@ -13,7 +13,7 @@ import typer
 from pydantic.alias_generators import to_camel
 
 from seapost.cli.job_problems import counted_doubts, exit_code, problem_lines, stored_problems
-from seapost.model.redelivery import Problem, RedeliveryJob, RedeliveryOptions
+from seapost.model.redelivery import Problem, RedeliveryJob, RedeliveryOptions, left_out_lines
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption, LimitOption
 from seapost.runtime.cli.output import Fields, Output, Table
@@ -56,6 +56,7 @@ def report(output: Output, jobs: Redelivery, job: RedeliveryJob) -> ExitCode:
     stored = job.preview | {"problems": job.preview.get("problems", {}) | (doubts := _not_stopped(jobs, job))}
     output.emit(
         {"preview": job.preview, "job": _document(job), "held": is_held, "notStopped": doubts},
+        *left_out_lines(job.preview.get("skipped", {})),
         *problem_lines(stored),
         *([_MOVED_IN_DOUBT] if "moveTo" in job.selection and "unanswered" in doubts else []),
         f"next: seapost redelivery {following} {shlex.quote(job.idempotency_key)}",
