@@ -38,6 +38,7 @@ class Queue:
     waiting_seconds: float | None
     backoff_seconds: int = 1
     backoff_seconds_max: int = 30
+    take_turns: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +57,12 @@ class Task:
     updated_at: datetime
     revision: int
     attempt_state: str | None
+    spare_attempts: int
+
+    @property
+    def attempts_used(self) -> int:
+        """The attempts that count towards `max_attempts` (TSK-24)."""
+        return self.attempt_count - self.spare_attempts
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +91,7 @@ class TaskDetails(Task):
 
     effect_policy: str
     effect_uncertain: bool
+    is_suspect: bool
     available_at: datetime
     reruns: list[Rerun]
     reason: str | None

@@ -51,6 +51,16 @@ class Given(Generic[BodyT_co]):
         }
         return _sha256(_CANONICAL.encode(marks).encode())
 
+    @property
+    def equivalent_fingerprint(self) -> str:
+        """A submission's fingerprint with the policy `unsafe` added or omitted; either repeats the other (IDM-10)."""
+        sent = dict(self.sent)
+        if "effect_policy" not in sent:
+            sent["effect_policy"] = "unsafe"
+        elif sent["effect_policy"] == "unsafe":
+            del sent["effect_policy"]
+        return Given(self.body, sent).fingerprint
+
 
 def read_request(model: type[BodyT_co], data: bytes) -> Given[BodyT_co]:
     """Parse a request body.

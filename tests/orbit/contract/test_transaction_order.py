@@ -20,6 +20,7 @@ FUNCTIONS: Final = ROOT / "src" / "orbit" / "sql" / "functions"
 
 IDENTITY: Final = "idempotency_records"
 QUEUE, TASK, ATTEMPT, PERMIT = "queues", "tasks", "task_attempts", "permits"
+TURN: Final = "task_turns"
 STREAM: Final = "event_stream_locks"
 SUBSCRIPTION, DELIVERY = "event_subscriptions", "event_deliveries"
 
@@ -30,7 +31,7 @@ ORDERS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     "task_cancel_v1": ("orbit:TX-04", (IDENTITY, QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
     "task_resolve_v1": ("orbit:TX-05", (IDENTITY, QUEUE, TASK, ATTEMPT, STREAM)),
     "attempt_recover_v1": ("orbit:TX-06", (QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
-    "attempt_heartbeat_v1": ("orbit:TX-07", (ATTEMPT,)),
+    "attempt_heartbeat_v2": ("orbit:TX-07", (ATTEMPT,)),
     "subscription_create_v2": ("orbit:TX-10", (IDENTITY, QUEUE, STREAM)),
     "delivery_claim_v1": ("orbit:TX-11", (SUBSCRIPTION, DELIVERY)),
     "delivery_acknowledge_v1": ("orbit:TX-12", (SUBSCRIPTION, DELIVERY)),
@@ -99,7 +100,7 @@ def _steps(function: str) -> Iterator[tuple[str, str]]:
 
 def _taken(function: str) -> list[str]:
     """Tables in the order in which rows of theirs are first taken."""
-    return list(dict.fromkeys(table for kind, table in _steps(function) if kind != "insert"))
+    return list(dict.fromkeys(table for kind, table in _steps(function) if kind != "insert" and table != TURN))
 
 
 @pytest.mark.parametrize(
@@ -114,6 +115,15 @@ def _taken(function: str) -> list[str]:
 def test_a_transaction_takes_its_rows_in_the_order_of_the_specification(function: str, order: tuple[str, ...]) -> None:
     """What section 27 lists, from left to right, and nothing else."""
     assert _taken(function) == list(order)
+
+
+@pytest.mark.req("orbit:LCK-01", "orbit:TSK-26")
+def test_turns_change_only_under_their_queues_lock() -> None:
+    """So they need no place in the order. A submission enters only the tasks that it has just created."""
+    for function in _bodies():
+        tables = [table for kind, table in _steps(function) if kind != "insert"]
+        if TURN in tables and re.search(r"_v\d+$", function) and not function.startswith("task_submit"):
+            assert QUEUE in tables[: tables.index(TURN)], function
 
 
 @pytest.mark.req("orbit:TX-03b", "orbit:TX-02", "orbit:LCK-01")
@@ -171,5 +181,5 @@ def test_no_function_ignores_a_conflict_of_deliveries_or_cleans_up() -> None:
         if name.startswith("retention_") or name in {"admin_purge_journal_v1", "admin_advance_watermark_v1"}:
             continue
         deleted = set(re.findall(r"\bdelete from orbit\.(\w+)", body))
-        assert deleted <= {PERMIT}, name
+        assert deleted <= {PERMIT, TURN}, name
         assert not re.search(rf"\bupdate orbit\.{STREAM}\b", body), name

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Generator
 from contextlib import contextmanager
-from dataclasses import dataclass, field
 from typing import Any, Final
 
 import psycopg
@@ -23,9 +22,11 @@ from hypothesis.stateful import (
 from psycopg import Connection
 
 from tests.kit.database import TestDatabase
+from tests.orbit.kit.modelled import Modelled
 from tests.orbit.kit.platform import ANY_REQUEST, Held, Platform, assert_tasks_whole, found
 
 FINAL: Final = {"succeeded", "failed", "cancelled"}
+STOP: Final = '{"error":"WorkerStopped"}'
 AUDITED: Final = {
     "submit": "task.submitted",
     "claim": "task.claimed",
@@ -35,29 +36,6 @@ AUDITED: Final = {
     "rerun": "task.rerun",
     "recover": "task.attempt.recovered",
 }
-
-
-@dataclass
-class Modelled:
-    """What the model knows of a task."""
-
-    task_id: str
-    policy: str
-    max_attempts: int
-    state: str = "queued"
-    revision: int = 1
-    attempts: int = 0
-    uncertain: bool = False
-    current: str | None = None
-    result: str | None = None
-    held: Held | None = None
-    lost: bool = False
-    deferred: bool = False
-    events: list[str] = field(default_factory=lambda: ["task.created"])
-    old: list[Held] = field(default_factory=list[Held])
-    receipts: dict[str, tuple[tuple[str, str, bool, str | None], str]] = field(
-        default_factory=dict[str, tuple[tuple[str, str, bool, str | None], str]]
-    )
 
 
 class TaskMachine(RuleBasedStateMachine):
@@ -95,27 +73,35 @@ class TaskMachine(RuleBasedStateMachine):
         self._audit("submit")
         return self.known[-1]
 
+    @rule(wanted=st.booleans())
+    def take_turns(self, wanted: bool) -> None:
+        """Switch turns on or off, which changes neither how many tasks start nor how they end."""
+        self.platform.take_turns(wanted=wanted)
+
     @rule(maximum=st.integers(1, 3))
     def claim(self, maximum: int) -> None:
         """Claim: the oldest ready tasks, and no others."""
         self.platform.make_ready()
         ready = [task for task in self.known if task.state == "queued" and not task.deferred]
         claimed = self.platform.claim(maximum)
-        assert len(claimed) == min(maximum, len(ready))
+        suspects = any(task.suspect for task in ready) and not any(task.suspect and task.held for task in self.known)
+        assert len(claimed) == min(maximum, sum(not task.suspect for task in ready) + suspects)
         for held in claimed:
             (task,) = (task for task in ready if task.task_id == held.task_id)
             task.attempts += 1
             assert held.number == task.attempts
             task.held, task.lost, task.current = held, False, held.attempt_id
+            task.excused = False
             self._move(task, "running", "task.started")
             self._audit("claim")
+        assert sum(task.suspect for task in self.known if task.held) <= 1
 
     @rule(
         task=tasks,
         outcome=st.sampled_from(["succeeded", "failed"]),
         effect=st.sampled_from(["none", "unknown"]),
         retryable=st.booleans(),
-        result=st.sampled_from([None, "null", "1.00"]),
+        result=st.sampled_from([None, "null", "1.00", STOP]),
     )
     def confirm(self, task: Modelled, outcome: str, effect: str, retryable: bool, result: str | None) -> None:
         """Confirm the attempt that runs, or one that has ended."""
@@ -132,13 +118,15 @@ class TaskMachine(RuleBasedStateMachine):
         confirmed = self.platform.confirm(held, outcome, effect=effect, retryable=retryable, result=result)
         task.receipts[held.attempt_id] = (said, confirmed.text)
         assert not confirmed.replayed
+        if (outcome, result) == ("failed", STOP):
+            task.spare_attempt()
         if outcome == "succeeded":
             self._end(task, "succeeded", result=result)
         elif effect == "unknown" and task.policy == "unsafe":
             self._end(task, "needs_review", uncertain=True, result=result)
         elif held.attempt_id in self.cancelled:
             self._end(task, "failed", result=result)
-        elif (retryable or effect == "unknown") and task.attempts < task.max_attempts:
+        elif (retryable or effect == "unknown") and task.has_attempts:
             self._end(task, "queued")
         else:
             self._end(task, "failed", uncertain=effect == "unknown", result=result)
@@ -154,15 +142,16 @@ class TaskMachine(RuleBasedStateMachine):
         expected = ["OB010"] if known is None else [] if known[0] == said else ["OB011"]
         assert codes == expected
 
-    @rule(task=tasks)
-    def heartbeat(self, task: Modelled) -> None:
+    @rule(task=tasks, progress=st.sampled_from([None, 1, 2]))
+    def heartbeat(self, task: Modelled, progress: int | None) -> None:
         """Renew: only the attempt that runs, and it is not lost any more."""
         held = task.held or (task.old[-1] if task.old else None)
         if held is None:
             return
         with _refused() as codes:
-            self.platform.heartbeat(held)
+            self.platform.heartbeat(held, None if progress is None else str(progress))
         assert codes == ([] if task.held else ["OB010"])
+        task.progress = (progress or task.progress) if task.held else None
         task.lost = False
 
     @rule(task=tasks)
@@ -182,13 +171,30 @@ class TaskMachine(RuleBasedStateMachine):
         assert recovered == task.lost
         if not recovered:
             return
+        if not task.excused:
+            for other in (other for other in self.known if other.held and other is not task):
+                task.excused |= other.losses >= task.losses
+                other.excused |= task.losses >= other.losses
+        task.losses += 1
+        if task.policy == "safe" and task.excused and not task.has_attempts:
+            task.suspect |= task.spare_attempt()
         if task.policy == "unsafe":
             self._end(task, "needs_review", uncertain=True)
-        elif task.attempts < task.max_attempts:
+        elif task.has_attempts:
             self._end(task, "queued")
         else:
             self._end(task, "failed", uncertain=True)
         self._audit("recover")
+
+    @precondition(lambda self: self.known)
+    @rule(times=st.integers(1, 3))
+    def crash(self, times: int) -> None:
+        """Kill the worker with all that it can claim, which reaches suspects in one step."""
+        for _ in range(times):
+            self.claim(3)
+            for task in [task for task in self.known if task.held]:
+                self.lose(task)
+                self.recover(task)
 
     @rule(task=tasks, stale=st.booleans())
     def cancel(self, task: Modelled, stale: bool) -> None:
@@ -246,7 +252,8 @@ class TaskMachine(RuleBasedStateMachine):
             assert codes == ["OB014"]
         else:
             assert codes == []
-            task.max_attempts += task.attempts == task.max_attempts
+            task.max_attempts += not task.has_attempts
+            task.suspect = False
             self._end(task, "queued", uncertain=task.state == "needs_review")
             self._audit("rerun")
 
@@ -301,12 +308,14 @@ class TaskMachine(RuleBasedStateMachine):
             )
         )
         assert counts == {action: number for action, number in self.audits.items() if number}
+        assert all(self.platform.task(task.task_id).get("progress") == task.progress for task in self.known)
         assert_tasks_whole(self.connection)
 
     def _end(self, task: Modelled, state: str, *, uncertain: bool = False, result: str | None = None) -> None:
         if task.held is not None:
             task.old.append(task.held)
         task.held, task.lost, task.uncertain, task.result = None, False, uncertain, result
+        task.progress = None
         event = "task.requeued" if state == "queued" else f"task.{state}"
         if state == "queued":
             task.current = None

@@ -65,10 +65,10 @@ def old_connection(
 def test_placeholders_are_kept_disabled_and_keep_their_counts(
     orbit_empty_database: TestDatabase, old_connection: psycopg.Connection[Row]
 ) -> None:
-    """Exactly two new tables; attempts and epoch stay, the budget covers what was used, pending counts the open."""
+    """Exactly these new tables; attempts and epoch stay, the budget covers what was used, pending counts the open."""
     before = _tables(old_connection)
     migrations.up(orbit_empty_database.dsn)
-    assert _tables(old_connection) - before == {"event_stream_locks", "result_events", "retention_policy"}
+    assert _tables(old_connection) - before == {"event_stream_locks", "result_events", "retention_policy", "task_turns"}
     subscriptions = old_connection.execute(
         "select legacy, status, owner_credential_id, queue_id, types, from_sequence, cursor_sequence, pending_count,"
         " revision from orbit.event_subscriptions"

@@ -76,7 +76,9 @@ async def test_a_queue_names_each_cause(shared, scene, monkeypatch):
     assert "a worker serves this queue. Queued 3+" in await read(client, path)
     scene.claim(queue="mail")
     assert "concurrency limit" in await read(client, path)
-    scene.run("select orbit.admin_update_queue_v2(%s, 'mail', false, null, null, null, null)", scene.namespace)
+    scene.run(
+        "select orbit.admin_update_queue_v3(%s, 'mail', false, null, null, null, null, null, null)", scene.namespace
+    )
     assert "orbit queues enable" in await read(client, path)
 
 

@@ -197,17 +197,26 @@ class Platform:
         )
         return Confirmed(*row)
 
+    def confirm_in_batch(
+        self, held: Held, outcome: str, *, effect: str = "none", retryable: bool = False, result: str | None = None
+    ) -> None:
+        """Confirm an attempt as the only item of a batch."""
+        query = "select error_state from orbit.attempt_confirm_batch_v3(%s, %s, %s, %s, %s, %s, %s::text[])"
+        item = (held.attempt_id, held.secret_sha256, outcome, effect, retryable, result)
+        assert self.value(query, self.place.token_sha256, *([value] for value in item)) is None
+
     def finish(self, outcome: str = "succeeded", *, result: str | None = None) -> Confirmed:
         """Submit, claim and confirm one task."""
         return self.confirm(self.start(), outcome, result=result)
 
-    def heartbeat(self, held: Held) -> Any:  # noqa: ANN401 - a time
+    def heartbeat(self, held: Held, progress: str | None = None) -> Any:  # noqa: ANN401 - a time
         """Renew an attempt; returns the deadline."""
         return self.value(
-            "select orbit.attempt_heartbeat_v1(%s, %s, %s)",
+            "select orbit.attempt_heartbeat_v2(%s, %s, %s, %s)",
             self.place.token_sha256,
             held.attempt_id,
             held.secret_sha256,
+            progress,
         )
 
     def cancel(self, task_id: str, revision: int, *, key: str | None = None, request: str = ANY_REQUEST) -> Row:
@@ -267,11 +276,26 @@ class Platform:
         (row,) = self.rows("select * from orbit.attempt_recover_v1(%s)", held.attempt_id)
         return row
 
+    def take_turns(self, *, wanted: bool = True) -> None:
+        """Switch the queue's turns on or off, with fewer than 1,000 tasks waiting."""
+        self.rows(
+            "select orbit.admin_update_queue_v3(name, %s, null, null, null, null, null, %s, null)"
+            " from orbit.namespaces where namespace_id = %s",
+            self.queue,
+            wanted,
+            self.place.namespace_id,
+        )
+        assert self.rows("select * from orbit.admin_start_turns_v1(%s, null, null)", self.queue_id) == []
+
     def make_ready(self) -> None:
         """Let the waiting time of requeued tasks pass; needs a superuser."""
         self.connection.execute(
             "update orbit.tasks set available_at = clock_timestamp() where queue_id = %s and state = 'queued'"
             " and available_at < now() + interval '2 days'",
+            (self.queue_id,),
+        )
+        self.connection.execute(
+            "select orbit.task_await_turn(array(select task_id from orbit.task_turns where queue_id = %s))",
             (self.queue_id,),
         )
 
@@ -326,6 +350,11 @@ union all
 select 'permit', coalesce(a.attempt_id, p.attempt_id) from orbit.permits as p
 full join (select attempt_id from orbit.task_attempts where state = 'RUNNING') as a using (attempt_id)
 where a.attempt_id is null or p.attempt_id is null
+union all
+select 'turn', coalesce(t.task_id, w.task_id) from orbit.task_turns as w
+full join (select t.task_id from orbit.tasks as t join orbit.queues as q using (queue_id)
+    where t.state = 'queued' and q.take_turns) as t using (task_id)
+where t.task_id is null or w.task_id is null
 union all
 select 'receipt', x.receipt_id from orbit.execution_receipts as x
 where (x.response_json::json ->> 'sequence')::bigint is distinct from

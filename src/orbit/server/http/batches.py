@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from dataclasses import replace
 
 from fastapi import Request, Response
 
 from orbit.access.token import secret_digest
+from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.server.http.answering import ok, problem_members
 from orbit.server.http.body import read_body
@@ -39,7 +41,18 @@ class BatchEndpoints:
             )
             for one in items
         ]
-        return _outcomes(request, "task", await self._tasks.submit_batch(read_caller(request), orders))
+        token = read_caller(request)
+        outcomes = await self._tasks.submit_batch(token, orders)
+        conflicts = {
+            index: replace(orders[index], request_sha256=items[index].equivalent_fingerprint)
+            for index, one in enumerate(outcomes)
+            if isinstance(one, OrbitError) and one.code is ErrorCode.IDEMPOTENCY_CONFLICT
+        }
+        if conflicts:
+            repeats = await self._tasks.submit_batch(token, list(conflicts.values()))
+            for index, one in zip(conflicts, repeats, strict=True):
+                outcomes[index] = one
+        return _outcomes(request, "task", outcomes)
 
     async def confirm(self, request: Request) -> Response:
         """Confirm attempts."""

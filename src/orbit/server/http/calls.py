@@ -16,7 +16,7 @@ from orbit.server.http.body import read_body
 from orbit.server.http.headers import bearer, idempotency_key
 from orbit.server.http.query import read_query
 from orbit.wire.bodies import RequestBody
-from orbit.wire.strict_body import read_request
+from orbit.wire.strict_body import Given, read_request
 
 BodyT_co = TypeVar("BodyT_co", bound=RequestBody, covariant=True)
 
@@ -43,6 +43,7 @@ class KeyedCall(Generic[BodyT_co]):
     token: TokenDigest
     body: BodyT_co
     identity: Identity
+    given: Given[BodyT_co]
 
 
 async def read_call(request: Request, model: type[BodyT_co]) -> HttpCall[BodyT_co]:
@@ -58,7 +59,7 @@ async def read_keyed_call(request: Request, model: type[BodyT_co]) -> KeyedCall[
     given = read_request(model, await read_body(request, bytes_max=model.bytes_max))
     token = bearer(request)
     key = idempotency_key(request)
-    return KeyedCall(token, given.body, {"idempotency_key": key, "request_sha256": given.fingerprint})
+    return KeyedCall(token, given.body, {"idempotency_key": key, "request_sha256": given.fingerprint}, given)
 
 
 def read_caller(request: Request) -> TokenDigest:

@@ -66,7 +66,7 @@ class Operation:
             found |= _OF_EVERY_CALLER
         if self.body is not None:
             found |= _OF_EVERY_BODY
-            if bodies.RAW_MEMBERS & self.body.model_fields.keys():
+            if (bodies.RAW_MEMBERS - {"progress"}) & self.body.model_fields.keys():
                 found.add(ErrorCode.RESULT_TOO_LARGE)
         if self.keyed:
             found |= {ErrorCode.IDEMPOTENCY_KEY_REQUIRED, ErrorCode.IDEMPOTENCY_CONFLICT}

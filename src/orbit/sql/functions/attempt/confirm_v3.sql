@@ -58,6 +58,9 @@ begin
         raise exception using errcode = 'OB010', message = format('attempt %s has ended', p_attempt_id);
     end if;
 
+    if p_outcome = 'failed' and orbit.task_is_stop(p_result_json) then
+        v_task := orbit.task_spare_attempt(v_task.task_id, false);
+    end if;
     v_next := orbit.task_next_state(p_outcome, v_effect, v_retryable and v_attempt_state <> 'ABANDONED', v_task);
     perform orbit.attempt_end(p_attempt_id,
         case p_outcome when 'succeeded' then 'SUCCEEDED' when 'failed' then 'FAILED' else 'ABANDONED' end);

@@ -30,6 +30,6 @@ begin
     if coalesce(p_backoff_seconds, p_backoff_seconds_max) is null then
         return v_body;
     end if;
-    return v_body::jsonb || orbit.admin_update_queue_v2(
-        p_namespace, p_name, null, null, null, p_backoff_seconds, p_backoff_seconds_max)::jsonb;
+    return v_body::jsonb || orbit.admin_update_queue_v3(
+        p_namespace, p_name, null, null, null, p_backoff_seconds, p_backoff_seconds_max, null, null)::jsonb;
 end $$;

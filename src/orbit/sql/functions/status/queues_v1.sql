@@ -15,7 +15,7 @@ as $$
 begin
     return query select row_to_json(b)::text from (
         select q.queue_id, q.namespace, q.name, q.enabled, q.namespace_enabled, q.max_running, q.lease_seconds,
-            q.backoff_seconds, q.backoff_seconds_max,
+            q.backoff_seconds, q.backoff_seconds_max, q.last_turn is not null as take_turns,
             c.counts[1] as queued, c.counts[2] as running, c.counts[3] as needs_review,
             (select extract(epoch from now() - min(t.available_at)) from orbit.tasks as t
              where t.queue_id = q.queue_id and t.state = 'queued' and t.available_at <= now()) as waiting_seconds

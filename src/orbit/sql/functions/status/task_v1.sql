@@ -14,7 +14,7 @@ begin
     return query select row_to_json(b)::text from (
         select t.task_id, t.state, t.attempt_count, t.max_attempts, t.created_at, t.updated_at, n.name as namespace,
             a.name as application, q.name as queue, q.queue_id, t.revision, t.effect_policy, t.reason,
-            t.effect_uncertain, t.available_at,
+            t.effect_uncertain, t.available_at, t.spare_attempts, t.is_suspect,
             (select p.state from orbit.task_attempts as p where p.attempt_id = t.current_attempt_id) as attempt_state,
             (select coalesce(json_agg(x order by x.created_at), '[]') from (
                 select l.created_at, l.detail_json::json -> 'attempt_count' as after_attempt,

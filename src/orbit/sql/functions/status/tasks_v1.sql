@@ -24,7 +24,7 @@ begin
         join orbit.applications as a using (namespace_id)
         cross join lateral (
             (select t.task_id, t.state, t.attempt_count, t.max_attempts, t.created_at, t.updated_at, t.revision,
-                t.current_attempt_id
+                t.current_attempt_id, t.spare_attempts
              from orbit.tasks as t
              where not v_newest and t.application_id = a.application_id and t.queue_id = q.queue_id
                and t.state = p_state
@@ -32,7 +32,7 @@ begin
              order by t.created_at, t.task_id limit p_limit)
             union all
             (select t.task_id, t.state, t.attempt_count, t.max_attempts, t.created_at, t.updated_at, t.revision,
-                t.current_attempt_id
+                t.current_attempt_id, t.spare_attempts
              from orbit.tasks as t
              where v_newest and t.application_id = a.application_id and t.queue_id = q.queue_id and t.state = p_state
                and (t.created_at, t.task_id) < (coalesce(p_after_created_at, 'infinity'), p_after_id)

@@ -28,6 +28,8 @@ begin
     elsif v_task.state <> 'queued' then
         v_attempt := v_task.current_attempt_id;
         perform orbit.attempt_end(v_attempt, 'ABANDONED');
+    else
+        delete from orbit.task_turns as w where w.task_id = p_task_id;
     end if;
     v_review := v_task.state = 'running' and v_task.effect_policy = 'unsafe' or v_task.effect_uncertain;
     update orbit.tasks as t set reason = p_reason where t.task_id = p_task_id;
