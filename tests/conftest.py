@@ -27,6 +27,7 @@ pytest_plugins = [
     "tests.orbit.kit.schema_histories",
     "tests.orbit.kit.sdk_flavours",
     "tests.kit.pgbouncer",
+    "tests.kit.fleet",
     "tests.kit.suites",
     "tests.kit.sessions",
     "tests.kit.sql_files",

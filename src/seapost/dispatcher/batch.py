@@ -36,6 +36,7 @@ class Batch:
         renew_at: when the next renewal is due.
         epoch: the circuit breaker's epoch when the call started.
         settled: events whose outcomes are stored before the call ends.
+        is_settling: its last call has ended, and the remaining outcomes are being stored.
         changed: set when the call has outcomes to store, ends or is cancelled.
     """
 
@@ -52,6 +53,7 @@ class Batch:
     renew_at: float = field(init=False)
     lost: set[UUID] = field(init=False, default_factory=set[UUID])
     settled: set[UUID] = field(init=False, default_factory=set[UUID])
+    is_settling: bool = field(init=False, default=False)
     cancelled: Cancelled | None = field(init=False, default=None)
     call: asyncio.Future[None] | None = field(init=False, default=None)
     changed: asyncio.Event = field(init=False, default_factory=asyncio.Event)
@@ -80,7 +82,7 @@ class Batch:
         """Record the result of a renewal sent at `sent_at`; return how many leases it showed to be lost."""
         before = len(self.lost)
         self.lost.update(claim.fence.event_id for claim in self.held() if claim.fence.event_id not in event_ids)
-        self.expires_at = sent_at + self.lease_seconds
+        self.expires_at = max(self.expires_at, sent_at + self.lease_seconds)  # a thread may have renewed since
         self.renew_at = sent_at + self.renew_every_seconds
         if self.lost and not self.held():
             self.cancel(Cancelled.LEASE_LOST)

@@ -14,7 +14,7 @@ from seapost.database.sqlstates import is_unavailable
 from seapost.database.urls import Dsn
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receive import Receiving, keeping_events
 from seapost.inbox.versions import by_place
 from seapost.model.causes import is_in_doubt
 from seapost.model.errors import InvalidSetting, SeapostError
@@ -142,6 +142,7 @@ class Consumer:
         receivings = await stack.enter_async_context(
             opened_inboxes(self._inboxes, settings.consumer, dsn, Budget(settings, self._inboxes))
         )
+        stack.enter_context(keeping_events(receivings))
         await stack.enter_async_context(route_watch(receivings[0].check.pool, Code(self._inboxes)))
         if settings.monitor.port is not None:
             await asyncio.gather(*(one.sampler.start() for one in receivings))
