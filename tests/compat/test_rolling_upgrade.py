@@ -1,5 +1,7 @@
 """The last release's real processes live through an upgrade and a rollback."""
 
+import signal
+
 import httpx
 import pytest
 
@@ -7,6 +9,7 @@ from tests.compat.installation import empty
 from tests.compat.rolling.deployments import OceanWay, OceanWayApart, Orbit, Release, Seapost
 from tests.compat.upgrade_notes import assert_announced
 from tests.kit.tree import ROOT
+from tests.tasks.test_one_attempt import OWN_LIMIT
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -43,3 +46,19 @@ def test_the_last_release_works_until_post(last_release, kind):
             deployment.use(new, finished)
         assert deployment.refusals() == set()
         deployment.assert_refused(old)
+
+
+@pytest.mark.scenario
+@pytest.mark.req("DLV-27")
+def test_a_rollback_repeats_no_call_with_one_attempt(last_release, fleet):
+    """The last release's worker fails the call that a new one has started, and runs its hook."""
+    fleet.deploy(OWN_LIMIT)
+    fleet.enqueue("charge", 1)
+    new = fleet.worker(SEAPOST_DISPATCHER_DRAIN_SECONDS="0")
+    fleet.notes(1)
+    new.signal(signal.SIGTERM)
+    new.finish()
+    fleet.open("deployed")
+    fleet.worker(last_release)
+    fleet.finish()
+    assert fleet.notes() == ["alert 1", "charge 1"]

@@ -15,6 +15,7 @@ from typing import Generic, NamedTuple, Protocol, TypeVar
 StateT = TypeVar("StateT")
 
 NONE = -1
+STUCK = "nothing is lost: from here no ordinary step leads to the end"
 
 
 class Step(NamedTuple, Generic[StateT]):
@@ -134,7 +135,7 @@ class _Explorer(Generic[StateT]):
                     self._last_edge[known] = len(self._edge_source) - 1
         stuck = self._first_stuck()
         if stuck is not None:
-            return self._found("nothing is lost: from here no ordinary step leads to the end", stuck, None)
+            return self._found(STUCK, stuck, None)
         return Exploration(len(self._states), self._transitions, None)
 
     def _visit(self) -> Iterator[StateT]:

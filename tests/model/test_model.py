@@ -28,6 +28,8 @@ STEPS_MAX = 12
     "DLV-07",
     "DLV-14",
     "DLV-15",
+    "DLV-26",
+    "DLV-27",
     "PUB-05",
     "PUB-09",
     "AMB-06",

@@ -2,21 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
 from tests.kit.transitions import TABLE, Guard, Verb
-from tests.model import activation, generations, wake
+from tests.model import activation, blocking, generations, starts, wake
 from tests.model.delivery import DeliveryWorld
 from tests.model.delivery_state import Rules, Size
-from tests.model.explore import Exploration, World, explore
+from tests.model.explore import STUCK, Exploration, World, explore
 
 ONE: Final = Size(owed=(1,))
 TWO: Final = Size(owed=(2,), calls=0)
 LARGE: Final = Size(owed=(2,))
 TWO_EVENTS: Final = Size(owed=(2, 1), calls=0)
-STUCK: Final = "nothing is lost: from here no ordinary step leads to the end"
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +43,8 @@ def sound(*, small: bool) -> list[World[Any]]:
         wake.WakeWorld(events=2 if small else 3),
         activation.ActivationWorld(),
         generations.GenerationWorld(),
+        starts.StartWorld(),
+        blocking.BlockingWorld(),
     ]
 
 
@@ -65,6 +66,10 @@ def _wake(name: str, without: str, rules: wake.Rules) -> Twin:
 def _activation(name: str, without: str, rules: activation.Rules) -> Twin:
     rule = "no event is frozen against a retired delivery set"
     return Twin(name, without, rule, lambda: explore(activation.ActivationWorld(rules)))
+
+
+def _flawed(world: Callable[[str], World[Any]], flaws: Mapping[str, tuple[str, str]]) -> list[Twin]:
+    return [Twin(name, *words, lambda flaw=name: explore(world(flaw))) for name, words in flaws.items()]
 
 
 def _receipts_and_effects() -> list[Twin]:
@@ -145,10 +150,9 @@ def twins() -> list[Twin]:
         ),
         *_receipts_and_effects(),
         *_recoveries(),
-        *(
-            Twin(name, without, rule, lambda flaw=name: explore(generations.GenerationWorld(flaw)))
-            for name, (without, rule) in generations.FLAWS.items()
-        ),
+        *_flawed(generations.GenerationWorld, generations.FLAWS),
+        *_flawed(starts.StartWorld, starts.FLAWS),
+        *_flawed(blocking.BlockingWorld, blocking.FLAWS),
         _deliveries("no-publication-lock", "acknowledge takes no lock", published, Rules(publication_lock=False), TWO),
         _deliveries(
             "hasty-publication",

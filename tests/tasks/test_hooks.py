@@ -77,10 +77,13 @@ async def test_each_kind_of_failure_has_one_hook(database, column):
 
 async def test_a_call_that_has_its_receipt_gets_no_hook(database, column):
     """Its worker was killed between the receipt and the acknowledgement of its last attempt."""
-    jobs, export = exports(failures := [])
+    jobs, failures = seapost.Queue(), []
+    mark_failed = jobs.task(name="mark_failed")(lambda: failures.append(1))
+    export = jobs.task(name="export", max_attempts=2, on_failure=mark_failed)(lambda: None)
     database.route(jobs)
     with database.connect() as connection:
-        job = export.enqueue(connection, 1, "fine")
+        job = export.enqueue(connection)
+        connection.execute("update seapost.delivery_ready set failure_count = 1")
     claim_and_die(connection := database.connect(autocommit=True))
     connection.execute(
         "select from seapost.event, seapost.inbox_meet_and_record_v1("
