@@ -1,3 +1,6 @@
+from .cli.restores import MixedOption as MixedOption
+from .cli.restores import Restored as Restored
+from .cli.restores import RoleArgument as RoleArgument
 from .console.command import ActionsOption as ActionsOption
 from .console.command import AllowHostOption as AllowHostOption
 from .console.command import HostOption as HostOption
@@ -111,6 +114,8 @@ from .runtime.http import url_of as url_of
 from .runtime.maintenance import maintaining as maintaining
 from .runtime.monitor import monitoring as monitoring
 from .runtime.operator.audit import audit_findings as audit_findings
+from .runtime.operator.audit import hold_findings as hold_findings
+from .runtime.settings import DatabaseSettings as DatabaseSettings
 from .runtime.settings.loader import find_file as find_file
 from .runtime.settings.loader import load_model as load_model
 from .server.body import read_body as read_body
@@ -119,6 +124,7 @@ from .server.problems import Refusal as Refusal
 from .server.problems import problem as problem
 from .server.problems import problem_response as problem_response
 from .server.receiver import create_app as create_app
+from .store import copies as copies
 from .store import projection_cutover as projection_cutover
 from .store import projection_feed as projection_feed
 from .store import projections as projections

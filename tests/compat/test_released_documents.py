@@ -33,7 +33,7 @@ FURTHER = (
     "orbit/e2e/test_receiving_examples.py",
     "tasks/test_recipes.py",
 )
-EXCUSED = {}
+EXCUSED = {"e2e/test_docs.py::test_the_backup_guide_keeps_every_delivery": "`seapost restored production`"}
 """A test that the last release's documents cannot pass -> the names of its upgrade note, in backticks."""
 
 

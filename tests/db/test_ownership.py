@@ -30,7 +30,7 @@ from tests.kit import accounts, archives, old_events
 from tests.kit.clock import Clock
 from tests.kit.commands import ORBIT, Running, finished
 from tests.kit.eventually import eventually
-from tests.kit.hosting import owned_databases, restore
+from tests.kit.hosting import owned_databases, restore, say_production
 from tests.kit.kernel import Kernel
 from tests.kit.tree import ROOT
 
@@ -160,6 +160,7 @@ def test_migrate_repairs_a_restore(database, empty_database, options):
     assert migrate(empty_database.dsn).changed
     _assert_healthy(empty_database.dsn, "separate")
     empty_database.connect(autocommit=True).execute("grant all on all tables in schema public to seapost_consumer")
+    say_production(empty_database.dsn)
     _assert_delivers(empty_database, balances)
 
 
@@ -170,8 +171,9 @@ def test_a_restore_needs_no_superuser(database, database_server, attributes, mod
     balances = _fill(database)
     with owned_databases(database_server, attributes=attributes) as (own,):
         restore(database.dsn, own.dsn, "--no-owner", "--no-acl")
-        migrate(own.dsn)
+        assert "seapost restored production" in migrate(own.dsn).hold
         _assert_healthy(own.dsn, mode)
+        say_production(own.dsn)
         _assert_delivers(own, balances)
 
 

@@ -86,6 +86,14 @@ class Outage(TransactionTestCase):
         self.assertEqual(said, ["Give up at least 1", retired, "At least 1 is left", retired, "1 is left", retired])
         self.assertEqual((self.counts(), self.jobs()), ({"Total": "0 0 0 0 0"}, ["finished"] * 6))
 
+    def test_the_list_names_the_command_that_ends_a_hold(self):
+        self.client.force_login(User.objects.create(username="grace", is_staff=True, is_superuser=True))
+        with connection.cursor() as cursor:
+            cursor.execute("update seapost.database_role set is_served = true, answered = '{-infinity}'")
+            self.assertContains(self.client.get(LIST), "manage.py seapost restored production")
+            cursor.execute("select seapost.database_confirm_v1('grace')")
+        self.assertNotContains(self.client.get(LIST), "restored")
+
     def test_waiting_cancels_the_job(self):  # the last by name, because its limit outlasts it
         self.fail_tasks(5)
         with connection.cursor() as cursor:
@@ -100,4 +108,4 @@ class Outage(TransactionTestCase):
 def test_staff_count_filter_and_retry_all_that_match(site):
     """They retire them too. Over several selections and requests, and without touching another task."""
     site.write(admin.SETTINGS + SETTINGS, urls=admin.URLS, tasks=TASKS, tests=TESTS)
-    assert "Ran 3 tests" in site.manage("test", "jobs")
+    assert "Ran 4 tests" in site.manage("test", "jobs")

@@ -7,10 +7,12 @@ import pytest
 from tests.compat import RELEASES
 from tests.compat.installation import PROGRAMS, empty, restored
 from tests.compat.test_stored_data import OCEANWAY
+from tests.kit.commands import oceanway
 from tests.kit.documents import ROOT, PageRun, blocks_of
 from tests.kit.hosting import REPORT, use_transaction_ids
 
 PAGE = ROOT / "docs/operations/backup.md"
+HOLD = "select from seapost.database_hold_v1()"
 AHEAD = "select from seapost.destination_activity where transaction_id > pg_current_xact_id()"
 
 
@@ -44,9 +46,11 @@ def test_orbit_keeps_its_unfinished_work(new):
 
 
 @pytest.mark.scenario
-def test_oceanway_is_sound_with_the_old_servers_transaction_ids(new):
-    """The settings name no host, so the variables point them at the new server."""
-    back_up, restore = commands("Restore OceanWay")
+@pytest.mark.req("RTY-09")
+@pytest.mark.parametrize("role", ["production", "copy"])
+def test_oceanway_is_held_until_one_command_and_then_sound(new, role):
+    """It has the old server's transaction IDs. The settings name no host, so variables point them at the new server."""
+    back_up, restore, copy = commands("Restore OceanWay")
     with empty() as old:
         old.run("oceanway init --server user=postgres")
         use_transaction_ids(old.dsn())
@@ -55,5 +59,14 @@ def test_oceanway_is_sound_with_the_old_servers_transaction_ids(new):
         with PageRun(PAGE, old.folder, old.dsn()) as page:
             page.command(back_up)
         with PageRun(PAGE, old.folder, None, new.env | {"NEW_SERVER": new.dsn()}) as page:
-            page.command(restore)
+            load, _, answer = restore.partition("oceanway init\n")
+            page.command(load)
+            for command, code in (("init", 0), ("status", 7), ("doctor --no-audit", 7)):
+                done = oceanway(*command.split(), folder=old.folder, env=new.env)
+                assert (done.code, "`oceanway restored production`" in done.stdout) == (code, True), done
+            assert all(new.rows(database, HOLD) for database in OCEANWAY)
+            page.command(answer if role == "production" else copy + copy + "oceanway doctor")
+            page.command("oceanway status")
+    roles = {row for database in OCEANWAY for row in new.rows(database, "select is_copy from seapost.database_role")}
+    assert (roles, [database for database in OCEANWAY if new.rows(database, HOLD)]) == ({(role == "copy",)}, [])
     assert [database for database in OCEANWAY if not new.rows(database, AHEAD)] == []

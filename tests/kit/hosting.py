@@ -47,6 +47,12 @@ def restore(source, target, *options):
     assert not errors
 
 
+def say_production(dsn):
+    """End the hold of a restored database."""
+    with psycopg.connect(dsn) as connection:
+        connection.execute("select seapost.database_confirm_v1('tester')")
+
+
 def use_transaction_ids(dsn):
     """Use more of them than any test's restore does on a new server."""
     with psycopg.connect(dsn, autocommit=True) as connection:

@@ -44,6 +44,8 @@ class Deletion(Retention):
         return set(self.site.rows("consumer", "select role, step from public.applied"))
 
     def _pass(self, days: int) -> None:
+        for flag in ("", "--consumer") * self._deletes:  # a restore may have brought back the archive policy
+            self.site.succeed(f"retention set --delete-after-days {KEEP_DAYS} {flag}")
         super()._pass(days)
         if self._deletes:
             late = {step for step in self._stored() if self.oracle.events[step].day + KEEP_DAYS < self.site.day}

@@ -37,6 +37,7 @@ COMMANDS: Final = {
     "work": "processes:work",
     "status": "status:status",
     "doctor": "doctor:doctor",
+    "restored": "restored:restored",
     "prove": "prove:prove",
     "timeline": "timeline:timeline",
     "case": "cases:case_app",
@@ -51,7 +52,7 @@ COMMANDS: Final = {
 PANELS: Final = {
     "Start here": "up console status doctor demo",
     "Accounts, usage and prices": "import statement runs review account payment period limit prices key",
-    "Run in production": "init api serve dispatch work",
+    "Run in production": "init api serve dispatch work restored",
 }
 
 

@@ -32,6 +32,7 @@ class Installed:
     has_obsolete: bool = False
     allows_rollback: bool = False
     is_newer: bool = False
+    hold: str | None = None
 
     @property
     def changed(self) -> bool:
@@ -61,6 +62,7 @@ def install(
     reports = [migrate(dsn, guards=GuardLevel.STRICT, roles="separate"), *(migrate(dsn, tree=tree) for tree in trees)]
     with connect(dsn) as connection:
         store.require_archives(connection)
+        store.name_program(connection)
     for consumer in {tree.schema for tree in trees}.intersection(DESTINATIONS.values()):
         with connect(dsn) as connection:  # every time, because upgrading Seapost recreates its views
             store.grant_receipt_reads(connection, f"oceanway_{consumer}_reader")
@@ -78,6 +80,7 @@ def install(
         has_obsolete=any(report.plan.post_pending for report in reports),
         allows_rollback=all(report.plan.allows_rollback for report in reports),
         is_newer=is_newer,
+        hold=reports[0].hold,
     )
 
 

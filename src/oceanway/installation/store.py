@@ -95,6 +95,11 @@ def require_archives(connection: Connection[Any]) -> None:
     _ = connection.execute("select seapost.retention_require_archives_v1('OceanWay')")
 
 
+def name_program(connection: Connection[Any]) -> None:
+    """Make the hold of a restored database name `oceanway restored`, which covers all five."""
+    _ = connection.execute("select seapost.database_set_program_v1('oceanway')")
+
+
 def confine(connection: Connection[Any], database: str, members: list[str]) -> None:
     """Let only these login roles, and the database's owner, connect to the database."""
     name = sql.Identifier(database)

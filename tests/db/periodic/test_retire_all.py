@@ -1,4 +1,4 @@
-"""`destination retire-all` leaves a copy of production nothing to deliver."""
+"""`restored copy` leaves a copy of production nothing to deliver."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.req("RTY-06")
 async def retire_all(database, folder, *flags):
     """Run the command with the operator's role."""
     (folder / "seapost.toml").write_text('[database]\nrole = "seapost_operator"\n')
-    line = ("destination", "retire-all", "--case", "staging", "--dsn", database.dsn, *flags)
+    line = ("restored", "copy", "--dsn", database.dsn, *flags)
     return await asyncio.to_thread(commands.seapost, *line, folder=folder)
 
 
@@ -102,6 +102,8 @@ async def test_copies_of_both_ends_of_a_stream_deliver_only_what_comes_after(str
         assert done.code == 0, done
     assert subscriber.rows(held) == []
     producer.append("c", 4)
+    assert (await producer.run("destination resume out"))[0] == 0
+    subscriber.connection.execute("update seapost.database_role set subscribers = '{}'")  # as on a broker of its own
     async with producer.worker(), subscriber.worker():
         await producer.publishes()
         await subscriber.catches_up(stream.broker)

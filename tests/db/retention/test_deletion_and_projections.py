@@ -65,6 +65,7 @@ def test_a_waiver_of_deleted_history_frees_its_keys(database, tmp_path, days, re
     clock.advance(days * DAY)
     if is_archived:
         maintain(settings=policy(database, tmp_path, keep_days=7))
+        kernel.run("select seapost.retention_set_deletion_v1(7, 'tester')")
     for _ in range(2):
         run_pass(database)
     assert (kernel.count("event"), kernel.count("archived_event")) == (0, days == 8)

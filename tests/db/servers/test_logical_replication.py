@@ -14,11 +14,13 @@ from tests.kit.kernel import Kernel
 from tests.oceanway.kit.database import clone_of
 from tests.orbit.kit.database import install_orbit
 
-# An identity must not contain a generated column, which is not published by default.
+# An identity must not contain a generated column, which is not published by default. No function updates or
+# deletes a row of `database_origin`.
 WITHOUT_IDENTITY = """
 select c.oid::regclass::text from pg_class as c
 left join pg_index as i on i.indexrelid = pg_get_replica_identity_index(c.oid)
 where c.relkind = 'r' and c.relnamespace::regnamespace::text not in ('pg_catalog', 'information_schema')
+  and c.relname <> 'database_origin'
   and (c.relreplident <> 'f' and i.indexrelid is null or exists (
       select from pg_attribute as a
       where a.attrelid = c.oid and a.attgenerated <> '' and (c.relreplident = 'f' or a.attnum = any(i.indkey))))"""

@@ -35,15 +35,15 @@ def status(
 ) -> ExitCode:
     """Show pending, leased and quarantined deliveries per database and destination, and what needs an operator.
 
-    Exits with 7 if there is a stuck run, a served call in review, an unbooked payment, or a quarantined delivery that
-    no operator has acknowledged.
+    Exits with 7 if there is a stuck run, a served call in review, an unbooked payment, a quarantined delivery that no
+    operator has acknowledged, or a dump that waits for `oceanway restored`.
     """
     from oceanway.api.payments import unbooked  # noqa: PLC0415 - for this command alone
     from oceanway.api.reviews import most_unanswered, undecided  # noqa: PLC0415
 
     settings = load_settings(config)
     output = Output(as_json=as_json)
-    records = asyncio.run(_read_destinations(settings))
+    records, hold = asyncio.run(_read_destinations(settings))
     rows = [_row(database, record) for database, found in records.items() for record in found]
     stuck = stuck_runs(settings, limit)
     runs = [astuple(one) for one in stuck.runs]
@@ -59,6 +59,7 @@ def status(
             )
             for row in rows
         ],
+        "hold": hold,
         "stuckRuns": [dict(zip(STUCK_KEYS, run, strict=True)) for run in runs],
         "stuckRunCount": stuck.total,
         "unbookedPayments": [one.model_dump(mode="json", exclude={"reported_at"}) for one in kept],
@@ -83,20 +84,24 @@ def status(
     if expired != 0:
         count = expired or "not counted in time"
         notes.append(f"Calls that expired without usage in the last day: {count}; see `oceanway runs --state expired`")
-    output.emit(document, Table(COLUMNS, rows), *listed, *notes)
-    return ExitCode.CHECK_FAILED if listed or any(row[4] for row in rows) else ExitCode.DONE
+    output.emit(document, Table(COLUMNS, rows), *listed, *notes, *filter(None, [hold]))
+    return ExitCode.CHECK_FAILED if hold or listed or any(row[4] for row in rows) else ExitCode.DONE
 
 
-async def _read_destinations(settings: Settings) -> dict[Database, list[DestinationRecord]]:
-    from seapost.internal import status as store  # noqa: PLC0415 - for this command alone
+async def _read_destinations(settings: Settings) -> tuple[dict[Database, list[DestinationRecord]], str | None]:
+    """Also returns the message of the first database that is held."""
+    from seapost.internal import copies  # noqa: PLC0415 - for this command alone
+    from seapost.internal import status as store  # noqa: PLC0415
 
     found: dict[Database, list[DestinationRecord]] = {}
+    hold = None
     for database in Database:
         dsn = part_dsn(settings.process_dsn(process_of(Kind.AUDIT, database.value)), "status", program="oceanway")
         async with await connect_async(dsn, SessionOptions(LOOKING), autocommit=True) as connection:
             every = await store.destinations(connection)
+            hold = hold or await copies.hold(connection)
         found[database] = [one for one in every if one.destination in settings.dispatched(database)]
-    return found
+    return found, hold
 
 
 def _row(database: Database, record: DestinationRecord) -> tuple[Any, ...]:

@@ -16,7 +16,7 @@ from seapost.runtime.cli.findings import AuditOption, examination_blocks
 from seapost.runtime.cli.options import ConfigOption, ConsumerOption, DsnOption, JsonOption
 from seapost.runtime.cli.output import Block, Output, inert
 from seapost.runtime.databases import examining, looking
-from seapost.runtime.operator.audit import audit_findings, route_findings
+from seapost.runtime.operator.audit import audit_findings, hold_findings, route_findings
 from seapost.runtime.operator.connections import UNREADABLE
 from seapost.runtime.operator.growth import growth_findings
 from seapost.runtime.operator.overview import read_status
@@ -42,9 +42,9 @@ def doctor(
     migration history, with what this release installs. Changes nothing in the database. If maintenance.archive_to is
     set, writes a test file there and tries the drill server.
 
-    Exits with 1 on schema drift, 7 on inconsistent data, a setting that breaks a guarantee or an unusable broker, 8 if
-    the role lacks the privileges for a check, and otherwise 0. Warnings and the state of delivery do not affect
-    the exit code.
+    Exits with 1 on schema drift, 7 on inconsistent data, a dump that waits for `seapost restored`, a setting that
+    breaks a guarantee or an unusable broker, 8 if the role lacks the privileges for a check, and otherwise 0. Warnings
+    and the state of delivery do not affect the exit code.
     """
     section = "consumer" if consumer else "database"
     settings = load_settings(file=config, flags={(section, "dsn"): dsn})
@@ -63,6 +63,7 @@ def doctor(
                 )
             with output.progress("checking data consistency") if audit else output.quiet():
                 defects = await audit_findings(connection) if audit else []
+            defects += await hold_findings(connection)
             defects += await route_findings(connection)
             defects += await growth_findings(connection, settings.maintenance)
             info = connection.info
@@ -107,7 +108,11 @@ async def _troubled_destinations(settings: Settings) -> list[str]:
             diagnoses = (await read_status(connection, (), audit=False)).diagnoses
     except UNREADABLE:  # the findings name the missing privilege or the damage
         return []
-    return [inert(f"{name}: {one.message}") for name, one in diagnoses.items() if one.severity != "ok"]
+    return [
+        inert(f"{name}: {one.message}")
+        for name, one in diagnoses.items()
+        if one.severity != "ok" and one.code != "restored"
+    ]
 
 
 def _deliveries_per_settle(settings: Settings) -> int:

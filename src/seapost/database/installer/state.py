@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final, LiteralString, cast
 import psycopg
 from psycopg import Connection, sql
 
+from seapost.database.advice import as_typed
 from seapost.database.installer import _releases
 from seapost.database.installer._releases import Release, Served, release_name
 from seapost.database.installer.migrations import Migration, MigrationKey, checksum_of, read_sql
@@ -182,13 +183,25 @@ def read_state(connection: Connection, tree: SqlTree, roles: Iterable[str]) -> S
 def read_as_owner(connection: Connection, tree: SqlTree, roles: Iterable[str]) -> SchemaState:
     """Read the state as the owner of the installer's tables if possible, because no other role can read them."""
     with connection.transaction():
-        owner = installed_owner(connection, tree)
-        with (
-            suppress(psycopg.errors.InsufficientPrivilege, psycopg.errors.InvalidParameterValue),
-            connection.transaction(),
-        ):
-            connection.execute(sql.SQL("set local role {}").format(sql.Identifier(owner)))
+        _assume_owner(connection, tree)
         return read_state(connection, tree, roles)
+
+
+def read_hold(connection: Connection, tree: SqlTree) -> tuple[str, str] | tuple[None, None]:
+    """The reason and message of `database_hold_v1`. A schema that lacks it, or needs repair, has none."""
+    function = sql.Identifier(tree.schema, "database_hold_v1")
+    with suppress(psycopg.ProgrammingError), connection.transaction():
+        _assume_owner(connection, tree)
+        if connection.execute("select pg_catalog.to_regproc(%s)", (function.as_string(),)).fetchone() != (None,):
+            for reason, message in connection.execute(sql.SQL("select * from {}()").format(function)):
+                return reason, as_typed(message)
+    return None, None
+
+
+def _assume_owner(connection: Connection, tree: SqlTree) -> None:
+    owner = installed_owner(connection, tree)
+    with suppress(psycopg.errors.InsufficientPrivilege, psycopg.errors.InvalidParameterValue), connection.transaction():
+        connection.execute(sql.SQL("set local role {}").format(sql.Identifier(owner)))
 
 
 def installed_owner(connection: Connection, tree: SqlTree) -> str:

@@ -107,7 +107,7 @@ class Operator:
         for destination in destinations:
             check_texts(destination=destination)
         async with acting(self.settings.database) if audit else self.readers.connection() as connection:
-            found = await read_status(connection, destinations, audit=audit)
+            found = await read_status(connection, destinations, audit=audit, maintenance=self.settings.maintenance)
             notices = await read_notices(connection, self.readers, self.settings, destinations)
         return replace(found, projection_notices=notices)
 

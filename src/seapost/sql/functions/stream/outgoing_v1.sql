@@ -2,7 +2,7 @@
 -- process has done so within `p_heartbeat`, it also returns a heartbeat, which has no `recorded_at` and names the head
 -- of the chain. It does the same for the chains of the destination's former names.
 -- Locks: the stream_unsent rows; the stream_chain row, for a heartbeat; those of stream_record_cancellations.
--- Errors: SP013 invalid argument.
+-- Errors: SP013 invalid argument; as database_check_stream.
 create or replace function seapost.stream_outgoing_v1(p_destination text, p_sent timestamptz[], p_heartbeat interval)
 returns table (recorded_at timestamptz, body text)
 language plpgsql
@@ -19,6 +19,7 @@ begin
     if p_destination is null or p_heartbeat is null then
         raise exception using errcode = 'SP013', message = 'p_destination and p_heartbeat must not be null';
     end if;
+    perform seapost.database_check_stream(null, null, p_destination);
     -- A row that stream_resend_v2 has queued again since it was leased stays.
     delete from seapost.stream_unsent as u
     where u.destination = any (v_chains) and u.recorded_at = any (p_sent) and u.due_at > '-infinity';
