@@ -37,11 +37,6 @@ def needs_in_atomic(a): ...
 """
 OPTION = "TASKS['default']['OPTIONS']"
 KEYS = {
-    "ATOMIC_QUEUES": f"{OPTION}['ATOMIC_QUEUES']?",
-    "MAX_ATTEMPTS": f"{OPTION}['MAX_ATTEMPTS']?",
-    "schedule": f"{OPTION}['SCHEDULES']?",
-    "options": f"{OPTION}?",
-    "OPTION": f"{OPTION}?",
     "QUEUE": "TASKS['default']['QUEUES']?",
     "SETTINGS": "SEAPOST['SETTINGS']?",
     "DATABASE": "SEAPOST['DATABASE']?",
@@ -94,6 +89,9 @@ if django.VERSION < (6,):
     ("change", "place"),
     [
         ("SEAPOST['ATOMIC_QUEUES'] = ['default']", f"{OPTION}['ATOMIC_QUEUES']"),
+        ("ENTRY['ATOMIC_QUEUES'] = ['default']", f"{OPTION}['ATOMIC_QUEUES']"),
+        ("ENTRY['schedule'] = {}", f"{OPTION}['SCHEDULES']"),
+        ("ENTRY['options'] = {}", OPTION),
         ("SEAPOST['DATABSE'] = 'default'", "SEAPOST['DATABASE']"),
         ("SEAPOST['SETTINGS'] = {'delete_after_days': 3}", "SEAPOST['SETTINGS']['maintenance']['delete_after_days']"),
         ("ENTRY['OPTIONS'] = {'QUEUES': ['default']}", "TASKS['default']['QUEUES']"),
@@ -101,7 +99,7 @@ if django.VERSION < (6,):
     ],
 )
 def test_a_refused_key_is_led_to_its_place(site, change, place):
-    """No release has started with these."""
+    """A project would run without the option, so it does not start."""
     site.write(SETTINGS + change)
     output = site.manage("check", code=1)
     assert f"Did you mean {place}?" in output
@@ -119,7 +117,7 @@ def test_true_for_a_number_is_a_warning(site):
 
 def test_the_worker_prints_the_warnings(site):
     """It goes on after the checks, and ends here only at the unknown destination."""
-    site.write(SETTINGS + scheduled(WRONG[:1]) + "ENTRY['ATOMIC_QUEUES'] = ['default']", tasks=TASKS)
+    site.write(SETTINGS + scheduled(WRONG[:1]) + "ENTRY['COLOUR'] = 'blue'", tasks=TASKS)
     output = site.manage("seapost_worker", "--destination=unknown", code=1)
     assert re.findall(r"seapost\.W\d+|destinations.unknown.url", output) == [
         "seapost.W006",
