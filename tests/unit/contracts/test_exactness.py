@@ -188,16 +188,50 @@ def test_what_a_partial_update_cannot_keep_is_refused():
 
 
 def test_an_undeclared_partial_update_is_reported():
-    """When a handler asks what is set, or a class holds a plain model that looks like the body of a PATCH."""
+    """When code asks what is set."""
     patch, event = define(*OPTIONAL, base=BaseModel), read_back(define(*OPTIONAL)(a=None))
     for ask in (
         lambda: event.model_dump(exclude_unset=True),
         lambda: event.model_dump_json(exclude_unset=True),
         lambda: event.model_fields_set,
-        lambda: define({"x": patch}),
     ):
         with pytest.warns(UserWarning, match="partial=True"):
             ask()
     assert define({"x": patch}, partial=False)(x=patch()).model_fields_set == {"x"}
     sentinel = define({"a": str | None | MISSING, "b": str | None | MISSING}, {"a": MISSING, "b": MISSING})
     assert read_back(sentinel(a=None)).model_dump(exclude_unset=True) == {"a": None}
+
+
+class Update(BaseModel):
+    """The body of a PATCH request."""
+
+    name: str | None = None
+    phone: str | None = Field(None, alias="tel")
+
+
+class Updates(pydantic.RootModel[list[Update]]):
+    """Several of them."""
+
+
+@pytest.mark.parametrize("given", [{}, {"name": "Bob"}, {"tel": None}, {"name": None, "tel": "1"}], ids=str)
+@pytest.mark.parametrize(
+    ("annotation", "wrap", "unwrap"),
+    [
+        (Update, lambda one: one, lambda one: one),
+        (Update | None, lambda one: one, lambda one: one),
+        (list[Update], lambda one: [Update(name="Ada"), one], lambda found: found[1]),
+        (dict[UUID, Update], lambda one: {uuid4(): one}, lambda found: found.popitem()[1]),
+        (Updates, lambda one: Updates([one]), lambda found: found.root[0]),
+    ],
+)
+def test_the_body_of_a_patch_keeps_its_unset_fields(annotation, wrap, unwrap, given):
+    """The handler gets what the request had, so it erases no other column."""
+    event = read_back(define({"x": annotation})(x=wrap(Update(**given))))
+    assert unwrap(event.x).model_dump(exclude_unset=True, by_alias=True) == given
+
+
+def test_other_nested_defaults_are_written():
+    """Otherwise a stored event would change its meaning with the code. `partial=False` writes a PATCH's too."""
+    price = define({"currency": str, "note": str | None}, {"currency": "EUR", "note": None}, base=BaseModel)
+    assert opened(define({"x": price})(x=price())).payload == {"x": {"currency": "EUR", "note": None}}
+    assert opened(define({"x": Update}, partial=False)(x=Update())).payload == {"x": {"name": None, "tel": None}}
