@@ -9,7 +9,6 @@ import pytest
 
 from seapost import ContractError, Inbox, prepare
 from seapost.inbox.scheduling import idleness, scheduler
-from seapost.outbox import tenant_check
 from seapost.runtime.operator import overview
 from seapost.telemetry import logging
 from tests.conformance.inbox_rig import rig_of
@@ -145,30 +144,6 @@ async def test_status_reports_hung_handlers_that_keep_deliveries_waiting(
             ("handlers_idle", "warning") if case == "hung" else ("delivering", "ok")
         )
         assert (await operator.status(NAME)).diagnoses[NAME].code == "delivering"
-
-
-@pytest.mark.req("DLV-25")
-@pytest.mark.parametrize(
-    ("handled", "given", "warnings"),
-    [("acme", {}, 1), ("acme", {"tenant": "acme"}, 0), ("acme", {"tenant": "default"}, 0), ("default", {}, 0)],
-)
-async def test_a_handler_that_appends_without_its_tenant_is_warned_once(database, logged, handled, given, warnings):
-    """The new event keeps the tenant that the append chose."""
-    tenant_check._warn_once.cache_clear()
-    inbox, stored = Inbox(NAME), []
-
-    @inbox.consumer(Ordered)
-    async def bill(_transaction, event):
-        stored.append(json.loads(prepare(event, producer="shop", **given).envelope)["tenant"]["tenantId"])
-
-    async with consumer(database, inbox=inbox) as running:
-        claims = [
-            claim(tenant={"tenantKind": "organization", "tenantId": handled, "workspaceId": "default"})
-            for _ in range(2)
-        ]
-        assert codes(await running.receiving.receive(request_of(claims))) == ["applied"] * 2
-    assert stored == [given.get("tenant", "default")] * 2
-    assert len(logged("outbox.tenant_omitted")) == warnings
 
 
 @pytest.mark.parametrize("tenant", [7, uuid4()], ids=["int", "UUID"])

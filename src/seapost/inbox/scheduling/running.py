@@ -12,11 +12,25 @@ from dataclasses import dataclass, field
 from time import monotonic
 from typing import Final
 
-from seapost.inbox.failures import HandlerFailed, HandlerTimedOut, StateChanged, is_lock_conflict, is_refusal
+from seapost.inbox.failures import (
+    HandlerFailed,
+    HandlerTimedOut,
+    StateChanged,
+    TenantsMixed,
+    is_lock_conflict,
+    is_refusal,
+)
 from seapost.inbox.link import OWN_STATEMENT_SECONDS
 from seapost.inbox.scheduling.answers import Answers, cause_of
 from seapost.inbox.scheduling.backlog import Call, Pending
-from seapost.inbox.scheduling.pacing import CHANGED_PARAMETER, STALLED, UNSHARED_EVENTS_AFTER_ROLLBACK, BatchPace, Pace
+from seapost.inbox.scheduling.pacing import (
+    CHANGED_PARAMETER,
+    MIXED_TENANTS,
+    STALLED,
+    UNSHARED_EVENTS_AFTER_ROLLBACK,
+    BatchPace,
+    Pace,
+)
 from seapost.inbox.scheduling.workers import Ended
 from seapost.inbox.transaction import HandlerTransaction
 from seapost.model.marks import NO_RESULTS
@@ -172,7 +186,9 @@ class Running:
                 pace.conflicted(was_serial=self.was_serial and not self.overlapped)
             return
         for pace in {event.pace for event in suspects}:
-            if isinstance(cause, StateChanged | HandlerTimedOut):
+            if isinstance(cause, TenantsMixed):
+                pace.stop_sharing(MIXED_TENANTS, UNSHARED_EVENTS_AFTER_ROLLBACK)
+            elif isinstance(cause, StateChanged | HandlerTimedOut):
                 pace.stop_sharing(
                     CHANGED_PARAMETER if isinstance(cause, StateChanged) else STALLED, UNSHARED_EVENTS_AFTER_ROLLBACK
                 )
