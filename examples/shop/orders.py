@@ -92,4 +92,4 @@ def create_app(dsn: str, worker: Worker | None = None) -> FastAPI:
 
 def from_environment() -> FastAPI:
     """The service on the database that `DATABASE_URL` names."""
-    return create_app(os.environ["DATABASE_URL"], Worker(application, wait_seconds=None))
+    return create_app(os.environ["DATABASE_URL"], Worker(application))

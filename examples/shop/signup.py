@@ -71,7 +71,7 @@ async def lifespan(_: FastAPI) -> AsyncGenerator[None]:
     engine = create_engine(database_url("postgresql+psycopg"))
     sessions.configure(bind=engine)
     Base.metadata.create_all(engine)
-    async with Worker(application, mail, wait_seconds=None):
+    async with Worker(application, mail).lifespan():
         yield
     engine.dispose()
 

@@ -36,6 +36,7 @@ from seapost.runtime.signals import stop_signals
 from seapost.runtime.sockets import base_url
 from seapost.runtime.transports import Endpoint, factories_of, read_receipt
 from seapost.runtime.user_code import classify
+from seapost.runtime.waiting import PROBE_SECONDS, despite_outage
 from seapost.runtime.web_process import refuse_green_thread
 from seapost.server.probe import Probe
 from seapost.telemetry import logging, metrics
@@ -97,8 +98,14 @@ class Consumer:
 
     @asynccontextmanager
     async def lifespan(self, _app: object = None) -> AsyncGenerator[None]:
-        """Run for as long as an ASGI application does: `FastAPI(lifespan=consumer.lifespan)`."""
-        async with self:
+        """Run for as long as an ASGI application does: `FastAPI(lifespan=consumer.lifespan)`.
+
+        If the database or the broker is down, the application starts anyway, and the consumer follows when it can.
+        """
+        settings = self._resolved()
+        for name in self._names:
+            _ = _Destination(name, self._url, settings)  # a wrong setting is refused in an outage too
+        async with despite_outage(self._running, {"consumer": settings.consumer}):
             yield
 
     def problems(self) -> list[str]:
@@ -109,16 +116,27 @@ class Consumer:
         return [f"{one.name}: {problem}" for one in self._served if (problem := one.listener.problem())]
 
     async def __aenter__(self) -> Self:
+        await self._start(needs_broker=True)
+        return self
+
+    @asynccontextmanager
+    async def _running(self) -> AsyncGenerator[None]:
+        await self._start(needs_broker=False)
+        try:
+            yield
+        finally:
+            await self.__aexit__()
+
+    async def _start(self, *, needs_broker: bool) -> None:
         if self._stack is not None:
             raise RuntimeError("This Consumer is already running.")
         refuse_green_thread("Consumer")
         self._stack = AsyncExitStack()
         try:
-            await self._open(self._stack, self._resolved())
+            await self._open(self._stack, self._resolved(), needs_broker=needs_broker)
         except BaseException:
             await self.__aexit__()
             raise
-        return self
 
     async def __aexit__(self, *_: object) -> None:
         stack, self._stack, self._served = self._stack, None, []
@@ -129,7 +147,7 @@ class Consumer:
     def _resolved(self) -> Settings:
         return resolve_settings(self._dsn, self._settings, "consumer", destinations=self._names)
 
-    async def _open(self, stack: AsyncExitStack, settings: Settings) -> None:
+    async def _open(self, stack: AsyncExitStack, settings: Settings, *, needs_broker: bool) -> None:
         follow_log_output(settings.log.output)
         warn_of_remote_limits(self._inboxes)
         served = [_Destination(name, self._url, settings) for name in self._names]
@@ -160,11 +178,11 @@ class Consumer:
         for one in served:
             one.start(receivings)
         self._served = served
-        deadline = time.monotonic() + max(self._wait_seconds, 1.0)
-        while problems := self._broker_problems():
-            if time.monotonic() > deadline:
-                raise SeapostError(f"The broker is not available for {'; '.join(problems)}.")
+        deadline = time.monotonic() + (max(self._wait_seconds, 1.0) if needs_broker else PROBE_SECONDS)
+        while (problems := self._broker_problems()) and time.monotonic() < deadline:
             await asyncio.sleep(0.02)
+        if problems and needs_broker:
+            raise SeapostError(f"The broker is not available for {'; '.join(problems)}.")
         self._readiness = readiness
         metrics.worker("receiver", region=settings.monitor.region)
 

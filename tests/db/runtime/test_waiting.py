@@ -1,4 +1,4 @@
-"""With `wait_seconds=None`, a worker starts whenever its database allows, and its host does not wait."""
+"""In a lifespan, or with `wait_seconds=None`, a worker starts whenever its database allows, and its host does not wait."""
 
 import asyncio
 import os
@@ -13,9 +13,10 @@ import psycopg
 import pytest
 
 import seapost
-from seapost.errors import InvalidSetting
-from seapost.runtime import Worker, load_settings, waiting
+from seapost.errors import InvalidSetting, SchemaMissing
+from seapost.runtime import Receiver, Worker, load_settings, waiting
 from tests.kit.commands import Running
+from tests.kit.consumer import Script, scripted_inbox
 from tests.kit.eventually import eventually, eventually_async
 from tests.kit.proxy import Proxy
 from tests.kit.serving import free_port
@@ -35,6 +36,7 @@ worker = Worker(jobs, dsn=os.environ["DSN"], wait_seconds=None)
 SITE = """
 from fastapi import FastAPI
 
+worker = Worker(jobs, dsn=os.environ["DSN"], wait_seconds=0.2)
 app = FastAPI(lifespan=worker.lifespan)
 
 @app.get("/")
@@ -83,6 +85,36 @@ async def test_the_block_begins_at_once_and_tasks_run_when_the_database_is_back(
         network.is_refusing = False
         await eventually_async(lambda: sent and not worker.problems())
     assert worker.problems() == ["not running"]
+
+
+async def test_a_lifespan_outlasts_an_outage(database, jobs, network):
+    """With default settings the site starts at once, stays alive, and catches up."""
+    queue, sent = jobs
+    settings = load_settings({"database": {"dsn": network.dsn(database.dsn)}, "receiver": {"unauthenticated": True}})
+    worker, receiver = Worker(queue, settings=settings), Receiver(scripted_inbox(Script()), settings=settings)
+    client = httpx.AsyncClient(transport=httpx.ASGITransport(receiver), base_url="http://site")
+
+    async def probes():
+        return [(await client.get(path)).status_code for path in ("/livez", "/readyz")]
+
+    async with client, worker.lifespan(), receiver.lifespan():
+        assert (worker.problems(), await probes()) == (["waiting to start"], [200, 503])
+        network.is_refusing = False
+        await eventually_async(lambda: sent and not worker.problems())
+        async with asyncio.timeout(60):
+            while await probes() != [200, 200]:  # noqa: ASYNC110 - nothing announces it
+                await asyncio.sleep(0.02)
+    assert worker.problems() == ["not running"]
+
+
+async def test_a_lifespan_raises_for_other_obstacles(empty_database, network):
+    """A missing schema or key is no outage."""
+    with pytest.raises(SchemaMissing):
+        async with Worker(scripted_inbox(Script()), dsn=empty_database.dsn, wait_seconds=0.1).lifespan():
+            pass
+    with pytest.raises(InvalidSetting, match="public_key"):
+        async with Receiver(scripted_inbox(Script()), dsn=network.dsn(empty_database.dsn)).lifespan():
+            pass
 
 
 async def test_leaving_ends_the_wait(database, jobs, network):
