@@ -92,7 +92,8 @@ def _document(app: FastAPI) -> dict[str, Any]:
     ]
     ready: dict[str, Any] = document["paths"]["/readyz"]["get"]["responses"]
     ready.update(_problems({"503": "An inbox is not ready"}))
-    document["paths"]["/metrics"]["get"]["responses"]["200"]["content"] = {"text/plain": {"schema": {"type": "string"}}}
+    if metrics := document["paths"].get("/metrics"):
+        metrics["get"]["responses"]["200"]["content"] = {"text/plain": {"schema": {"type": "string"}}}
     _, definitions = models_json_schema([(model, "validation") for model in models], by_alias=True, ref_template=_REF)
     components: dict[str, Any] = document.setdefault("components", {})
     components.setdefault("schemas", {}).update(definitions.get("$defs", {}))

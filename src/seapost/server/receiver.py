@@ -6,7 +6,7 @@
 | `POST /seapost/v1/receipts/read` | the targeted read of one receipt |
 | `GET /livez` | the process answers |
 | `GET /readyz` | every inbox can do work |
-| `GET /metrics` | Prometheus text format |
+| `GET /metrics` | Prometheus text format, unless the receiver is part of a site |
 
 Order of checks: capacity, type and size of the body, token, digest of the body, protocol, consumer, bindings.
 The request is not parsed until its signature is verified. An event's outcome is always a result in a 200
@@ -285,6 +285,7 @@ def create_app(
     verifier: TokenVerifier | None,
     settings: ReceiverSettings | None = None,
     lifespan: Lifespan | None = None,
+    has_metrics: bool = True,
 ) -> FastAPI:
     """Create the ASGI application that receives deliveries for these inboxes.
 
@@ -316,9 +317,10 @@ def create_app(
     app.add_api_route(
         "/readyz", receiver.ready, methods=["GET"], tags=["health"], summary="Readiness", response_model=None
     )
-    app.add_api_route(
-        "/metrics", receiver.metrics, methods=["GET"], tags=["health"], summary="Metrics", response_model=None
-    )
+    if has_metrics:
+        app.add_api_route(
+            "/metrics", receiver.metrics, methods=["GET"], tags=["health"], summary="Metrics", response_model=None
+        )
     app.add_api_route(wire.PATH, receiver.deliver, methods=["POST"], tags=["deliveries"], response_model=None)
     app.add_api_route(wire.RECEIPT_PATH, receiver.read, methods=["POST"], tags=["receipts"], response_model=None)
     describe(app)
