@@ -179,7 +179,9 @@ class Consumer:
             one.start(receivings)
         self._served = served
         deadline = time.monotonic() + (max(self._wait_seconds, 1.0) if needs_broker else PROBE_SECONDS)
-        while (problems := self._broker_problems()) and time.monotonic() < deadline:
+        while problems := self._broker_problems():
+            if time.monotonic() > deadline:
+                break
             await asyncio.sleep(0.02)
         if problems and needs_broker:
             raise SeapostError(f"The broker is not available for {'; '.join(problems)}.")

@@ -1,4 +1,4 @@
-"""In a lifespan, or with `wait_seconds=None`, a worker starts whenever its database allows, and its host does not wait."""
+"""In a lifespan, or with `wait_seconds=None`, a worker starts whenever its database allows."""
 
 import asyncio
 import os
