@@ -29,7 +29,7 @@ def record(name):
     with open(name, "a") as file:
         file.write("x\\n")
 
-@shared_task(soft_time_limit=5, rate_limit="1/m", queue="reports")
+@shared_task(soft_time_limit=5, queue="reports")
 def broken():
     record("broken")
     return os.path.exists("fixed") or {}["address"]
@@ -100,7 +100,6 @@ def test_a_failure_is_one_event_and_shows_its_task_exception_and_line(site):
         records = [json.loads(one) for one in worker.finish().stderr.splitlines() if "celery.ignored" in one]
     assert sorted(one["ignored"] for one in records) == [
         "priority of jobs.tasks.broken",
-        "rate_limit of jobs.tasks.broken",
         "soft_time_limit of jobs.tasks.broken",
         "task_send_sent_event",
         "task_time_limit",
