@@ -42,6 +42,15 @@ DRAWING = {
     "usage": USAGE | {"total_tokens": 1200},
     "svg_usage": {"model": "m", "input_tokens": 10, "output_tokens": 30, "reasoning_tokens": 5, "total_tokens": 40},
 }
+_PAINTED = USAGE | {"total_tokens": 1200, "input_tokens_details": {"text_tokens": 1000, "image_tokens": 0}}
+IMAGE = {"created": 1, "data": [{"b64_json": "AA=="}], "usage": _PAINTED}
+
+
+def image_events(kind):
+    """The stream of `image_generation` or `image_edit`."""
+    picture = {"b64_json": "AA=="}
+    return [picture | {"type": f"{kind}.partial_image"}, picture | {"type": f"{kind}.completed", "usage": _PAINTED}]
+
 
 _TEXT = {"type": "text", "text": "a"}
 MESSAGE = {"id": "a", "type": "message", "role": "assistant", "model": "m", "content": [_TEXT]}

@@ -3,6 +3,7 @@
 import json
 from decimal import Decimal
 
+from oceanway.api import sources
 from oceanway.client import InvalidRequest, operations
 from oceanway.contracts.errors import InvalidValue
 from oceanway.usage import reading
@@ -12,6 +13,6 @@ def amount(reported, prices):
     """What a call costs under the newest reading rules, or None if it is refused."""
     try:
         body = json.loads(operations.close_run("call", reported).content, parse_float=Decimal)
-        return reading.cost(reading.read(body["usage"], prices, reading.WHOLE_RESPONSE), prices)
+        return reading.cost(sources.read(body["usage"], prices, reading.WHOLE_RESPONSE, is_assumed=False), prices)
     except (InvalidRequest, InvalidValue):
         return None

@@ -14,7 +14,7 @@ from typing import Any, Final
 from oceanway.contracts import money
 from oceanway.contracts.errors import InvalidValue
 from oceanway.usage import tiers
-from oceanway.usage.providers import bedrock, beside, chat, cohere, gemini, service_tier, top_level
+from oceanway.usage.providers import bedrock, beside, chat, cohere, gemini, notes, service_tier, top_level
 from oceanway.usage.providers.counts import (
     CACHED,
     INPUT,
@@ -66,11 +66,12 @@ _READERS: Final[tuple[tuple[frozenset[str], Callable[[Fields], Counts]], ...]] =
     (chat.MARKERS | top_level.PROVIDER_FIELDS, chat.read),
 )
 PROMPT_UNIT: Final = re.compile(r"(input|cached|cache_write|ephemeral|tool_use)_(.+_)?tokens")
+TOOL_UNIT: Final = re.compile(
+    r"(web_search|google_maps)_(requests|prompts)|(file_search|image_generation|retrieval)_requests"
+    r"|code_interpreter_sessions"
+)
 _FIRST_READ: Final = {
-    WHOLE_RESPONSE: re.compile(
-        r"(web_search|google_maps)_(requests|prompts)|(file_search|image_generation|retrieval)_requests"
-        r"|code_interpreter_sessions|svg_.+_tokens"
-    ),
+    WHOLE_RESPONSE: re.compile(f"{TOOL_UNIT.pattern}|svg_.+_tokens"),
     ALL_COUNTS: re.compile(
         r"((input_|output_|cached_)?(audio|image|video|document)|reasoning|thinking|tool_use|unitemized|advisor_.+"
         r"|image_gen_.+|cache_write_[0-9]+[a-z]|ephemeral_.+|(accepted|rejected)_prediction)_tokens"
@@ -88,6 +89,8 @@ def read(usage: Mapping[str, Any], units: Collection[str], rules: int) -> Quanti
     """The quantities that a price book version with these units and reading rules bills."""
     if rules != TOP_LEVEL:
         return priced(parse(usage, units, rules), units)
+    notes.require_counted(usage, units, usage)
+    usage = notes.applied(usage, ())
     _require_output(usage, units, rules)
     require_additional_cache(usage)
     try:
@@ -102,6 +105,7 @@ def read(usage: Mapping[str, Any], units: Collection[str], rules: int) -> Quanti
 
 def parse(usage: Mapping[str, Any], units: Collection[str], rules: int = ALL_COUNTS) -> Quantities:
     """The quantities of one request, in its tier. A top-level field that is one of `units` is billed as that unit."""
+    noted, usage = usage, notes.applied(usage, units)
     others, usage = usage.get(beside.NAME) if rules == WHOLE_RESPONSE else None, _in_tier(usage, units, rules)
     _require_output(usage, units, rules)
     require_additional_cache(usage)
@@ -112,6 +116,7 @@ def parse(usage: Mapping[str, Any], units: Collection[str], rules: int = ALL_COU
     if reader is None:
         _refuse_labels(usage, units)
         found = top_level.read(usage, units)
+        notes.require_counted(noted, units, found)
         return tiers.apply(found, units, "", [_prompt_units(found)]) if tiers.tiered_units(units) else found
     require_input(usage)
     own = {name: money.parse_quantity(usage[name], f"usage.{name}") for name in own_names if usage[name] is not None}
@@ -126,6 +131,7 @@ def parse(usage: Mapping[str, Any], units: Collection[str], rules: int = ALL_COU
         gemini.drop_search_results(counts, units, own)
         found = in_units(counts, units, own)
         prompts = counts.prompts or [prompt_length(counts.tokens) + _prompt_units(own)]
+    notes.require_counted(noted, units, found)
     if not found:
         raise InvalidValue("usage", f"has no quantity; expected {', '.join(sorted(units))}")
     service = service_tier.read(usage)
@@ -166,7 +172,8 @@ def _refuse_pydantic_ai(usage: Mapping[str, Any]) -> None:
     if "cache_audio_read_tokens" in usage and (is_unreadable or any(usage.get(name) for name in parts)):
         raise InvalidValue(
             "usage",
-            "is pydantic-ai's, whose counts overlap; report {'prompt_tokens': usage.input_tokens, "
+            "is pydantic-ai's, whose counts overlap; use the Python client, or send "
+            "{'prompt_tokens': usage.input_tokens, "
             "'completion_tokens': usage.output_tokens, 'cache_read_input_tokens': usage.cache_read_tokens, "
             "'cache_creation_input_tokens': usage.cache_write_tokens}, and add what else you price, such as searches",
         )
@@ -278,6 +285,7 @@ def all_counts(usage: Mapping[str, Any], own: Collection[str] = ()) -> dict[str,
     Args:
         own: top-level fields that are counts even if they are named like costs or timings.
     """
+    usage = notes.without(usage)
     if _reader(usage, set()) is None and usage.keys().isdisjoint(("data_residency", beside.NAME)):
         return canonical(top_level.read(usage, ()))
     found = {name: money.parse_quantity(usage[name], f"usage.{name}") for name in own}

@@ -124,6 +124,6 @@ def _threshold(variants: Iterable[Tiered], service: str, contexts: Sequence[Deci
     thresholds = [one.above for one in variants if one.service in {"", service}]
     found = {max((above for above in thresholds if context > above), default=0) for context in contexts}
     if len(found) > 1:
-        rule = f"has prompts on both sides of {max(found):,} tokens; report the quantities by tiered unit"
-        raise UnpricedTier("usage.iterations", rule)
+        rule = f"may have prompts on both sides of {max(found):,} tokens; report the quantities by tiered unit"
+        raise UnpricedTier("usage", rule)
     return max(found, default=0)

@@ -78,13 +78,15 @@ def test_only_a_served_call_fails_status(api, stage, oceanway, monkeypatch):
 
 
 def test_a_bill_names_the_units_that_it_leaves_out(api, client, tenant, stage, oceanway, monkeypatch):
-    """A terminal can decline. A script is billed as it asked, and the correction that it is told works."""
+    """A terminal can decline. A script needs --yes, and the correction that it is told works."""
     for name in "abcd":
         stage(name, "no_count", detail="cut; counted so far prompt_tokens=100000")
     bill = ("--bill", "--usage=output_tokens=100000")
     code, _, errors = oceanway("review", "a", *bill, typed="n\n")
     assert (code, "zero: input_tokens." in errors, "prompt_tokens=100000" in errors) == (130, True, True)
-    code, output, errors = oceanway("review", "a", *bill)
+    for script in (oceanway("review", "a", *bill), oceanway("review", "a", *bill, "--json", typed="y\n")):
+        assert (script[0], "--yes" in script[1] + script[2], client.account("acme").charged) == (2, True, 0)
+    code, output, errors = oceanway("review", "a", *bill, "--yes")
     assert (code, output) == (0, "Charged 0.06 USD for a.\n")
     client.correct(re.search(r'correct\("(.+?)"', errors)[1], COUNT | {"output_tokens": 10**5})
     assert client.account("acme").available == Decimal("0.625")

@@ -80,13 +80,14 @@ async def test_the_recipe_reports_through_an_outage(service, client, monkeypatch
     assert (failures, books(client)) == ([], (0, WHOLE))
 
 
-async def test_a_stream_that_ends_before_its_count_is_free_and_logged(service, client, caplog):
-    """It leaves no hold."""
+async def test_a_stream_that_ends_before_its_count_is_in_review(service, client, caplog):
+    """It keeps its hold."""
     async with service:
         await anext(events := recipes()["answer"](service, "acme", chunks(), 5000))
         with pytest.raises(InvalidRequest):
             await events.aclose()
-    assert books(client) == (0, 0)
+    (run,) = client.list_runs(state="expired").runs
+    assert (run.error.partition(":")[0], books(client)) == ("no_count", (run.reserved, 0))
     assert "was refused" in caplog.text
 
 

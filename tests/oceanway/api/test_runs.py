@@ -128,12 +128,13 @@ def test_cache_tokens_inside_the_input_count_are_billed_once(client, usage):
     assert client.report(client.admit("acme", "cached", reserve="0.1").id, usage).usage == expected
 
 
-def test_a_closed_run_admits_no_second_call(api, client):
+def test_a_closed_whole_run_admits_no_second_call(api, client):
     """A retry under the same ID would call the model without reserved funds, and could not report its usage."""
-    with pytest.raises(TimeoutError), client.meter("acme", "mini", reserve="0.1", run_id="job"):
+    terms = {"reserve": "0.1", "run_id": "job", "own_run": True}
+    with pytest.raises(TimeoutError), client.meter("acme", "mini", **terms):
         raise TimeoutError
     api.settle()
-    with pytest.raises(Conflict, match="already failed"), client.meter("acme", "mini", reserve="0.1", run_id="job"):
+    with pytest.raises(Conflict, match="already failed"), client.meter("acme", "mini", **terms):
         pytest.fail("the model was called")
 
 
@@ -155,8 +156,6 @@ def test_unfinished_runs_release_their_funds(api, client, tenant):
     api.settle()
     assert [client.run(name).outcome for name in ("failed", "silent", "reported")] == ["failed", "expired", "succeeded"]
     assert client.account("acme").available == 1 - COST
-    with pytest.raises(Conflict, match="expired"):
-        client.close_run("silent", USAGE)
 
 
 def test_forwarding_resumes_after_a_crash_at_every_step(api, client, own_run, monkeypatch):

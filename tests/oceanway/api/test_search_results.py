@@ -54,7 +54,7 @@ def test_search_results_are_free_and_other_tools_are_input(client):
         (answer(SEARCH, promptTokensDetails=[{"modality": "IMAGE", "tokenCount": 100}]), Decimal("0.04091")),
         (answer({"groundingChunks": [{"maps": {"title": "Pier"}}]}), SEARCHED),
         (answer({"groundingChunks": [{"web": {"title": "A fetched page"}}]}), FETCHED),
-        (bare, FETCHED),
+        (answer(None), FETCHED),
         (bare | {"web_search_requests": 0}, FETCHED),
         (bare | {"web_search_requests": 1}, SEARCHED),
         (interaction | {"grounding_tool_count": [{"type": "google_search", "count": 1}]}, SEARCHED),
@@ -76,6 +76,23 @@ def test_a_price_for_the_tokens_of_tools_also_applies_to_search_results(client):
     """The seller has chosen to charge for them."""
     client.publish_prices("gemini", PRICES | {"tool_use_tokens": 2}, per=10**6, version="2")
     assert billed(client, answer(SEARCH)).total == BOTH
+
+
+@pytest.mark.parametrize(
+    ("prices", "rules"),
+    [(PRICES | {"tool_use_tokens": 2}, 3), ({"input_tokens": 2, "output_tokens": 12}, 3), (PRICES, 2)],
+)
+def test_tool_tokens_without_the_response_go_to_review_if_a_search_would_change_the_bill(client, prices, rules):
+    """Not if they have their own price, searches have none, or the rules leave searches to the seller."""
+    bare = answer(SEARCH)["usageMetadata"]
+    with (
+        pytest.raises(InvalidRequest, match="add web_search_requests"),
+        client.meter("acme", "gemini", reserve=1) as call,
+    ):
+        call.report(bare)
+    assert "whether the model searched" in client.run(call.id).error
+    client.publish_prices("gemini", prices, per=10**6, version="2", rules=rules)
+    assert billed(client, bare).total == FETCHED
 
 
 @pytest.mark.slow

@@ -15,6 +15,12 @@ def recipes():
     return names
 
 
+def agent_recipe():
+    """The source of the task that meters an agent."""
+    page = (DOCS / "oceanway/api.md").read_text()
+    return re.search(r"## An agent in a task.*?```python\n(.*?)```", page, re.DOTALL)[1]
+
+
 def tutorial(client, response):
     """The bill of the tutorial's `meter` block, if the model gives this response."""
     page = (DOCS / "tutorials/bill-llm-usage.md").read_text()

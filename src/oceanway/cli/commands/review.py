@@ -58,7 +58,7 @@ def review(
 
     with Client() as client:
         if run is not None:
-            omits = bill and counts and _warn_of_zeros(client, output, run, counts, ask=not (yes or dry_run or as_json))
+            omits = bill and counts and _warn_of_zeros(client, output, run, counts, ask=not (yes or dry_run))
             done, verb = (decide(run, dry_run=True), "Would charge") if dry_run else (decide(run), "Charged")
             output.emit(done, f"{verb} {done['amount']} {done['currency']} for {run}.")
             if omits and not dry_run:
@@ -82,8 +82,7 @@ def review(
             )
             if dry_run:
                 return code
-            if as_json or not confirm("Bill these calls?" if bill else "Waive these calls?"):
-                raise typer.BadParameter("is needed without a terminal or with --json", param_hint="--yes")
+            _confirm(output, "Bill these calls?" if bill else "Waive these calls?")
         return _each(output, calls, lambda name: decide(name)["amount"], dry_run=False)
 
 
@@ -123,8 +122,13 @@ def _warn_of_zeros(client: Client, output: Output, run: str, counts: dict[str, s
     if so_far := (call.error or "").partition("; counted so far ")[2]:
         output.note(f"--usage replaces the counts so far: {so_far}. Repeat it for every unit.")
         if ask:
-            confirm("Bill this call?")
+            _confirm(output, "Bill this call?")
     return True
+
+
+def _confirm(output: Output, question: str) -> None:
+    if output.as_json or not confirm(question):
+        raise typer.BadParameter("is needed without a terminal or with --json", param_hint="--yes")
 
 
 def _each(output: Output, calls: list[_Call], charge: Callable[[str], str], *, dry_run: bool) -> ExitCode:

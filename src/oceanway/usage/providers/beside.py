@@ -6,21 +6,23 @@ separately.
 
 from __future__ import annotations
 
-import logging
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from oceanway.usage.providers import chat, service_tier
-from oceanway.usage.providers.counts import MAPS, SEARCHES, Counts, OtherModel
+from oceanway.usage.providers import chat, gemini, service_tier
+from oceanway.usage.providers.counts import MAPS, PER_PROMPT, SEARCHES, Counts, OtherModel
 from oceanway.usage.providers.fields import Fields
 from oceanway.usage.providers.members import as_dict, items, member
 
 NAME: Final = "beside_usage"
-_warned: Final[set[tuple[str, str]]] = set()
+_BLOCKS: Final = (
+    *("web_search_call", "image_generation_call", "file_search_call", "code_interpreter_call"),
+    *("server_tool_use", "server_tool_call"),
+)
 
 
-def collect(response: object, events: Sequence[object]) -> dict[str, Any]:
+def collect(usage: Mapping[str, Any], response: object, events: Sequence[object]) -> dict[str, Any]:
     """What the response that has the usage, and the events of its stream, show."""
     logged = [one for event in events if (one := member(event, "response")) is not None]
     tools: Counter[str] = Counter()
@@ -28,9 +30,11 @@ def collect(response: object, events: Sequence[object]) -> dict[str, Any]:
     # These repeat each other, but any can be incomplete, and gateways change an item's ID between them.
     for output in (items(response, "output"), _streamed(events), *(items(one, "output") for one in logged[-1:])):
         tools |= _hosted_tools(output, member(response, "tool_usage"))
-        usages = [usage for one in (response, *output) if (usage := as_dict(member(one, "svg_usage")))]
+        usages = [svg for one in (response, *output) if (svg := as_dict(member(one, "svg_usage")))]
         drawings = max(drawings, usages, key=len)
     found: dict[str, Any] = dict(_grounding([*events, *logged]) + tools)
+    if gemini.has_tool_tokens(usage) and _would_show_queries([*events, *logged]):
+        found.setdefault(SEARCHES, 0)
     if drawings:
         found["svg"] = drawings
     for holder in (*events, *logged, response):
@@ -38,27 +42,18 @@ def collect(response: object, events: Sequence[object]) -> dict[str, Any]:
     return found
 
 
-def warn_of_langchain(usage: Mapping[str, Any], events: Sequence[object]) -> None:
-    """Log the paid tools that LangChain's messages show and their usage omits, once for each provider and unit."""
-    messages = [one for one in events if member(one, "type") in ("ai", "AIMessageChunk")]
-    blocks = [block for one in messages for block in items(one, "content")]
-    blocks += [block for one in messages for block in items(member(one, "additional_kwargs"), "tool_outputs")]
-    calls = [one for one in blocks if member(one, "type") in ("server_tool_use", "server_tool_call")]
-    searches = 0 if usage.get("server_tool_use") else sum(member(one, "name") == "web_search" for one in calls)
-    shown = {
-        "OpenAI's tools": _hosted_tools(blocks, None),
-        "Gemini's grounding": _grounding([{"candidates": [member(one, "response_metadata") for one in messages]}]),
-        "server tools": {SEARCHES: searches},
-    }
-    for kind, counts in shown.items():
-        for unit, count in counts.items():
-            if count and unit not in usage and (kind, unit) not in _warned:
-                _warned.add((kind, unit))
-                logging.getLogger("oceanway.client").warning(
-                    "LangChain's usage omits the %s of %s, so they are not billed. Price that unit, and add each "
-                    'message\'s count before you report it: message.usage_metadata["%s"] = %d',
-                    *(unit, kind, unit, count),
-                )
+def of_langchain(usage: Mapping[str, Any], messages: Sequence[object]) -> dict[str, int]:
+    """The paid tools that LangChain's messages show, unless the usage has their count."""
+    blocks: list[object] = []
+    for message in messages:  # a later chunk can repeat a block
+        added = (*items(message, "content"), *items(member(message, "additional_kwargs"), "tool_outputs"))
+        seen = [member(one, "id") for one in blocks if member(one, "id")]
+        blocks += [one for one in added if member(one, "type") in _BLOCKS and member(one, "id") not in seen]
+    searches = sum(member(one, "name") == "web_search" for one in blocks)
+    shown = _hosted_tools(blocks, None) | Counter({SEARCHES: searches})
+    shown |= _grounding([{"candidates": [member(one, "response_metadata") for one in messages]}])
+    known = {*usage, *([SEARCHES] if usage.get("server_tool_use") else [])}
+    return {unit: count for unit, count in shown.items() if known.isdisjoint((unit, PER_PROMPT.get(unit)))}
 
 
 def labels(usage: Mapping[str, Any]) -> dict[str, Any]:
@@ -108,6 +103,14 @@ def _grounding(events: Sequence[object]) -> Counter[str]:
     if any(member(one, "web") for one in sources):
         return Counter({SEARCHES: web, MAPS: retrievals or 1})
     return Counter({MAPS: web or retrievals or 1})
+
+
+def _would_show_queries(events: Sequence[object]) -> bool:
+    """Whether a search would be among what `_grounding` finds. Those of the Live API are not."""
+    turns = [one for event in events if (one := member(event, "server_content", "serverContent"))]
+    if turns:
+        return not any(member(one, "grounding_metadata", "groundingMetadata") for one in turns)
+    return any(items(event, "candidates") for event in events)
 
 
 def read(counts: Counts, beside: Fields) -> None:

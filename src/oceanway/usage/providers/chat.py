@@ -30,6 +30,8 @@ from oceanway.usage.providers.top_level import DETAILS
 _OUTPUT_DETAILS: Final = ("completion_tokens_details", "output_tokens_details", "output_token_details")
 MARKERS: Final = frozenset({*_OUTPUT_DETAILS, "iterations", "inference_geo", "tool_usage"})
 """Fields that show a provider's object, besides `top_level.PROVIDER_FIELDS`."""
+ENTRIES: Final = "request_usage_entries"
+"""In openai-agents' usage, the requests of which it is the sum."""
 
 _MEDIA: Final = ("audio", "image", "video")
 _TIERS: Final = ("priority", "flex")  # LangChain prefixes its details with the service tier
@@ -47,11 +49,13 @@ _LIFETIME: Final = re.compile(r"(?:ephemeral|ttl)_([0-9]+[a-z])_(?:input_)?token
 
 def read(usage: Fields) -> Counts:
     """The counts of a usage object."""
-    counts = Counts()
+    counts, is_openais = Counts(), usage.has("input_tokens_details") and usage.has("total_tokens")
     inputs, outputs = usage.objects(*DETAILS, "prompt_token_details"), usage.objects(*_OUTPUT_DETAILS)
     includes_cache = usage.has("prompt_tokens")
     counts.add(INPUT, _same(usage.count(INPUT), usage.count("prompt_tokens")))
-    counts.add(OUTPUT, _same(usage.count(OUTPUT), usage.count("completion_tokens")))
+    counts.add(OUTPUT, output := _same(usage.count(OUTPUT), usage.count("completion_tokens")))
+    if is_openais and not any(one.names() for one in outputs) and any(map(_is_image_prompt, inputs)):
+        counts.add_output_medium("image", output)
     total = usage.count("total_tokens")
     _read_reasoning(counts, usage, outputs, total)
     _read_tool_prompts(counts, inputs, total)
@@ -65,7 +69,25 @@ def read(usage: Fields) -> Counts:
     _read_tools(counts, usage, inputs)
     if iterations := usage.items("iterations"):
         _read_iterations(counts, iterations, f"{usage.path}.iterations")
+    if usage.has(ENTRIES):
+        _read_requests(counts, usage)
     return counts
+
+
+def _is_image_prompt(details: Fields) -> bool:
+    """Only OpenAI's image endpoints have these details without any of the output, all of which is then an image."""
+    return details.has("text_tokens") and details.has("image_tokens")
+
+
+def _read_requests(counts: Counts, usage: Fields) -> None:
+    """Where the entries do not give the prompts' lengths, each can be anything up to their sum."""
+    entries, length = usage.items(ENTRIES), prompt_length(counts.tokens)
+    prompts = [one.count(INPUT).value for one in entries]
+    for one in entries:
+        one.skip(*one.names())
+    if usage.count("requests").value != 1:
+        counts.is_sum = True
+        counts.prompts = [one for one in prompts if one] if sum(prompts) == length else [Decimal(0), length]
 
 
 def _same(count: Count, synonym: Count) -> Count:

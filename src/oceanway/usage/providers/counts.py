@@ -19,6 +19,7 @@ OUTPUT: Final = "output_tokens"
 CACHED: Final = "cached_input_tokens"
 CACHE_WRITE: Final = "cache_write_tokens"
 TOKEN_UNITS: Final = (INPUT, CACHED, CACHE_WRITE, OUTPUT)
+OUTPUT_IMAGES: Final = "output_image_tokens"
 REASONING: Final = "reasoning_tokens"
 SEARCHES: Final = "web_search_requests"
 MAPS: Final = "google_maps_requests"
@@ -66,6 +67,7 @@ class Counts:
         total: the provider's own total.
         unitemized: by how much `total` exceeds `tokens`.
         prompts: the length of each prompt, if the call had several.
+        is_sum: whether the counts are those of several requests, each of which pays for a search by prompt.
     """
 
     tokens: Quantities = field(default_factory=Quantities)
@@ -75,6 +77,7 @@ class Counts:
     unitemized: Decimal = _ZERO
     other_models: list[OtherModel] = field(default_factory=list[OtherModel])
     prompts: list[Decimal] = field(default_factory=list[Decimal])
+    is_sum: bool = False
 
     def add(self, unit: str, count: Count) -> None:
         """Add to a token unit, unless the count is absent."""
@@ -150,7 +153,7 @@ def in_units(counts: Counts, units: Collection[str], own: Mapping[str, Decimal])
         elif unit := _first_priced(names, units):
             _add(found, unit, count.value)
         elif unit := _first_priced((PER_PROMPT.get(name, "") for name in names), units):
-            found[unit] = Decimal(1)
+            found[unit] = _searching_prompts(counts, count, unit)
         elif _FREE.isdisjoint(names):
             raise _no_price(count.field, names[0])
     if counts.unitemized and not _is_billed_by_name(counts, own):
@@ -161,6 +164,12 @@ def in_units(counts: Counts, units: Collection[str], own: Mapping[str, Decimal])
     for prefix, path, other in counts.other_models:
         _add_other_model(found, other, prefix, path, units)
     return found | dict(own)
+
+
+def _searching_prompts(counts: Counts, queries: Count, unit: str) -> Decimal:
+    if counts.is_sum and queries.value > 1:
+        raise InvalidValue(queries.field, f"does not show how many requests searched; report {unit}")
+    return Decimal(1)
 
 
 def _move_parts(found: Quantities, parts: Iterable[Part], units: Collection[str]) -> None:

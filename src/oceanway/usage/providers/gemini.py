@@ -30,6 +30,8 @@ def _spellings(*names: str) -> tuple[str, ...]:
 _PROMPT: Final = _spellings("prompt_token_count", "total_input_tokens")
 _OUTPUT: Final = _spellings("candidates_token_count", "response_token_count", "total_output_tokens")
 _TOTAL: Final = _spellings("total_token_count")
+_TOOLS: Final = _spellings("tool_use_prompt_token_count")
+_QUERIES: Final = frozenset({*PER_PROMPT, *PER_PROMPT.values()})
 MARKERS: Final = frozenset({*_PROMPT, *_OUTPUT, *_TOTAL})
 
 
@@ -39,7 +41,7 @@ def read(usage: Fields) -> Counts:
     prompt, output = usage.count(*_PROMPT), usage.count(*_OUTPUT)
     if output and not prompt.field:
         raise InvalidValue(output.field, "must come with a count of the prompt's tokens")
-    tools = usage.count(*_spellings("tool_use_prompt_token_count", "total_tool_use_tokens"))
+    tools = usage.count(*_TOOLS, *_spellings("total_tool_use_tokens"))
     thoughts = usage.count(*_spellings("thoughts_token_count", "total_thought_tokens"))
     total = usage.count(*_TOTAL, "total_tokens")
     usage.skip(*_spellings("initial_input_tokens", "initial_prompt_token_count"))  # the first turn of the prompt
@@ -63,16 +65,29 @@ def without_short_total(usage: Mapping[str, Any]) -> dict[str, Any]:
     """The Live API counts thoughts beside the response, and can leave them out of its total. Drop such a total."""
     fields = Fields(usage, "usage")
     response = fields.count(*_spellings("response_token_count"))
-    others = fields.count(*_PROMPT).value + fields.count(*_spellings("tool_use_prompt_token_count")).value
+    others = fields.count(*_PROMPT).value + fields.count(*_TOOLS).value
     is_short = response.field and fields.count(*_TOTAL).value == response.value + others
     return {name: value for name, value in usage.items() if not (is_short and name in _TOTAL)}
+
+
+def has_tool_tokens(usage: Mapping[str, Any]) -> bool:
+    """Whether a `usageMetadata` counts what tools gave the model. It does not say which tools."""
+    return any(usage.get(name) for name in _TOOLS)
+
+
+def require_queries(usage: Mapping[str, Any], units: Collection[str], shown: Collection[str]) -> None:
+    """Reject tool tokens whose price depends on whether the model searched, unless a count of queries is `shown`."""
+    is_unknown = has_tool_tokens(usage) and _QUERIES.isdisjoint(shown)
+    if is_unknown and "tool_use_tokens" not in units and not _QUERIES.isdisjoint(units):
+        rule = "has tool tokens, but does not show whether the model searched; report the whole response, or add"
+        raise InvalidValue("usage", f"{rule} {max(_QUERIES.intersection(units))}, even if 0")
 
 
 def drop_search_results(counts: Counts, units: Collection[str], own: Quantities) -> None:
     """Google does not charge for what its search retrieves. All tools share one count, so a search frees all of it."""
     used = {unit for extra in counts.extras for unit in extra.units} | {unit for unit in own if own[unit]}
     results = next((part.tokens for part in counts.parts if "tool_use_tokens" in part.units), ABSENT)
-    if not results or "tool_use_tokens" in units or used.isdisjoint({*PER_PROMPT, *PER_PROMPT.values()}):
+    if not results or "tool_use_tokens" in units or used.isdisjoint(_QUERIES):
         return
     if results.value > counts.tokens.get(INPUT, 0):
         raise InvalidValue(results.field, "must not exceed the input tokens")

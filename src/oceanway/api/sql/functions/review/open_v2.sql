@@ -1,8 +1,9 @@
 -- Purpose: closes a call as expired, but keeps its hold until a record bills or waives it. If the call has already
 --   expired, its hold is taken again. The cause `unanswered` keeps no hold, and a broken stream keeps it no longer than
---   an open call would. A repetition changes nothing.
--- Locks: the call, then the account.
--- Errors: OW001 as run_end; OW003 the ID names a whole run.
+--   an open call would. A whole run becomes a call, and keeps no hold, because the pipeline releases it. The provider's
+--   count replaces a call's interim report. A repetition changes nothing.
+-- Locks: the call or run, then the account.
+-- Errors: OW001 as run_end.
 create or replace function api.review_open_v2(
     p_call text, p_cause text, p_detail text, p_usage text, p_is_broken boolean
 )
@@ -18,10 +19,16 @@ declare
 begin
     select * into v_call from api.call as c where c.call_id = p_call for no key update;
     if not found then
-        raise exception using errcode = 'OW003', message = 'review: a run with own_run cannot keep its hold';
+        perform api.run_end(p_call, 'expired');
+        perform api.call_from_run(a) from api.run as a
+        where a.run_id = p_call and not exists (select from api.call as c where c.call_id = p_call);
+        select * into strict v_call from api.call as c where c.call_id = p_call for no key update;
+    elsif v_call.outcome is null and v_call.is_interim and p_usage is not null then
+        update api.call as c set reports = '[]', is_interim = false where c.call_id = p_call;
     end if;
     v_until := case when p_is_broken then v_call.expires_at end;
-    v_held := case when p_cause = 'unanswered' or v_until <= now() then 0 else v_call.reserved end;
+    v_held := case when p_cause = 'unanswered' or v_until <= now() or v_call.units is not null then 0
+        else v_call.reserved end;
     if not exists (select from api.record as r where r.record_id = p_call || '/expired') then
         insert into api.review as v (call_id, account, cause, detail, usage, held, held_until)
         values (p_call, v_call.account, p_cause, p_detail, p_usage, v_held, v_until)

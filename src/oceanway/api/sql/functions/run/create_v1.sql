@@ -19,10 +19,10 @@ as $$
     where r.outcome is null and r.tags is not null and jsonb_path_exists(b.prices, '$.* ? (@ != "0")')
       and exists (select from api.spending_limit as l where l.account = r.account);
     insert into api.run (run_id, tenant, account, price_book, price_book_version, units, reports, outcome, occurred_at,
-        expires_at, closed_at, forward_at, tags)
+        expires_at, closed_at, forward_at, tags, attempt_id)
     select r.id, p_tenant, r.account, r.price_book, r.version, r.units, r.reports, r.outcome, r.occurred_at,
         now() + make_interval(secs => r.expires_in_seconds), case when r.outcome is not null then now() end,
-        now() + make_interval(secs => least(r.expires_in_seconds, 10)), r.tags
+        now() + make_interval(secs => least(r.expires_in_seconds, 10)), r.tags, r.attempt_id
     from jsonb_to_recordset(p_runs) as r (id text, account text, price_book text, version text, units text[],
-        reports jsonb, outcome text, occurred_at timestamptz, expires_in_seconds integer, tags jsonb)
+        reports jsonb, outcome text, occurred_at timestamptz, expires_in_seconds integer, tags jsonb, attempt_id uuid)
 $$;

@@ -1,4 +1,5 @@
--- Purpose: closes a call or run, or confirms its outcome.
+-- Purpose: closes a call or run, or confirms its outcome. An attempt that fails after its call has expired was not
+--   served, so the review of that expiry ends.
 -- Locks: the call or run; then as call_close or run_charge.
 -- Errors: OW001 the run has another outcome, is purged, or would expire with usage; OW003 a successful run without
 --   usage.
@@ -24,6 +25,9 @@ begin
     if v_reports is null then
         raise exception using errcode = 'OW001', message = 'outcome: the run is already closed and purged';
     elsif v_outcome = p_outcome or (v_outcome = 'expired' and p_outcome = 'failed') then
+        delete from api.review as v
+        where p_outcome = 'failed' and v_call.attempt_id is not null and v.call_id = p_run and v.cause = 'expired'
+          and v.run_id is null and v.held = 0;
         perform pg_logical_emit_message(true, 'oceanway', '');  -- a replay waits for synchronous standbys too
     elsif v_outcome is not null then
         raise exception using errcode = 'OW001', message = format('outcome: the run has already %s', v_outcome);
