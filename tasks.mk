@@ -172,7 +172,7 @@ test-browser: docs build/axe/.installed ##verify Test the console and the manual
 test-monitoring: venv ##verify Test the alert rules and the dashboard (Debian: apt-get install prometheus)
 	@$(TEST_ENV) $(BIN)/python -m pytest $(PYTEST_ARGS) tests/prometheus
 
-test-providers: $(PROVIDERS)/.installed ##verify Bill what the providers' real SDKs return, and compare imported prices with LiteLLM's calculator
+test-providers: venv $(PROVIDERS)/.installed ##verify Bill what real SDKs and agent frameworks return, and compare imported prices with LiteLLM's calculator
 	@PYTHONDONTWRITEBYTECODE= $(PROVIDERS)/bin/python -m tests.providers
 
 test-gateway: $(GATEWAY)/.installed ##verify Pay by webhook and bill 1,000 calls through the real LiteLLM proxy while killing processes (SEED=n)

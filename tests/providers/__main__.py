@@ -5,8 +5,8 @@ import sys
 
 os.environ["LITELLM_LOCAL_MODEL_COST_MAP"] = "True"  # before the import, which otherwise downloads the prices
 
-from tests.providers import calculator, recipes, sdks
+from tests.providers import agent_task, calculator, frameworks, recipes, sdks
 
-faults = [*sdks.check(), *recipes.check(), *calculator.check()]
+faults = [*sdks.check(), *frameworks.check(), *recipes.check(), *agent_task.check(), *calculator.check()]
 sys.stdout.writelines(f"WRONG {fault}\n" for fault in faults)
 sys.exit(bool(faults))

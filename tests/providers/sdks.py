@@ -4,6 +4,7 @@ import json
 import sys
 from collections import deque
 from decimal import Decimal
+from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Thread
 
@@ -15,9 +16,9 @@ from google import genai
 from tests.providers import answers
 from tests.providers.billing import amount
 
-_PRICES = {"input_tokens": 1, "output_tokens": 10, "web_search_requests": 10_000}
+_PRICES = {"input_tokens": 1, "output_tokens": 10, "web_search_requests": 10_000, "output_image_tokens": 40}
 PRICES = {unit: Decimal(price) for unit, price in (_PRICES | {"svg_input_tokens": 2, "svg_output_tokens": 20}).items()}
-TOKENS, SEARCH, REFUSED = 3000, 10_000, None
+TOKENS, IMAGE, SEARCH, REFUSED = 3000, 9000, 10_000, None
 ASK = {"model": "m", "messages": [{"role": "user", "content": "q"}]}
 UPCOMING = deque()
 
@@ -46,7 +47,8 @@ def _event(event):
     return (f"event: {name}\n" if name else "") + f"data: {json.dumps(event)}\n\n"
 
 
-def _served(call, *given):
+def served(call, *given):
+    """What the call returns if the provider gives these answers."""
     UPCOMING.extend(given)
     found = call()
     assert not UPCOMING, "the SDK made fewer requests than expected"
@@ -61,8 +63,8 @@ def _events(manager):
 def _openai(url):
     client = openai.OpenAI(base_url=url, api_key="local", max_retries=0)
     chats, running = client.chat.completions, answers.chat_chunks(running=True)
-    yield "chat", _served(lambda: chats.create(**ASK), answers.chat()), TOKENS
-    lost = _served(lambda: chats.create(**ASK), answers.chat(prompt_tokens=None, total_tokens=None))
+    yield "chat", served(lambda: chats.create(**ASK), answers.chat()), TOKENS
+    lost = served(lambda: chats.create(**ASK), answers.chat(prompt_tokens=None, total_tokens=None))
     yield "chat without an input count", lost, REFUSED
     yield "its usage object", lost.usage, REFUSED
     for name, chunks, right in (
@@ -71,17 +73,24 @@ def _openai(url):
         ("running totals", running, TOKENS),
         ("running totals, cut", running[:1], REFUSED),
     ):
-        yield name, _served(lambda: list(chats.create(**ASK, stream=True)), chunks), right
-        yield f"{name}, by the helper", _served(lambda: _events(chats.stream(**ASK)), chunks), right
+        yield name, served(lambda: list(chats.create(**ASK, stream=True)), chunks), right
+        yield f"{name}, by the helper", served(lambda: _events(chats.stream(**ASK)), chunks), right
 
     def respond(**options):
         return client.responses.create(model="m", input="q", **options)
 
-    yield "two searches", _served(respond, answers.response(answers.SEARCH, answers.SEARCH)), TOKENS + 2 * SEARCH
-    yield "unpriced file search", _served(respond, answers.response({"type": "file_search_call"})), REFUSED
-    yield "events", _served(lambda: list(respond(stream=True)), answers.RESPONSE_EVENTS), TOKENS + SEARCH
-    yield "events, cut", _served(lambda: list(respond(stream=True)), answers.RESPONSE_EVENTS[:1]), REFUSED
-    yield "drawing", _served(lambda: client.images.generate(prompt="q"), answers.DRAWING), TOKENS + 620
+    yield "two searches", served(respond, answers.response(answers.SEARCH, answers.SEARCH)), TOKENS + 2 * SEARCH
+    yield "unpriced file search", served(respond, answers.response({"type": "file_search_call"})), REFUSED
+    yield "events", served(lambda: list(respond(stream=True)), answers.RESPONSE_EVENTS), TOKENS + SEARCH
+    yield "events, cut", served(lambda: list(respond(stream=True)), answers.RESPONSE_EVENTS[:1]), REFUSED
+    yield "drawing", served(lambda: client.images.generate(prompt="q"), answers.DRAWING), TOKENS + 620
+    edit = partial(client.images.edit, image=b"a")
+    for kind, paint in (("image_generation", client.images.generate), ("image_edit", edit)):
+        image = served(partial(paint, prompt="q"), answers.IMAGE)
+        yield kind, image, IMAGE
+        yield f"{kind}, its usage object", image.usage, IMAGE
+        events = served(lambda: list(paint(prompt="q", stream=True)), answers.image_events(kind))  # noqa: B023
+        yield f"{kind}, events", events, IMAGE
 
 
 def _anthropic(url):
@@ -92,14 +101,14 @@ def _anthropic(url):
             stream.until_done()
             return stream.current_message_snapshot
 
-    yield "message", _served(lambda: messages.create(**ask), answers.MESSAGE), TOKENS + 2 * SEARCH
+    yield "message", served(lambda: messages.create(**ask), answers.MESSAGE), TOKENS + 2 * SEARCH
     for name, events, right in (
         ("whole", answers.MESSAGE_EVENTS, TOKENS),
         ("cut", answers.MESSAGE_EVENTS[:3], REFUSED),
     ):
-        yield f"events, {name}", _served(lambda: list(messages.create(**ask, stream=True)), events), right
-        yield f"the helper's events, {name}", _served(lambda: _events(messages.stream(**ask)), events), right
-        yield f"the helper's message, {name}", _served(snapshot, events), right
+        yield f"events, {name}", served(lambda: list(messages.create(**ask, stream=True)), events), right
+        yield f"the helper's events, {name}", served(lambda: _events(messages.stream(**ask)), events), right
+        yield f"the helper's message, {name}", served(snapshot, events), right
 
 
 def _gemini(url):
@@ -120,14 +129,14 @@ def _gemini(url):
 
     grounded = answers.content(groundingMetadata={"webSearchQueries": ["a", "b", "c"]})
     rounds = answers.content({"functionCall": {"name": "clock", "args": {}}}), answers.content()
-    yield "response", _served(generate, answers.content()), TOKENS
-    yield "three searches", _served(generate, grounded), TOKENS + 3 * SEARCH
-    yield "tool rounds", _served(lambda: generate(tools=[clock]), *rounds), REFUSED
-    yield "chunks", _served(stream, [answers.UNFINISHED, grounded]), TOKENS + 3 * SEARCH
-    yield "chunks, cut", _served(stream, [answers.UNFINISHED]), REFUSED
-    yield "chunks of tool rounds", _served(lambda: stream(tools=[clock]), *([one] for one in rounds)), REFUSED
-    yield "interaction", _served(interact, answers.STEPS), TOKENS
-    yield "interaction, cut", _served(interact, answers.STEPS[:2]), REFUSED
+    yield "response", served(generate, answers.content()), TOKENS
+    yield "three searches", served(generate, grounded), TOKENS + 3 * SEARCH
+    yield "tool rounds", served(lambda: generate(tools=[clock]), *rounds), REFUSED
+    yield "chunks", served(stream, [answers.UNFINISHED, grounded]), TOKENS + 3 * SEARCH
+    yield "chunks, cut", served(stream, [answers.UNFINISHED]), REFUSED
+    yield "chunks of tool rounds", served(lambda: stream(tools=[clock]), *([one] for one in rounds)), REFUSED
+    yield "interaction", served(interact, answers.STEPS), TOKENS
+    yield "interaction, cut", served(interact, answers.STEPS[:2]), REFUSED
     turn = genai.types.LiveServerMessage.model_validate(answers.TURN)  # the SDK's own type, without its WebSocket
     yield "Live turn", [turn], TOKENS
     yield "Live turns", [turn, turn], REFUSED
@@ -135,11 +144,11 @@ def _gemini(url):
 
 def _cohere(url):
     client = cohere.ClientV2(api_key="local", base_url=url)
-    yield "chat", _served(lambda: client.chat(**ASK), answers.COHERE), TOKENS
+    yield "chat", served(lambda: client.chat(**ASK), answers.COHERE), TOKENS
     lost = answers.COHERE | {"usage": {"billed_units": {"output_tokens": 200}}}
-    yield "chat without an input count", _served(lambda: client.chat(**ASK), lost), REFUSED
-    yield "events", _served(lambda: list(client.chat_stream(**ASK)), answers.COHERE_EVENTS), TOKENS
-    yield "events, cut", _served(lambda: list(client.chat_stream(**ASK)), answers.COHERE_EVENTS[:1]), REFUSED
+    yield "chat without an input count", served(lambda: client.chat(**ASK), lost), REFUSED
+    yield "events", served(lambda: list(client.chat_stream(**ASK)), answers.COHERE_EVENTS), TOKENS
+    yield "events, cut", served(lambda: list(client.chat_stream(**ASK)), answers.COHERE_EVENTS[:1]), REFUSED
 
 
 def _dumped(value):

@@ -1,0 +1,154 @@
+"""The manual's task for an agent, with the real pydantic-ai and a real worker, pays once for each round.
+
+OceanWay runs from `.venv`. The provider fails once, the worker is killed in a round, and a checkpoint is lost.
+"""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+from contextlib import ExitStack, contextmanager
+from decimal import Decimal
+from http.server import ThreadingHTTPServer
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from threading import Thread
+
+import psycopg
+
+from oceanway.client import Client
+from tests.oceanway.kit.recipes import agent_recipe
+from tests.providers import answers, frameworks
+from tests.providers.sdks import UPCOMING, Provider
+
+SERVER = Path(__file__).parents[2] / ".venv/bin"
+WORKER = Path(sys.executable).parent / "seapost"
+ROUND = Decimal("0.003")
+WAIT_SECONDS_MAX = 240
+SETTINGS = "[destinations.queue-default]\nlease_seconds = 6\nbackoff_max_seconds = 1\n"
+SHOP = """
+import os
+from pathlib import Path
+
+from pydantic_ai import Agent
+from pydantic_ai.messages import ModelMessagesTypeAdapter
+from pydantic_ai.models.openai import OpenAIResponsesModel
+from pydantic_ai.providers.openai import OpenAIProvider
+
+
+def fail_once(name, kill):
+    if not Path(name).exists():
+        Path(name).touch()
+        if kill:
+            os.kill(os.getpid(), 9)
+        raise ConnectionError(name)
+
+
+class Model(OpenAIResponsesModel):
+    async def request(self, messages, *arguments):
+        if len(messages) == 3:
+            fail_once("unreachable", kill=False)
+        response = await super().request(messages, *arguments)
+        if len(messages) == 3:
+            fail_once("in the second round", kill=True)
+        return response
+
+
+provider = OpenAIProvider(base_url=os.environ["PROVIDER"], api_key="local")
+assistant = Agent(Model("gpt-6.1-sol", provider=provider))
+assistant.tool_plain(name="clock")(lambda: "noon")
+
+
+async def load_checkpoint(key):
+    return ModelMessagesTypeAdapter.validate_json(Path(key).read_bytes()) if Path(key).exists() else None
+
+
+async def save_checkpoint(key, messages):
+    if len(messages) == 6:
+        fail_once("before the last checkpoint", kill=False)
+    Path(key).write_bytes(ModelMessagesTypeAdapter.dump_json(messages))
+    if len(messages) == 6:
+        fail_once("after the last checkpoint", kill=False)
+"""
+ENQUEUE = "import shop, seapost.runtime as r\nwith r.connect() as c: shop.ask.enqueue(c, 'acme', 'q')"
+DSN = "import pathlib, seapost.database as d\nprint(d.EmbeddedServer(pathlib.Path.cwd() / '.oceanway/postgres').dsn())"
+
+
+def _until(look):
+    deadline = time.monotonic() + WAIT_SECONDS_MAX
+    while not (found := look()):
+        if time.monotonic() > deadline:
+            raise TimeoutError(look)
+        time.sleep(0.2)
+    return found
+
+
+@contextmanager
+def _running(command, **options):
+    with subprocess.Popen(command, **options) as process:
+        try:
+            yield process
+        finally:
+            process.send_signal(signal.SIGINT)
+
+
+def _run_task(connection, options):
+    """Enqueue the task, restart its worker whenever it dies, and return how the task has ended."""
+    subprocess.run([sys.executable, "-c", ENQUEUE], check=True, **options)
+    query = "select status from seapost.outbox_deliveries order by event_id desc limit 1"
+
+    def ended():
+        return {"acknowledged": "succeeded", "quarantined": "failed"}.get(connection.execute(query).fetchone()[0])
+
+    for _ in range(3):
+        with _running([WORKER, "dispatch", "--app", "shop:jobs"], **options) as worker:
+            _until(lambda: ended() or worker.poll() is not None)
+        if ended():
+            break
+    return ended()
+
+
+def _cases(folder, url, stack):
+    log = stack.enter_context((folder / "log").open("w"))
+    options = {"cwd": folder, "stdout": log, "stderr": log}
+    stack.enter_context(_running([SERVER / "oceanway", "up", "--port=0", "--no-console"], **options))
+    _until(lambda: "is ready" in (folder / "log").read_text())
+    saved = json.loads((folder / ".oceanway/client.json").read_text())
+    client = stack.enter_context(Client(saved["url"], saved["key"]))
+    client.create_account("acme")
+    client.top_up("acme", "0.90", reference="first")  # not enough for two holds
+    client.publish_prices("large-model", {"input_tokens": 1, "output_tokens": 10}, per=10**6)
+    dsn = subprocess.check_output([SERVER / "python", "-c", DSN], cwd=folder, text=True).strip()
+    connection = stack.enter_context(psycopg.connect(dsn, autocommit=True))
+    options["env"] = os.environ | {"SEAPOST_DATABASE_DSN": dsn, "PROVIDER": url}
+    (folder / "seapost.toml").write_text(SETTINGS)
+    (folder / "shop.py").write_text(SHOP + agent_recipe())
+    subprocess.run([WORKER, "migrate", "--app", "shop:jobs"], check=True, **options)
+
+    def books(state):
+        causes = sorted(one.error.partition(":")[0] for one in client.list_runs(state="expired").runs)
+        return state, len(UPCOMING), client.account("acme").charged, client.account("acme").reserved, causes
+
+    UPCOMING.extend([frameworks.CALLS] * 3 + [frameworks.SAYS] * 2)
+    yield "failures and a kill", books(_run_task(connection, options)), ("succeeded", 0, 4 * ROUND, 0, ["expired"])
+    UPCOMING.extend([frameworks.response(answers.SEARCH)] * 2)
+    right = "failed", 1, 4 * ROUND, Decimal("0.5"), ["expired", "unpriced"]
+    yield "an unpriced search", books(_run_task(connection, options)), right
+    UPCOMING.clear()
+
+
+def check():
+    """Yield a description of each wrong result."""
+    with ExitStack() as stack:
+        folder = Path(stack.enter_context(TemporaryDirectory()))
+        folder.chmod(0o755)  # for PostgreSQL's user, if this one is root
+        server = stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), Provider))
+        Thread(target=server.serve_forever, daemon=True).start()
+        stack.callback(server.shutdown)
+        cases = list(_cases(folder, f"http://127.0.0.1:{server.server_port}", stack))
+    yield from (
+        f"agent in a task, {name}: {found} instead of {right}" for name, found, right in cases if found != right
+    )
+    sys.stdout.write(f"Agent in a task: {len(cases)} cases\n")
