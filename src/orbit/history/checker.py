@@ -12,6 +12,7 @@ from orbit.history.lease_checks import check_leases
 from orbit.history.reading import History
 from orbit.history.record_checks import check_records
 from orbit.history.subscription_checks import check_subscriptions
+from orbit.history.task_checks import check_tasks
 from orbit.history.verdict import Verdict
 
 
@@ -22,4 +23,5 @@ def check_history(history: History) -> Verdict:
     check_subscriptions(history, verdict)
     check_leases(history, verdict)
     check_records(history, verdict)
+    check_tasks(history, verdict)
     return verdict

@@ -224,6 +224,17 @@ class DeliveryFact(Line):
     acked_at: datetime | None = None
 
 
+class TaskFact(Line):
+    """One task that has started; `starts` counts its attempts, and `failures` those that failed or were lost."""
+
+    op: Literal["task"] = "task"
+    task: str
+    max_attempts: int
+    spare_attempts: int
+    starts: int
+    failures: int
+
+
 AnyLine = Annotated[
     Confirm
     | Create
@@ -236,7 +247,8 @@ AnyLine = Annotated[
     | StreamFact
     | ResultFact
     | SubscriptionFact
-    | DeliveryFact,
+    | DeliveryFact
+    | TaskFact,
     Field(discriminator="op"),
 ]
 

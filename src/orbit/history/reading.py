@@ -26,6 +26,7 @@ from orbit.history.operations import (
     StreamFact,
     SubscriptionFact,
     Switch,
+    TaskFact,
 )
 
 LINE_BYTES_MAX: Final = 4_194_304
@@ -57,6 +58,7 @@ class History:
     deliveries: list[DeliveryFact] = field(default_factory=list[DeliveryFact])
     open_operations: int = 0
     releases: list[Release] = field(default_factory=list[Release])
+    tasks: list[TaskFact] = field(default_factory=list[TaskFact])
 
     @classmethod
     def of(cls, lines: Iterable[AnyLine]) -> History:
@@ -75,6 +77,8 @@ class History:
                     history.subscriptions.append(line)
                 case DeliveryFact():
                     history.deliveries.append(line)
+                case TaskFact():
+                    history.tasks.append(line)
                 case _:
                     assert_never(line)
         for operation in sorted(operations.values(), key=lambda each: each.begin):
@@ -107,7 +111,7 @@ class History:
     def lines(self) -> int:
         """How many operations and facts there are."""
         operations = (self.confirms, self.creates, self.claims, self.acks, self.retries, self.switches, self.aged)
-        facts = (self.streams, self.results, self.subscriptions, self.deliveries)
+        facts = (self.streams, self.results, self.subscriptions, self.deliveries, self.tasks)
         return sum(len(each) for each in (*operations, self.releases, *facts))
 
     def retained_from(self, namespace: str | None) -> int:

@@ -24,6 +24,7 @@ class Invariant(StrEnum):
     H9 = "H9"
     H12 = "H12"
     H13 = "H13"
+    H14 = "H14"
 
     @property
     def promise(self) -> str:
@@ -43,6 +44,7 @@ PROMISES: Final[dict[Invariant, str]] = {
     Invariant.H9: "a delivery is not resent until its lease and backoff have elapsed",
     Invariant.H12: "nothing is leased while the subscription is paused",
     Invariant.H13: "each change of state has exactly one row in the audit log",
+    Invariant.H14: "a task starts at most max_attempts times, apart from ten interrupted attempts",
 }
 
 

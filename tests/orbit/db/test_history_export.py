@@ -136,6 +136,7 @@ DAMAGE: Final[dict[str, tuple[Invariant, LiteralString]]] = {
         "delete from orbit.audit_log where action = 'event.delivery.acked'",
     ),
     "a budget without a retry": (Invariant.H13, "update orbit.event_deliveries set attempt_budget = 90"),
+    "a spare attempt without a failure": (Invariant.H14, "update orbit.tasks set spare_attempts = 1"),
 }
 
 
@@ -149,7 +150,7 @@ def test_a_damaged_database_is_found_out_by_the_right_invariant(
         lines: list[str] = []
         connection.execute("set local session_replication_role = replica")
         assert connection.execute(statement).rowcount > 0, what
-        for part in ("journal", "subscriptions", "audit"):
+        for part in ("journal", "subscriptions", "audit", "tasks"):
             lines += [row[0] for row in connection.execute(f"select orbit.history_{part}_v1(null)".encode())]
         connection.rollback()
         verdict = verdict_of(lines, aged)

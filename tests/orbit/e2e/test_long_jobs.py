@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 import threading
 from decimal import Decimal
 
@@ -26,6 +27,7 @@ from seapost.console import Access
 from tests.kit import commands
 from tests.kit.eventually import eventually_async
 from tests.kit.html_pages import mounted, read
+from tests.kit.tree import ROOT
 from tests.orbit.kit.customers import new_customer
 from tests.orbit.kit.scene import QUEUE
 
@@ -100,6 +102,27 @@ async def test_a_runner_sends_new_progress_early_and_drops_what_is_invalid(acces
     with ManagementClient(*access) as owner:
         assert owner.get_task(task_id).result == "done"
     assert caplog.text.count("progress of task") == 1
+
+
+@pytest.mark.scenario
+async def test_the_manuals_transcription_service_works(access, orbit_scene, orbit_database, tmp_path):
+    """A customer's only job starts beside another's backlog, and shows its progress."""
+    section = (ROOT / "docs/orbit/sdk.md").read_text(encoding="utf-8").partition("### Long jobs")[2]
+    command, program = re.findall(r"```\w+\n(.*?)```", section.replace("transcripts", QUEUE), re.DOTALL)[:2]
+    arguments = command.replace("shop", orbit_scene.namespace).split()[1:]
+    assert commands.orbit(*arguments, "--dsn", orbit_database.dsn, folder=tmp_path).code == 0
+    release = threading.Event()
+    service = {"worker_token": access[1], "recognize": lambda part: part if part == "a" or release.wait(60) else ""}
+    exec(program.replace("https://orbit.example", access[0]), service)  # noqa: S102 - the manual's code
+    big, small = (new_customer(orbit_scene, name).token for name in ("big", "small"))
+    task_id = [service["submit"](token, ["a", "b"]) for token in (big, big, big, small)][-1]
+    running = asyncio.create_task(service["runner"].run_async())
+    await eventually_async(lambda: service["progress"](small, task_id) == {"done": 1, "of": 2})
+    service["runner"].stop()
+    release.set()
+    assert await running == 0
+    with ManagementClient(access[0], small) as owner:
+        assert owner.get_task(task_id).result == {"text": "a b"}
 
 
 @pytest.mark.req("orbit:TSK-27")

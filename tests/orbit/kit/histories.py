@@ -25,6 +25,7 @@ from orbit.history.operations import (
     StreamFact,
     SubscriptionFact,
     Switch,
+    TaskFact,
     digest_of,
 )
 from orbit.model.states import DeliveryState, ResultType, SubscriptionStatus
@@ -192,6 +193,7 @@ def clean_history() -> list[AnyLine]:
     story.delivery(4, 9, None, 3, budget=7)
     story.lines += [
         StreamFact(namespace="ns_1", last_sequence=4, retained_from=1),
+        TaskFact(task="task_1", max_attempts=2, spare_attempts=10, starts=12, failures=11),
         SubscriptionFact(
             subscription=SUBSCRIPTION,
             namespace="ns_1",

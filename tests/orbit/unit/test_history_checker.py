@@ -24,6 +24,7 @@ from orbit.history.operations import (
     StreamFact,
     SubscriptionFact,
     Switch,
+    TaskFact,
     digest_of,
 )
 from orbit.history.reading import History
@@ -268,6 +269,9 @@ BROKEN: Final[dict[str, tuple[Invariant, Breaker]]] = {
         Invariant.H13,
         lambda lines: change(lines, SubscriptionFact, lambda _: True, status=SubscriptionStatus.PAUSED),
     ),
+    "a start too many": (Invariant.H14, lambda lines: change(lines, TaskFact, bool, starts=13)),
+    "an eleventh spare attempt": (Invariant.H14, lambda lines: change(lines, TaskFact, bool, spare_attempts=11)),
+    "a second start of one": (Invariant.H14, lambda lines: change(lines, TaskFact, bool, max_attempts=1, starts=2)),
 }
 
 
