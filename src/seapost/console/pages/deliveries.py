@@ -17,7 +17,7 @@ from seapost.console.visit import Visit
 from seapost.model.causes import in_words
 from seapost.model.deliveries import STATES, DeliveryFilter
 from seapost.model.errors import InvalidSetting
-from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, Selection
+from seapost.model.redelivery import JobKind, RedeliveryJob, RedeliveryOptions, Selection, left_out_lines
 from seapost.model.task_names import task_name
 from seapost.runtime import Operator
 from seapost.runtime.call_search import SECONDS, find, unsearched_note
@@ -115,9 +115,11 @@ async def preview(visit: Visit, operator: Operator) -> Response:
     )
     if event_ids and visit.user.actions:
         [(context["requires_approval"],)] = await read(operator, REQUIRES_APPROVAL)
-        context["job"] = await operator.redelivery.preview(
-            _kind(action), Selection(destination=destination, event_ids=event_ids)
+        searched = context["searched"] = action != "retire" and len(ticked) != 1
+        job = await operator.redelivery.preview(
+            _kind(action), Selection(destination=destination, event_ids=event_ids, searched=searched)
         )
+        context |= {"job": job, "left_out_by_rule": left_out_lines(job.skipped)}
     context |= {"event_ids": event_ids, "waiting": waiting, "has_more": has_more}
     return visit.render("outbox/delivery_action.html", counts=counts.most_common(), **context)
 
@@ -147,7 +149,9 @@ def _back(visit: Visit, destination: str, event_ids: list[UUID], prefix: str = "
 
 async def _run_job(visit: Visit, operator: Operator, kind: JobKind, event_ids: list[UUID]) -> str:
     as_of, is_retry = _as_of(visit), kind == "redeliver"
-    selection = Selection(destination=visit.text("destination"), event_ids=event_ids, until=as_of if is_retry else None)
+    selection = Selection(destination=visit.text("destination"), event_ids=event_ids)
+    if is_retry:
+        selection = replace(selection, until=as_of, searched=bool(visit.get("searched")))
     job = await run_briefly(
         operator.redelivery,
         replace(await operator.redelivery.preview(kind, selection), as_of=as_of),
@@ -222,4 +226,6 @@ def _authorization(visit: Visit) -> UUID | None:
 
 def _notice(job: RedeliveryJob, selected: str = "") -> str:
     done = "retired" if job.kind == "retire" else "queued"
-    return f"Deliveries {done}: {job.processed:,}{selected}. Job {job.idempotency_key} is {job.state}."
+    counted = f"Deliveries {done}: {job.processed:,}{selected}."
+    left_out = left_out_lines(job.preview.get("skipped", {}))
+    return " ".join([counted, *left_out, f"Job {job.idempotency_key} is {job.state}."])

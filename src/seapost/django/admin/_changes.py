@@ -18,7 +18,7 @@ from django.http import HttpRequest
 
 from seapost import runtime
 from seapost.model.deliveries import DeliveryFilter, DeliverySummary
-from seapost.model.redelivery import Selection
+from seapost.model.redelivery import LEFT_OUT_BY_RULE, Selection, left_out_lines
 
 FAILED: Final = frozenset({"quarantined", "retrying"})
 PAGE_SIZE: Final = 1_000
@@ -58,9 +58,10 @@ class Failed:
 
 
 class Changes:
-    """Applies one action, and sums up its results for each destination."""
+    """Applies one action, and sums up its results for each destination. `is_single`: one row was ticked."""
 
-    def __init__(self, operator: runtime.Operator, action: str, case: str) -> None:
+    def __init__(self, operator: runtime.Operator, action: str, case: str, *, is_single: bool = False) -> None:
+        self._searched = action == "retry" and not is_single
         self._operator, self._is_retry, self._case = operator, action == "retry", case
         self.counts = defaultdict[str, Counter[str]](Counter)
 
@@ -72,13 +73,14 @@ class Changes:
         from seapost.runtime.operator.brief_jobs import run_briefly  # noqa: PLC0415 - it loads much of a worker
 
         jobs, done, counts = self._operator.redelivery, 0, Counter(selected=len(ids))
-        selection = Selection(destination=destination, event_ids=ids)
+        selection = Selection(destination=destination, event_ids=ids, searched=self._searched)
         if (preview := await jobs.preview("redeliver" if self._is_retry else "retire", selection)).total:
             job = await run_briefly(jobs, preview, key=f"admin-{uuid4()}", case=self._case, seconds=SECONDS + 5)
             done, doubtful = job.processed, await jobs.unanswered(job)
             counts.update(
                 held=(preview.total - done) * (job.state != "finished"), doubtful=doubtful.count if doubtful else 0
             )
+        counts.update({rule: preview.skipped.get(rule, 0) for rule in LEFT_OUT_BY_RULE})
         if self._is_retry and done < len(ids):
             done += await self._operator.retry_now(destination, ids)
         self.counts[destination].update(counts, done=done)
@@ -100,7 +102,9 @@ class Changes:
             if held:
                 obstacle = "A backpressure limit" if self._is_retry else "A running attempt"
                 text += f" {obstacle} holds up {held:,}; repeat the action later."
-            if done + held < selected:
+            left_out = {rule: counts[rule] for rule in LEFT_OUT_BY_RULE if counts[rule]}
+            text = " ".join([text, *left_out_lines(left_out)])
+            if done + held + sum(left_out.values()) < selected:
                 text += f" The others are {'scheduled, already due, ' * self._is_retry}running or finished."
             if doubtful:
                 text += f" An earlier attempt at {doubtful:,} of them may have taken effect."
