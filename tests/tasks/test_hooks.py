@@ -189,3 +189,22 @@ def test_a_hook_that_could_not_run_is_refused(hook, problem):
     jobs = seapost.Queue()
     with pytest.raises(InvalidSetting, match=f"on_failure: {problem}"):
         jobs.task(name="export", on_failure=hook(jobs))(lambda user, kind="csv": (user, kind))
+
+
+@pytest.mark.parametrize(("own", "order"), [(None, ["hook", "backlog"]), (0, ["backlog", "hook"])])
+def test_a_hook_is_as_urgent_as_its_call_unless_it_has_a_priority(database, own, order):
+    """Also if only that one call was urgent."""
+    jobs, runs = seapost.Queue(), []
+    backlog = jobs.task(name="backlog", priority=5)(lambda: runs.append("backlog"))
+    hook = jobs.task(name="hook", priority=own)(lambda: runs.append("hook"))
+
+    @jobs.task(on_failure=hook)
+    def export():
+        raise seapost.Reject
+
+    database.route(jobs)
+    with database.connect() as connection:
+        backlog.enqueue(connection)
+        export.using(priority=10).enqueue(connection)
+    run_until_idle(database, jobs)
+    assert runs == order
