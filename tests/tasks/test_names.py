@@ -8,6 +8,7 @@ import pytest
 
 import seapost
 from seapost.cli.main import run
+from seapost.inbox.scheduling.function_queue import FunctionQueue
 from seapost.model.deliveries import DeliveryFilter
 from seapost.model.redelivery import Selection
 from seapost.runtime import EventFilter, Operator, call_search
@@ -15,10 +16,13 @@ from seapost.runtime.calls import call_in
 from seapost.runtime.masking import shown_payload
 from seapost.runtime.operator import deliveries
 from seapost.tasks.calls import call_of, queue_event
+from seapost.tasks.queue import parts_of
+from seapost.telemetry.catalog import LogEvent
 from seapost.testing import run_until_idle, run_until_idle_async
 from tests.db.retention.test_deletion import DAY, run_pass
 from tests.kit.clock import Clock
 from tests.kit.console import OrderPlaced
+from tests.kit.eventually import eventually
 from tests.kit.kernel import Kernel
 from tests.kit.old_events import split
 from tests.kit.redelivery import archive_all, purge
@@ -270,3 +274,12 @@ def test_only_an_attempt_without_a_traceback_advises_the_setting(database, shop,
     with patch("seapost.runtime.operator.diagnosis._dispatchers", return_value=None):  # as if its worker still ran
         texts = cli("delivery", "show", event_id, QUEUE)[1], cli("status")[1]
     assert [("ValueError" in one, "log.error_details" in one) for one in texts] == [(True, not is_stored)] * 2
+
+
+def test_a_warning_names_the_queue(caplog):
+    """Its tasks share one function of Seapost's, whose name would mean nothing."""
+    _, inbox = parts_of(seapost.Queue("reports"))
+    [handler] = inbox.handlers.values()
+    FunctionQueue(inbox.name, handler, handler.effect)._warn(LogEvent.LOOP_STARVED, "advice")
+    [record] = eventually(lambda: [one.seapost for one in caplog.records if hasattr(one, "seapost")])
+    assert record["function"] == "the tasks of queue-reports"
