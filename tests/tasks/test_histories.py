@@ -1,12 +1,15 @@
 """Random clicks, failures and kills with two workers. The oracle is the tasks' own log, and the delivery history."""
 
+import asyncio
 import os
 import random
 import signal
+import threading
 import time
 from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
+from datetime import timedelta
 from itertools import pairwise
 
 import pytest
@@ -14,6 +17,7 @@ import pytest
 import seapost
 from tests.kit import commands
 from tests.kit.eventually import eventually
+from tests.kit.redelivery import Jobs
 from tests.kit.seeds import new_seed
 
 pytestmark = [pytest.mark.req("TSK-06", "TSK-07"), pytest.mark.scenario]
@@ -104,3 +108,62 @@ def test_no_key_has_two_calls_and_each_failed_call_has_one_hook(database, column
     for event_id, key, *_, has_receipt in calls:
         found = export.result(connection, event_id)
         assert found.value == key if has_receipt else found.state == "failed"
+
+
+TIDIED = """
+import random, time, seapost
+jobs = seapost.Queue()
+
+@jobs.task
+def load(key: int):
+    time.sleep(random.uniform(0, 0.05))
+    if random.random() < 0.7:
+        raise seapost.Reject
+"""
+OPEN_CALLS = """
+select d.event_id, (convert_from(e.envelope, 'utf8')::json #>> '{payload,kwargs,key}')::int
+from seapost.outbox_deliveries as d join seapost.event as e using (event_id)
+where d.status in ('pending', 'leased')
+  and not exists (select from seapost.inbox_receipt where event_id = d.event_id)"""
+
+
+async def test_no_key_has_two_calls_while_an_operator_tidies_up(database, column, tmp_path):
+    """Some calls are delayed for a day. The operator redelivers, retires and replays, and each snapshot is checked."""
+    rng, watcher = random.Random(new_seed()), database.connect(autocommit=True)
+    (tmp_path / "app.py").write_text(TIDIED)
+    exec(TIDIED, module := {"__name__": "app"})  # noqa: S102
+    database.route(module["jobs"])
+    jobs, until, done = await Jobs.open(database), time.monotonic() + SECONDS, Counter()
+    ended = threading.Event()
+
+    def click(rng):
+        with database.connect() as own:
+            while not ended.is_set():
+                key, delay = rng.randrange(KEYS), rng.choice([None, None, None, timedelta(days=1)])
+                with suppress(seapost.AlreadyEnqueued):  # any other refusal means that a retired call holds its key
+                    module["load"].using(unique=key, not_before=delay).enqueue(own, key)
+                time.sleep(rng.uniform(0, 0.02))  # the length of a request
+                own.rollback() if rng.random() < 0.2 else own.commit()
+                assert max(Counter(key for _, key in watcher.execute(OPEN_CALLS)).values(), default=0) <= 1
+                time.sleep(rng.uniform(0, 0.2))  # until the next one
+
+    async def tidy_up(kind):
+        selection = {"undelivered": True, "withdrawn": True} if kind == "replay" else {}
+        if kind == "retire" and (waiting := column(OPEN_CALLS.replace(", 'leased'", ""))):
+            selection = {"event_ids": waiting}
+        elif kind == "retire":
+            return
+        preview = await jobs.preview(kind, destination="queue-default", **selection)
+        done.update({kind: (await jobs.start(preview)).processed, "left out": preview.skipped.get("key_reused", 0)})
+
+    arguments = "dispatch", "--app", "app:jobs", "--dsn", database.dsn
+    with commands.Running(*arguments, folder=tmp_path), commands.Running(*arguments, folder=tmp_path):
+        clients = [asyncio.create_task(asyncio.to_thread(click, random.Random(rng.random()))) for _ in range(3)]
+        try:
+            async with asyncio.timeout(SECONDS + 120):
+                while (time.monotonic() < until or len(+done) < 4) and not any(one.done() for one in clients):
+                    await tidy_up(rng.choice(["redeliver", "redeliver", "retire", "replay"]))
+        finally:
+            print(done)  # noqa: T201
+            ended.set()
+            await asyncio.gather(*clients)

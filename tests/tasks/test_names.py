@@ -1,5 +1,6 @@
 """Whatever a list shows as a type selects it, in the commands and in `Operator`."""
 
+import io
 import json
 from datetime import UTC, datetime, timedelta
 from unittest.mock import patch
@@ -17,6 +18,7 @@ from seapost.runtime.masking import shown_payload
 from seapost.runtime.operator import deliveries
 from seapost.tasks.calls import call_of, queue_event
 from seapost.tasks.queue import parts_of
+from seapost.telemetry import logging
 from seapost.telemetry.catalog import LogEvent
 from seapost.testing import run_until_idle, run_until_idle_async
 from tests.db.retention.test_deletion import DAY, run_pass
@@ -276,10 +278,13 @@ def test_only_an_attempt_without_a_traceback_advises_the_setting(database, shop,
     assert [("ValueError" in one, "log.error_details" in one) for one in texts] == [(True, not is_stored)] * 2
 
 
-def test_a_warning_names_the_queue(caplog):
+def test_a_warning_names_the_queue():
     """Its tasks share one function of Seapost's, whose name would mean nothing."""
     _, inbox = parts_of(seapost.Queue("reports"))
     [handler] = inbox.handlers.values()
-    FunctionQueue(inbox.name, handler, handler.effect)._warn(LogEvent.LOOP_STARVED, "advice")
-    [record] = eventually(lambda: [one.seapost for one in caplog.records if hasattr(one, "seapost")])
-    assert record["function"] == "the tasks of queue-reports"
+    logging.configure("info", stream := io.StringIO())
+    try:
+        FunctionQueue(inbox.name, handler, handler.effect)._warn(LogEvent.LOOP_STARVED, "advice")
+        assert json.loads(eventually(stream.getvalue))["function"] == "the tasks of queue-reports"
+    finally:
+        logging.configure()

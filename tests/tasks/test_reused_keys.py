@@ -30,7 +30,7 @@ class Clicks:
             self.runs.append(click)
 
         database.route(self.jobs)
-        self.ids = []
+        self.load, self.ids = load, []
         for click, key in enumerate([17, 17, 17, 18, None, None]):
             with database.connect() as connection:
                 self.ids.append(str(load.using(unique=key).enqueue(connection, click)))
@@ -59,6 +59,15 @@ def test_a_redelivery_runs_the_latest_call_of_each_key(database, capsys):
     command(database, *redeliver, "--event", clicks.ids[0], "--event", clicks.ids[1])
     assert (f"2 {LEFT_OUT}" in capsys.readouterr().out, clicks.run()) == (True, [])
     assert (command(database, *redeliver, "--event", clicks.ids[0]), clicks.run()) == (0, [0])
+
+
+def test_a_redelivery_leaves_a_key_that_is_being_taken(database):
+    """The new call is not yet committed, so neither side can see the other."""
+    clicks = Clicks(database)
+    with database.connect() as connection:
+        clicks.load.using(unique=18).enqueue(connection, 6)
+        command(database, "quarantine", "redeliver", "--destination", QUEUE)
+    assert clicks.run() == [2, 4, 5, 6]
 
 
 def test_a_replay_of_retired_calls_does_the_same(database):

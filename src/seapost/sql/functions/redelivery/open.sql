@@ -1,7 +1,8 @@
 -- Purpose: creates and queues the next generation of a job's deliveries among these events, and returns their number.
 -- An archived envelope is accepted only if it has the digest that the database kept (RTY-08). Its tenant is checked
 -- here too, because a client of 0.8.0 that resumes the job supplies those of all tenants.
--- Locks: the cancellation rows of events that can still be cancelled; the rows inserted;
+-- A call stays as it is while a transaction is taking its unique key; waiting for that one could deadlock (TSK-07).
+-- Locks: the cancellation rows of events that can still be cancelled; the free unique keys, shared; the rows inserted;
 -- the caller holds the advisory lock "redelivery".
 -- Errors: SP071 an archived envelope is missing or altered.
 create or replace function seapost.redelivery_open(
@@ -22,6 +23,13 @@ begin
       and exists (select from seapost.event as e where e.event_id = u.event_id offset 0)
     order by 1
     on conflict (event_id) do update set cancelled_at = c.cancelled_at;
+    with keyed as materialized (
+        select n.event_id from seapost.named_event as n
+        where n.event_id = any (p_event_ids) and n.is_latest and seapost.task_has_key(n)),
+    locked as materialized (
+        select n.event_id from keyed as k join seapost.named_event as n on n.event_id = k.event_id
+        for share of n skip locked)
+    select array(select unnest(p_event_ids) except (table keyed except table locked)) into p_event_ids;
     with given as materialized (
         select distinct on (1) sha256(u.envelope) as digest, u.envelope from unnest(p_envelopes) as u (envelope)),
     chosen as materialized (
