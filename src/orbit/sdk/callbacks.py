@@ -17,10 +17,10 @@ from contextvars import Context, copy_context
 from typing import Final, cast
 
 from orbit.sdk.forks import IN_HANDLER
-from orbit.sdk.log_relay import LogRelay
+from orbit.sdk.log_relay import RELAY
 
 for _name in ("orbit.sdk.runner", "orbit.sdk.consumer"):
-    logging.getLogger(_name).addFilter(LogRelay())
+    logging.getLogger(_name).addFilter(RELAY)
 
 CANCEL_SECONDS: Final = 5.0
 """How long a cancelled callback may take to clean up before the consumer ends without it."""

@@ -145,6 +145,7 @@ class AsyncEventConsumer(BaseConsumer):
             while len(self._tasks) - len(self._reports) < self._capacity:  # also replaces a task that was cancelled
                 self._spawn(self._work(), handler_context())
             self._core.log_slow_handlers()
+            self._free_slots.set()  # the throttle's interval may be over
             until = self._core.deadline
             seconds = POLL_SECONDS if until is None else min(POLL_SECONDS, max(0.0, until - time.monotonic()))
             alarm = asyncio.get_running_loop().call_later(seconds, self._nudge.set)

@@ -15,6 +15,7 @@ from orbit.sdk.addresses import Access, CertificateAuthority
 from orbit.sdk.callbacks import check_callback
 from orbit.sdk.connection import WAIT_SECONDS_MAX, checked_capacity
 from orbit.sdk.consuming import Consumption, ErrorReport
+from orbit.sdk.sentry import prepare_report
 from orbit.sdk.values import ConsumerStats, ReceivedEvent
 from orbit.sdk.waiting import Backoff
 
@@ -111,6 +112,8 @@ class BaseConsumer(ABC):
                 self._core.report(event, RuntimeError(f"the handler was cancelled: {error}"))
         elif isinstance(error, Exception):
             self._core.report(event, error)
+            if event.attempts in {1, event.attempt_budget} and (report := prepare_report(error)):
+                report()
         else:
             self._exit_with(error)
 

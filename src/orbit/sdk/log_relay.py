@@ -1,10 +1,12 @@
-"""Calls the application's log handlers in a thread, so that one that sends mail delays no heartbeat or task."""
+"""Calls the application's log handlers and Sentry in a thread, so that a slow one delays no heartbeat or task."""
 
 from __future__ import annotations
 
 import logging
 import os
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import suppress
 from contextvars import copy_context
 from threading import Semaphore
 from time import monotonic
@@ -28,6 +30,12 @@ class LogRelay(logging.Filter):
         self._thread, self._places = ThreadPoolExecutor(1, "orbit-log"), Semaphore(RECORDS_MAX)
         self._credit_seconds, self._credit_at = WAIT_SECONDS_MAX, monotonic()
 
+    def submit(self, function: Callable[[], object]) -> None:
+        """Call a function after the queued records, without waiting. It is dropped if it does not fit."""
+        if self._places.acquire(blocking=False):
+            with suppress(RuntimeError):  # the interpreter is exiting
+                self._thread.submit(copy_context().run, function).add_done_callback(lambda _: self._places.release())
+
     def filter(self, record: logging.LogRecord) -> bool:
         """Queue a new record, and let it pass when it comes back. One that does not fit goes to standard error."""
         if vars(record).pop("orbit_queued", False):
@@ -45,3 +53,6 @@ class LogRelay(logging.Filter):
         wait([handled], credit)
         self._credit_seconds, self._credit_at = credit - (monotonic() - now), now
         return False
+
+
+RELAY: Final = LogRelay()

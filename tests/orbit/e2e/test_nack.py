@@ -19,6 +19,7 @@ pytestmark = pytest.mark.req("orbit:LSE-31")
 UNKNOWN = Proof("dlv_1", 1, "x" * 43)
 
 
+@pytest.mark.req("orbit:SDK-20")
 async def test_failing_events_do_not_hold_the_slots_of_healthy_ones(orbit_server, orbit_scene, flavour):
     """Five events behind 24 failing ones are acknowledged before any lease expires, at default settings."""
     subscription = orbit_scene.subscribe()

@@ -29,8 +29,10 @@ def tries(call, status):
             return sent
 
 
-@pytest.mark.req("orbit:SDK-04")
-@pytest.mark.parametrize(("status", "repeatable", "claim"), [(502, 6, 1), (503, 6, 6), (504, 6, 1), (500, 1, 1)])
+@pytest.mark.req("orbit:SDK-04", "orbit:SDK-19")
+@pytest.mark.parametrize(
+    ("status", "repeatable", "claim"), [(404, 6, 6), (502, 6, 1), (503, 6, 6), (504, 6, 1), (500, 1, 1)]
+)
 def test_gateway_errors_repeat_only_repeatable_calls(status, repeatable, claim):
     """After 502 or 504 a claim may have leased tasks."""
     calls = [tasks.submit("q", 1), tasks.heartbeat(CLAIM), tasks.confirm(CLAIM, outcome="failed")]
@@ -62,6 +64,15 @@ async def test_the_default_retries_outlast_a_restart(monkeypatch, kind, draw):
             with client, pytest.raises(sdk.Unreachable):
                 client.send(tasks.submit("q", 1))
     assert (len(waits), sum(waits)) == (5, 7.75 if draw is min else 15.5)
+
+
+@pytest.mark.req("orbit:SDK-19")
+def test_orbits_own_404_is_not_repeated():
+    """Even if a proxy has removed its headers."""
+    steps = exchange(tasks.heartbeat(CLAIM), 5, Backoff())
+    next(steps)
+    with pytest.raises(sdk.NotFound, match="ATTEMPT_NOT_FOUND"):
+        steps.send(httpx2.Response(404, json={"code": "ATTEMPT_NOT_FOUND", "detail": "why"}))
 
 
 @pytest.mark.req("orbit:SDK-05")
