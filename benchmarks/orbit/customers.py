@@ -20,7 +20,7 @@ from seapost.harness import free_port
 
 COUNTS: Final = (1, 60)
 CPU_RATIO_MAX: Final = 1.5
-BOOTSTRAP: Final = "select orbit.access_bootstrap_v2('shop', %s, '{jobs}', 'c', sha256(%s), %s::text[], null, true)"
+BOOTSTRAP: Final = "select orbit.access_bootstrap_v3('shop', %s, '{jobs}', 'c', sha256(%s), %s::text[], null, 'own')"
 
 
 async def measure(dsn: str, count: int, seconds: float) -> tuple[float, float, float]:

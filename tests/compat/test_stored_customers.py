@@ -13,7 +13,7 @@ def test_each_customer_gets_its_stored_result_and_its_new_one(release):
     """The released tokens and subscriptions stay limited to their application."""
     with restored("customers", release) as site:
         with unchanged(site, ["postgres"], ("orbit.credentials", "orbit.result_events", "orbit.event_subscriptions")):
-            site.run("orbit migrate up --post")
+            site.run("orbit migrate up --post --all-results workers")
         with serving(site.dsn()) as server, Worker(server.base_url, site.client["token"], worker_id="now") as worker:
             while claims := worker.claim("billing"):
                 worker.confirm(claims[0], outcome="succeeded", result=claims[0].input)

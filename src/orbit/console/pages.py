@@ -9,7 +9,7 @@ from starlette.responses import Response
 
 from orbit.console.tasks import PAGE_SIZE, REASON_LENGTH_MAX, signed_reason, task_page, whole_number
 from orbit.model.limits import ADDITIONAL_ATTEMPTS_DEFAULT, ADDITIONAL_ATTEMPTS_MAX
-from orbit.store import diagnosis, inspection, operator, status
+from orbit.store import diagnosis, inspection, operator
 from orbit.store.database import Database
 from seapost.console import Problem, Visit
 from seapost.errors import InvalidSetting
@@ -71,7 +71,6 @@ async def subscription(visit: Visit, database: Database) -> Response:
     return visit.render(
         "orbit/subscription.html",
         one=found[0],
-        warnings=await database.run(lambda connection: status.sharing_warnings(connection, found[0].namespace)),
         deliveries=pending[:PAGE_SIZE],
         next=following,
         reason_max=REASON_LENGTH_MAX,

@@ -191,7 +191,7 @@ class ResultFact(Line):
 
 
 class SubscriptionFact(Line):
-    """One subscription, as its row shows it."""
+    """One subscription, as its row shows it; `limited_after` is its cursor when it was limited to `application`."""
 
     op: Literal["subscription"] = "subscription"
     subscription: str
@@ -206,6 +206,7 @@ class SubscriptionFact(Line):
     max_attempts: int
     revision: int
     application: str | None = None
+    limited_after: int | None = None
 
 
 class DeliveryFact(Line):

@@ -9,6 +9,7 @@ from datetime import datetime
 from orbit.history.operations import DATABASE, Claim, DeliveryFact, ResultFact, SubscriptionFact, Switch
 from orbit.history.reading import History
 from orbit.history.verdict import Invariant, Verdict
+from orbit.model.states import DeliveryState
 
 H3, H4, H12 = Invariant.H3, Invariant.H4, Invariant.H12
 
@@ -55,12 +56,15 @@ def _check_completeness(
     expected = _matching(subscription, queue, subscription.cursor)
     # An old result loses its application when its task is deleted, which may have been after its delivery.
     allowed = expected | {one.sequence: one.event for one in queue if subscription.application and not one.application}
+    # What a subscription had acknowledged before it was limited stays as evidence.
+    unlimited = _matching(subscription.model_copy(update={"application": None}), queue, subscription.limited_after or 0)
     seen: dict[int, str] = {}
     for delivery in deliveries:
         first = delivery.sequence not in seen
         seen[delivery.sequence] = delivery.event
         verdict.expect(first, H3, delivery.delivery, f"sequence {delivery.sequence} was materialised twice")
-        right = allowed.get(delivery.sequence) == delivery.event
+        earlier = unlimited.get(delivery.sequence) if delivery.state is DeliveryState.ACKED else None
+        right = allowed.get(delivery.sequence, earlier) == delivery.event
         verdict.expect(right, H3, delivery.delivery, f"sequence {delivery.sequence} does not match the subscription")
     for sequence in expected.keys() - seen.keys():
         if sequence < retained_from:

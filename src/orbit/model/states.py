@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import Final
+from typing import Final, Literal
 
 
 class ResultType(StrEnum):
@@ -92,3 +92,7 @@ class Action(StrEnum):
     EVENTS_READ = "events:read"
     EVENTS_CONSUME = "events:consume"
     EVENTS_REBIND = "events:rebind"
+
+
+Reach = Literal["own", "all"]
+"""Whose tasks and results a credential reaches: its own application's, or those of all (AUT-15)."""

@@ -23,4 +23,3 @@ class LogEvent(StrEnum):
     SESSION_FAILED = "orbit.session_failed"
     RETENTION_APPLIED = "orbit.retention_applied"
     RETENTION_FAILED = "orbit.retention_failed"
-    RESULTS_SHARED = "orbit.results_shared"

@@ -22,7 +22,6 @@ from orbit.server.http.protocol import ProblemProtocol
 from orbit.server.recovery import Recovery
 from orbit.server.retention import run_retention
 from orbit.server.services import POOL_SIZE_DEFAULT, Services, open_services
-from orbit.server.sharing import warn_of_shared_results
 from orbit.server.ws.endpoint import EventEndpoint, add_event_endpoint
 from orbit.server.ws.options import ws_options
 from orbit.tasks.fence import CommitMode
@@ -45,7 +44,7 @@ class ServerSettings:
         role: database role to set on each session.
         commit_mode: whether each result is flushed separately or several share a flush.
         access_log: whether to log every request.
-        recovers: whether this process recovers lost attempts, and looks for shared results, every 10 s.
+        recovers: whether this process recovers lost attempts every 10 s.
         allowed_origins: browser origins that may open the event connection besides the host itself.
         retention_every_seconds: pause before each round of the retention policy; 0 leaves it to other processes.
         audit_directory: where retention exports audit rows before it deletes them.
@@ -143,7 +142,6 @@ class OrbitServer:
         loops = [asyncio.create_task(move_idle_cursors(services))]
         if settings.recovers:
             loops.append(asyncio.create_task(Recovery(services.tasks.recover).run()))
-            loops.append(asyncio.create_task(warn_of_shared_results(services)))
         if settings.retention_every_seconds:
             retention = run_retention(services, settings.audit_directory, settings.retention_every_seconds)
             loops.append(asyncio.create_task(retention))

@@ -41,7 +41,7 @@ ORDERS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     "subscription_rebind_v1": ("orbit:TX-13", (IDENTITY, SUBSCRIPTION)),
     "admin_cancel_task_v1": ("orbit:TX-04", (QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
     "admin_resolve_task_v1": ("orbit:TX-05", (QUEUE, TASK, ATTEMPT, STREAM)),
-    "task_rerun_v1": ("orbit:TSK-22", (IDENTITY, QUEUE, TASK, ATTEMPT, "application_quotas")),
+    "task_rerun_v2": ("orbit:TSK-22", (IDENTITY, QUEUE, TASK, ATTEMPT, "application_quotas")),
     "admin_retry_deliveries_v1": ("orbit:TX-14", (SUBSCRIPTION, DELIVERY)),
     "task_submit_batch_v2": ("orbit:TX-01", (IDENTITY, "application_quotas")),
     "attempt_confirm_batch_v3": ("orbit:TX-03", (QUEUE, TASK, ATTEMPT, PERMIT, STREAM)),
@@ -53,7 +53,8 @@ ORDERS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     "delivery_list_v1": ("orbit:TX-15", ()),
     "task_get_v1": ("orbit:TX-15", ()),
     "subscription_hello_v2": ("orbit:TX-16", ()),
-    "access_bootstrap_v2": ("orbit:TX-21", ("application_quotas", "credentials")),  # it marks its own new row
+    "access_bootstrap_v3": ("orbit:TX-21", ("application_quotas", "credentials", "namespaces")),  # its own new row
+    "admin_state_reach_v1": ("orbit:AUT-17", (QUEUE, "credentials", SUBSCRIPTION, DELIVERY)),
     "credential_rotate_v1": ("orbit:TX-22", ("credentials",)),
     "credential_revoke_v1": ("orbit:TX-22", ("credentials",)),
     "quota_set_v1": ("orbit:TX-22", ("application_quotas",)),
@@ -173,7 +174,7 @@ def test_lock_and_allocation_are_two_statements_of_one_volatile_function() -> No
 
 @pytest.mark.req("orbit:MAT-15", "orbit:IDM-12", "orbit:MAT-10", "orbit:MAT-11", "orbit:MIG-14")
 def test_no_function_ignores_a_conflict_of_deliveries_or_cleans_up() -> None:
-    """Deliveries are inserted plainly; only retention deletes facts, deliveries or keys, or moves the boundary."""
+    """Deliveries are inserted plainly; but for AUT-17, only retention deletes facts or moves the boundary."""
     for name, body in _bodies().items():
         for statement in body.split(";"):
             if "insert into orbit.event_deliveries" in statement:
@@ -181,5 +182,5 @@ def test_no_function_ignores_a_conflict_of_deliveries_or_cleans_up() -> None:
         if name.startswith("retention_") or name in {"admin_purge_journal_v1", "admin_advance_watermark_v1"}:
             continue
         deleted = set(re.findall(r"\bdelete from orbit\.(\w+)", body))
-        assert deleted <= {PERMIT, TURN}, name
+        assert deleted <= ({DELIVERY} if name == "admin_state_reach_v1" else {PERMIT, TURN}), name
         assert not re.search(rf"\bupdate orbit\.{STREAM}\b", body), name

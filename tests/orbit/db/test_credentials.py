@@ -75,7 +75,7 @@ def test_bootstrap_again_makes_what_is_missing_and_one_more_credential(orbit_sce
     known = [row[0] for row in orbit_scene.rows("select credential_id::text from orbit.credentials")]
     before = orbit_scene.rows(credentials, known)
     body = orbit_scene.body(
-        "select orbit.access_bootstrap_v2(%s, 'shop', '{orders,returns,orders}', 'c', %s, '{tasks:read}', null, false)",
+        "select orbit.access_bootstrap_v3(%s, 'shop', '{orders,returns,orders}', 'c', %s, '{tasks:read}', null, null)",
         orbit_scene.namespace,
         _sha256(new_token()),
     )
@@ -157,7 +157,7 @@ def test_a_credential_that_is_over_is_not_brought_back_by_a_rotation(orbit_scene
 @pytest.mark.req("orbit:AUD-07", "orbit:AUD-09", "orbit:AUT-14")
 def test_issue_rotation_and_revocation_are_audited_without_a_digest(orbit_scene: Scene) -> None:
     """One row each, with actions and scope; a second revocation writes none."""
-    credential = orbit_scene.issue("audited", actions=["tasks:read"])
+    credential = orbit_scene.issue("audited", actions=["tasks:read"], reach=None)
     made = _rotate(orbit_scene, credential, grace_seconds=60)
     for _ in range(2):
         orbit_scene.rows("select orbit.credential_revoke_v1(%s)", credential.credential_id)

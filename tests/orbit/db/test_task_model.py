@@ -211,6 +211,7 @@ class TaskMachine(RuleBasedStateMachine):
         else:
             assert codes == []
             self.cancelled.add(task.current)
+            task.was_cancelled = True
             review = task.state == "running" and task.policy == "unsafe"
             review = review or task.uncertain  # a rerun that has not started
             self._end(task, "needs_review" if review else "cancelled", uncertain=review)
@@ -255,6 +256,7 @@ class TaskMachine(RuleBasedStateMachine):
             task.max_attempts += not task.has_attempts
             task.suspect = False
             self._end(task, "queued", uncertain=task.state == "needs_review")
+            task.was_cancelled = False
             self._audit("rerun")
 
     @precondition(lambda self: any(task.held for task in self.known))
@@ -284,6 +286,12 @@ class TaskMachine(RuleBasedStateMachine):
             with _refused() as codes:
                 self.platform.heartbeat(held)
             assert codes == ["OB010"]
+
+    @invariant()
+    def a_selection_leaves_out_what_was_cancelled(self) -> None:
+        """Since its last rerun, whatever became of it."""
+        found = self.platform.rows("select orbit.admin_cancelled_tasks_v1(%s)", [one.task_id for one in self.known])
+        assert found == [(task.task_id,) for task in self.known if task.was_cancelled]
 
     @invariant()
     def the_database_agrees(self) -> None:

@@ -164,7 +164,7 @@ def test_the_upgrade_changes_no_credential(
     )
     before = old_connection.execute("select * from orbit.credentials").fetchall()
     migrations.up(orbit_empty_database.dsn)
-    assert old_connection.execute("select * from orbit.credentials").fetchall() == [(*before[0], False)]
+    assert old_connection.execute("select * from orbit.credentials").fetchall() == [(*before[0], False, False, None)]
 
 
 def test_a_deleted_view_is_dropped_unless_writers_may_be_active(

@@ -118,3 +118,22 @@ def test_metrics_are_given_and_name_nobody(http_scene: HttpScene) -> None:
     assert answer.headers["content-type"].startswith("text/plain")
     assert receipt["task_id"] not in answer.text
     assert done(http_scene.client.get("/healthz")) == {"status": "ok"}
+
+
+@pytest.mark.req("orbit:OPS-03")
+def test_an_idle_worker_leaves_no_line_in_the_log(orbit_database: TestDatabase) -> None:
+    """A claim that takes a task is logged."""
+    log = io.StringIO()
+    logging.configure("info", log)
+    try:
+        with (
+            serving(orbit_database.dsn, access_log=True) as server,
+            open_http_scene(server.base_url, orbit_database) as scene,
+        ):
+            caller = scene.caller()
+            assert caller.claim() == []
+            caller.post("/v1/tasks", '{"queue":"billing","input":1}')
+            assert len(caller.claim()) == 1
+    finally:
+        logging.configure()
+    assert log.getvalue().count("/v1/worker/claims") == 1

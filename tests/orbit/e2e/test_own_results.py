@@ -5,15 +5,10 @@ import json
 import psycopg
 import pytest
 
-from orbit.console import create_console
 from orbit.sdk import EventConnection, ManagementClient, NotFound, TaskClient, TaskResult
-from seapost.console import Access
 from tests.kit.commands import orbit
-from tests.kit.eventually import eventually_async
-from tests.kit.html_pages import mounted, read
 from tests.kit.tree import ROOT
 from tests.orbit.kit.scene import QUEUE, Credential, Scene
-from tests.orbit.kit.server import serving
 
 pytestmark = pytest.mark.req("orbit:AUT-15")
 
@@ -74,7 +69,8 @@ def test_the_manual_sets_up_a_working_customer(orbit_scene, orbit_server, cli):
     """It subscribes, submits, receives, reads and cancels, but reads no task of the seller."""
     section = (ROOT / "docs/orbit/operations.md").read_text(encoding="utf-8").partition("Serve outside customers\n")[2]
     commands = section.split("```")[1].removeprefix("sh\n").replace("\\\n", "").splitlines()
-    _, printed = (cli(line.removeprefix("orbit ")) for line in commands)
+    cli("bootstrap --namespace shop --application web --queue billing --event-access")
+    *_, printed = (cli(line.removeprefix("orbit ")) for line in commands)
     access, seller = (orbit_server.base_url, holder(printed).token), Scene(orbit_scene.connection, namespace="shop")
     with TaskClient(*access) as tasks, ManagementClient(*access) as client:
         subscription = client.create_subscription(name="acme", queue="billing")
@@ -116,18 +112,3 @@ def test_no_other_path_leads_to_foreign_data(orbit_scene, customer, cli):
         with pytest.raises(psycopg.Error, match="own_results"):
             scene.run("select orbit.admin_rebind_subscription_v1(%s, %s, 'r')", subscription, heir.credential_id)
     cli(f"subscriptions close {limited} --reason done")
-
-
-async def test_a_subscription_to_a_shared_queue_is_warned_of(orbit_database, orbit_scene, customer, cli, capsys):
-    """In the status, the console and the server's log, from the other application's first task on."""
-    scene, warning = orbit_scene, "acme/whole receives other applications"
-    whole = scene.subscribe("whole")
-    scene.subscribe("limited", credential=customer)
-    scene.submit()
-    assert json.loads(cli("events status --json"))["warnings"] == []
-    scene.submit(credential=customer)
-    assert warning in cli("events status")
-    console = mounted(create_console(orbit_database.dsn, access=Access(), role="orbit_auditor"))
-    assert warning in await read(console, f"/subscriptions/{whole}")
-    with serving(orbit_database.dsn, recovers=True, role="orbit_server"):
-        await eventually_async(lambda: "orbit.results_shared" in capsys.readouterr().err)

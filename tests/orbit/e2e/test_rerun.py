@@ -1,5 +1,6 @@
 """Reruns of tasks and retries of deliveries, through the SDK, the CLI and the console."""
 
+import asyncio
 import json
 
 import pytest
@@ -12,6 +13,7 @@ from orbit.console import create_console
 from seapost.console import Access
 from tests.kit.html_pages import mounted, read
 from tests.orbit.kit.invariants import assert_invariants
+from tests.orbit.kit.server import serving
 
 pytestmark = pytest.mark.req("orbit:TSK-22", "orbit:OPS-08")
 
@@ -92,14 +94,30 @@ def test_the_command_reruns_ids_or_a_selection(cli, orbit_scene, monkeypatch):
     assert _states(scene) == ["succeeded", "queued", "queued", "queued", "failed"]
 
 
-def test_a_selection_names_the_cancelled_tasks_that_it_reruns(orbit_database, orbit_scene, capsys):
-    """Their workers never reported, so they wait in review beside the failures."""
-    (failed,), cancelled = _park(orbit_scene, 1), orbit_scene.submit()
-    orbit_scene.claim()
-    orbit_scene.run("select orbit.admin_cancel_task_v1(%s, null, 'r')", cancelled)
-    main.run(["tasks", "rerun", "--namespace=acme", "--state=needs_review", "--reason=r", "--dsn", orbit_database.dsn])
-    warned = capsys.readouterr().err
-    assert (cancelled in warned, failed in warned) == (True, False)
+@pytest.mark.parametrize("way", ["command", "console", "batch"])
+async def test_a_selection_leaves_out_cancelled_tasks(orbit_database, orbit_scene, cli, console, way):
+    """Also one that its worker's late report has made `failed`. A rerun by its ID makes it an ordinary task again."""
+    scene = orbit_scene
+    tasks = [scene.submit() for _ in range(4)]
+    _, late, wanted, plain = scene.claim(count=4)
+    for task in tasks[:3]:
+        scene.run("select orbit.admin_cancel_task_v1(%s, null, 'r')", task)
+    with serving(orbit_database.dsn) as server, sdk.ManagementClient(server.base_url, scene.owner.token) as client:
+        client.rerun_task(wanted.task_id, expected_revision=3, reason="wanted after all")
+        for attempt in (late, plain, *scene.claim()):
+            scene.confirm(attempt, outcome="failed")
+        listed = list(client.iter_tasks())
+        if way == "command":
+            line = "tasks rerun --namespace acme --state needs_review --state failed --reason r"
+            assert (await asyncio.to_thread(cli, line))["cancelled"] == tasks[:2]
+        elif way == "console":
+            await read(console, "/tasks")
+            page = {f"id{row}": one.task_id for row, one in enumerate(listed)}
+            page |= {f"revision{row}": one.revision for row, one in enumerate(listed)}
+            assert "Left out 2 cancelled" in (await _post(console, "/tasks/rerun", scope="page", **page)).text
+        else:
+            assert [one.code for one in client.rerun_tasks(listed, reason="r")[:2]] == ["TASK_STATE_CONFLICT"] * 2
+    assert _states(scene) == ["needs_review", "failed", "queued", "queued"]
 
 
 async def test_the_console_explains_and_reruns(console, orbit_scene):

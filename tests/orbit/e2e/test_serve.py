@@ -47,7 +47,7 @@ def test_nothing_is_served_from_a_database_that_is_not_as_this_code_needs_it(
     """Health is still well; readiness gives the reason, and every request of `/v1` says no more than not ready."""
     with orbit_database.connect(autocommit=True) as connection:
         _ = connection.execute(
-            "select orbit.access_bootstrap_v2('a', 'b', array['q'], 'c', sha256(''), array['tasks:read'], null, false)"
+            "select orbit.access_bootstrap_v3('a', 'b', array['q'], 'c', sha256(''), array['tasks:read'], null, 'all')"
         )
         _ = connection.execute("set session_replication_role = replica")
         _ = connection.execute(damage)

@@ -137,7 +137,7 @@ class HttpScene:
             expires_in_seconds,
         )
         row = self.connection.execute(
-            "select orbit.credential_issue_v2(%s, %s, %s, %s, %s, %s, %s, %s, false)", arguments
+            "select orbit.credential_issue_v3(%s, %s, %s, %s, %s, %s, %s, %s, 'all')", arguments
         ).fetchone()
         assert row is not None
         return Caller(self.client, token, json.loads(row[0])["credential_id"])
@@ -146,7 +146,7 @@ class HttpScene:
         """Make a namespace, an application and queues, with a credential that nobody knows."""
         digest = secrets.token_bytes(32)
         _ = self.connection.execute(
-            "select orbit.access_bootstrap_v2(%s, %s, %s, 'first', %s, array['tasks:read'], null, false)",
+            "select orbit.access_bootstrap_v3(%s, %s, %s, 'first', %s, array['tasks:read'], null, 'all')",
             (namespace, application, list(queues), digest),
         )
 

@@ -7,7 +7,7 @@ from tests.orbit.kit.scene import ALL_ACTIONS, QUEUE, Credential
 def new_customer(scene, name):
     """A credential with `--own-results` of a new application."""
     token = new_token()
-    query = "select orbit.access_bootstrap_v2(%s, %s, %s::text[], 'customer', %s, %s::text[], null, true)"
+    query = "select orbit.access_bootstrap_v3(%s, %s, %s::text[], 'customer', %s, %s::text[], null, 'own')"
     body = scene.body(query, scene.namespace, name, [QUEUE], digest_of(token).sha256, list(ALL_ACTIONS))
     return Credential(body["credential_id"], token)
 

@@ -82,7 +82,7 @@ def found(
     """Make what is missing of a namespace and a new credential in it; a name of its own by default."""
     token = secrets.token_bytes(32)
     row = connection.execute(
-        "select orbit.access_bootstrap_v2(%s, %s, %s, %s, %s, %s, %s, false)",
+        "select orbit.access_bootstrap_v3(%s, %s, %s, %s, %s, %s, %s, 'all')",
         (
             namespace or f"namespace-{next(NUMBERS)}",
             application,
@@ -259,7 +259,7 @@ class Platform:
 
     def rerun(self, task_id: str, revision: int) -> Row:
         """Rerun; returns status, body text, replayed, wake."""
-        query = "select * from orbit.task_rerun_v1(%s, %s, %s, 'fixed', %s, %s)"
+        query = "select * from orbit.task_rerun_v2(%s, %s, %s, 'fixed', %s, %s, false)"
         (row,) = self.rows(query, self.place.token_sha256, task_id, revision, f"key-{next(NUMBERS)}", ANY_REQUEST)
         return row
 

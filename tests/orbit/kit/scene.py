@@ -42,7 +42,7 @@ class Scene:
         self._keys = itertools.count(1)
         token = new_token()
         body = self.body(
-            "select orbit.access_bootstrap_v2(%s, %s, %s::text[], 'bootstrap', %s, %s::text[], null, false)",
+            "select orbit.access_bootstrap_v3(%s, %s, %s::text[], 'bootstrap', %s, %s::text[], null, 'all')",
             namespace,
             APPLICATION,
             [QUEUE],
@@ -93,11 +93,12 @@ class Scene:
         queues: Sequence[str] | None = None,
         application: str = APPLICATION,
         expires_in_seconds: int | None = None,
+        reach: str | None = "all",
     ) -> Credential:
         """Issue a credential; for all queues by default."""
         token = new_token()
         body = self.body(
-            "select orbit.credential_issue_v2(%s, %s, %s, %s, %s::text[], %s, %s::text[], %s::integer, false)",
+            "select orbit.credential_issue_v3(%s, %s, %s, %s, %s::text[], %s, %s::text[], %s::integer, %s)",
             self.namespace,
             application,
             name,
@@ -106,7 +107,15 @@ class Scene:
             queues is None,
             list(queues or ()),
             expires_in_seconds,
+            reach,
         )
+        return Credential(body["credential_id"], token)
+
+    def rotate(self, credential: Credential, grace_seconds: int = 0) -> Credential:
+        """Replace a credential; its successor."""
+        token = new_token()
+        query = "select orbit.credential_rotate_v1(%s, %s, %s::integer)"
+        body = self.body(query, credential.credential_id, hashlib.sha256(token.encode()).digest(), grace_seconds)
         return Credential(body["credential_id"], token)
 
     def add_queue(self, name: str, *, max_running: int | None = None, lease_seconds: int | None = None) -> str:

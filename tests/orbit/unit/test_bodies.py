@@ -9,6 +9,7 @@ import pytest
 
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
+from orbit.wire.batches import ConfirmItem, read_batch
 from orbit.wire.bodies import (
     AttemptConfirm,
     DeliveryRetry,
@@ -222,3 +223,12 @@ def test_a_body_shows_nothing_of_what_it_holds() -> None:
     error = refusal(AttemptConfirm, {"lease_secret": "hush" * 20, "outcome": "hush", "effect": "hush", "result": 1})
     assert SECRET not in repr(given)
     assert "hush" not in repr(given) + repr(error) + str(error) + repr(error.extensions)
+
+
+@pytest.mark.req("orbit:TSK-11")
+def test_a_batch_names_the_item_that_is_cancelled_with_an_unknown_effect() -> None:
+    """The database would refuse the whole batch without an index."""
+    item = {"attempt_id": "att_1", "lease_secret": "x" * 43, "outcome": "cancelled"}
+    with pytest.raises(OrbitError) as refused:
+        read_batch(ConfirmItem, json.dumps({"items": [item, item | {"effect": "unknown"}]}).encode())
+    assert [one["pointer"] for one in refused.value.extensions["errors"]] == ["/items/1/effect"]

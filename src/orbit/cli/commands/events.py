@@ -35,7 +35,6 @@ class Picture:
     waits: Sequence[WaitRecord]
     snapshots: Sequence[SnapshotRecord]
     queues: Sequence[inspection.Queue] = ()
-    warnings: Sequence[str] = ()
 
 
 @app.command("status")
@@ -98,7 +97,6 @@ async def _picture(connection: Session, namespace: str | None) -> Picture:
         waits=await store.waits(connection),
         snapshots=await store.snapshots(connection),
         queues=await inspection.first_queues(connection, namespace),
-        warnings=list((await store.sharing_warnings(connection, namespace)).values()),
     )
 
 
@@ -109,7 +107,6 @@ def _document(picture: Picture) -> dict[str, object]:
         "streams": [asdict(one) for one in picture.streams],
         "subscriptions": [asdict(one) for one in picture.subscriptions],
         "problems": [dict(zip(_PROBLEM, one, strict=True)) for one in _problems(picture)],
-        "warnings": picture.warnings,
         "waits": [asdict(one) for one in picture.waits],
         "snapshots": [asdict(one) for one in picture.snapshots],
     }
@@ -179,7 +176,7 @@ def _blocks(picture: Picture) -> list[Block]:
             for one in picture.snapshots
         ]
         blocks += ["", Table(("old snapshot", "state", "transaction seconds"), rows)]
-    return [*blocks, *(part for one in picture.warnings for part in ("", f"warning: {one}"))]
+    return blocks
 
 
 def why(one: SubscriptionRecord) -> str:

@@ -22,6 +22,8 @@ REQUEST_ID: Final = "Orbit-Request-Id"
 REPLAYED: Final = "Idempotency-Replayed"
 ID_LENGTH_MAX: Final = 64
 UNMATCHED: Final = "(unmatched)"
+IS_IDLE: Final = "orbit.is_idle"
+"""In the scope of a claim that found nothing, which the access log shows only at the level debug."""
 _SCOPE_ID: Final = "orbit.request_id"
 _SCOPE_ROUTE: Final = "orbit.route"
 _PREFIX: Final = re.compile(r"(?:/[A-Za-z0-9_~-][A-Za-z0-9._~-]{0,127}){1,16}")

@@ -13,7 +13,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.server.catalog import LogEvent
-from orbit.server.http.answering import REQUEST_ID, UNMATCHED, name_request, problem, public_prefix, route_of
+from orbit.server.http.answering import IS_IDLE, REQUEST_ID, UNMATCHED, name_request, problem, public_prefix, route_of
 from orbit.server.services import Services
 from seapost.internal import get_logger
 
@@ -63,7 +63,7 @@ class Edge:
                 await problem(scope, OrbitError(ErrorCode.INTERNAL))(scope, receive, send_marked)
         finally:
             if self._access_log:
-                _log.info(
+                (_log.debug if scope.get(IS_IDLE) else _log.info)(
                     LogEvent.REQUEST_SERVED,
                     request_id=request_id,
                     method=scope["method"] if route_of(scope) != UNMATCHED else UNMATCHED,

@@ -188,7 +188,7 @@ OPERATIONS: Final = (
         "rerunTasks",
         "POST",
         "/v1/task-reruns",
-        "Rerun several tasks, with a key and an outcome for each",
+        "Rerun several tasks that were not cancelled, with a key and an outcome for each",
         Action.TASKS_RESOLVE,
         batches.SubmitOutcomes,
         body=batches.RerunBatch,

@@ -18,7 +18,7 @@ set plan_cache_mode = force_generic_plan
 set jit = off
 as $$
 declare
-    v_credential orbit.credentials := orbit.access_check(p_token_sha256, 'tasks:work');
+    v_credential orbit.credentials := orbit.access_check_holder(p_token_sha256, 'tasks:work', p_attempt_ids);
     v_fingerprints text[];
     v_errors text[];
     v_queue_ids text[];  -- these three have one element per item, null where it is refused

@@ -18,7 +18,7 @@ set enable_mergejoin = off
 set plan_cache_mode = force_generic_plan
 as $$
 declare
-    v_credential orbit.credentials := orbit.access_check(p_token_sha256, 'tasks:work');
+    v_credential orbit.credentials := orbit.access_check_holder(p_token_sha256, 'tasks:work', array[p_attempt_id]);
     v_found record := orbit.attempt_read(v_credential, p_attempt_id);
     v_effect text := coalesce(p_effect, 'none');
     v_retryable boolean := coalesce(p_retryable, false);

@@ -13,7 +13,8 @@ select json_build_object(
            'op', 'subscription', 'subscription', s.subscription_id, 'namespace', s.namespace_id,
            'queue', s.queue_id, 'types', s.types, 'status', s.status, 'from_sequence', s.from_sequence,
            'cursor', s.cursor_sequence, 'pending_count', s.pending_count, 'max_pending', s.max_pending,
-           'max_attempts', s.max_attempts, 'revision', s.revision, 'application', s.only_application_id)::text
+           'max_attempts', s.max_attempts, 'revision', s.revision, 'application', s.only_application_id,
+           'limited_after', s.limited_after_sequence)::text
 from orbit.event_subscriptions as s
 join orbit.namespaces as n on n.namespace_id = s.namespace_id
 where s.status <> 'DISABLED' and (p_namespace is null or n.name = p_namespace)

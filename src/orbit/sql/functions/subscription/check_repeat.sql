@@ -21,9 +21,15 @@ declare
         case when p_old.max_attempts <> p_new.max_attempts then 'max_attempts' end);
 begin
     if p_old.owner_credential_id is distinct from p_new.owner_credential_id then
-        raise exception using errcode = 'OB018',
-            message = format(
-                'subscription %s belongs to another credential; rebind it or use another name', p_old.name);
+        raise exception using errcode = 'OB018', message = case when exists (
+                select from orbit.credentials as o join orbit.credentials as n using (application_id)
+                where o.credential_id = p_old.owner_credential_id and n.credential_id = p_new.owner_credential_id
+                  and o.created_at < n.created_at
+                  and (n.rotated_from = o.credential_id or n.key_scope = coalesce(o.key_scope, o.credential_id)))
+            then format('subscription %s belongs to the credential from which this one was rotated; run '
+                '`orbit subscriptions rebind %s --credential %s --reason rotation`',
+                p_old.name, p_old.subscription_id, p_new.owner_credential_id)
+            else format('subscription %s belongs to another credential; rebind it or use another name', p_old.name) end;
     end if;
     if v_different <> '' then
         raise exception using errcode = 'OB018',

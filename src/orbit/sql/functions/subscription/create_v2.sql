@@ -82,7 +82,9 @@ begin
     v_new.subscription_id := orbit.id_new('sub');
     v_new.namespace_id := v_credential.namespace_id;
     v_new.name := p_name;
-    v_new.only_application_id := case when v_credential.own_results then v_credential.application_id end;
+    v_new.only_application_id := (  -- read again, because it may have been limited before the queue's lock (AUT-17)
+        select c.application_id from orbit.credentials as c
+        where c.credential_id = v_credential.credential_id and c.own_results);
     v_new.legacy := false;
     v_new.status := 'ACTIVE';
     -- an explicit 0 means the whole journal, which after a cleanup starts at the boundary (MIG-17, A-29)
