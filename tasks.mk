@@ -19,7 +19,7 @@ LOWEST := build/lowest
 # At least one real use of every library that users install; Celery has `test-oldest-celery`.
 LOWEST_TESTS := tests/durability tests/compat/test_dependencies.py tests/conformance/test_append.py \
 	tests/compat/test_stored_data.py::test_seapost_verifies_and_restores_the_archive \
-	tests/conformance/test_session_tenants.py tests/db/inbox/test_stray_writes.py \
+	tests/conformance/test_session_tenants.py tests/db/inbox/test_stray_writes.py tests/tasks/test_lost_writes.py \
 	tests/conformance/test_django.py tests/conformance/test_sqlalchemy.py tests/db/archive/test_places.py \
 	tests/db/test_sessions_and_pools.py tests/db/test_alembic.py \
 	tests/e2e/test_django_app.py::test_migrate_installs_and_upgrades_and_the_worker_delivers \

@@ -56,12 +56,8 @@ def _credits():
     return sorted(db.session.scalars(db.select(Credit.n)))
 
 
-def _warnings(caplog):
-    return [one.seapost["session_used_at"] for one in caplog.records if "writes_not_committed" in one.getMessage()]
-
-
 @pytest.mark.parametrize("is_rolled_back", [False, True])
-def test_a_handlers_writes_commit_once(database, inbox, caplog, monkeypatch, is_rolled_back):
+def test_a_handlers_writes_commit_once(database, inbox, monkeypatch, is_rolled_back):
     """Each event has a new `g`, and a failed attempt leaves nothing."""
 
     @inbox.consumer(Paid, prepare=lambda _event: g.setdefault("n", 0))
@@ -79,15 +75,15 @@ def test_a_handlers_writes_commit_once(database, inbox, caplog, monkeypatch, is_
         if is_rolled_back:
             monkeypatch.setitem(db.engines, None, connection)
         assert run_until_idle(db.session if is_rolled_back else database, inbox) == Drained(acknowledged=29, retried=1)
-        assert (_credits(), _warnings(caplog)) == (list(range(30)), [])
+        assert _credits() == list(range(30))
         db.session.remove()
         transaction.rollback()
 
 
 @pytest.mark.parametrize("is_async", [False, True])
 @pytest.mark.parametrize("commits", [False, True])
-def test_an_effect_commits_for_itself(database, inbox, caplog, is_async, commits):
-    """It has its own context, and a forgotten commit is reported."""
+def test_an_effect_commits_for_itself(database, inbox, is_async, commits):
+    """It has its own context, and a forgotten commit fails it."""
 
     def write(event):
         db.session.add(Credit(n=event.n))
@@ -98,8 +94,8 @@ def test_an_effect_commits_for_itself(database, inbox, caplog, is_async, commits
         write(event)
 
     inbox.effect(Paid)(write_async if is_async else write)
-    assert run_until_idle(database, inbox) == Drained(acknowledged=1)
-    assert (_credits(), len(_warnings(caplog))) == (([0, 1], 0) if commits else ([0], 1))
+    assert run_until_idle(database, inbox) == Drained(acknowledged=commits, quarantined=not commits)
+    assert _credits() == ([0, 1] if commits else [0])
 
 
 @pytest.mark.parametrize(
@@ -184,17 +180,17 @@ WORK = {
 @pytest.mark.scenario(cases=10)
 @pytest.mark.parametrize("work", WORK)
 @pytest.mark.parametrize("end", ["close", "in_transaction", "commit", "rollback"])
-def test_writes_left_in_another_session_are_reported(database, inbox, caplog, work, end):
+def test_writes_left_in_another_session_fail_the_handler(database, inbox, capsys, work, end):
     """With the application's line, whether that session is closed or left open."""
+    is_lost = work != "read" and end not in {"commit", "rollback"}
     with Session(db.engine) as other:
         inbox.consumer(Paid)(lambda _session, _event: (WORK[work](other), getattr(other, end)()))
-        assert run_until_idle(database, inbox) == Drained(acknowledged=1)
-    is_lost = work != "read" and end not in {"commit", "rollback"}
-    assert [place.rpartition(":")[0] for place in _warnings(caplog)] == [__file__] * is_lost
+        assert run_until_idle(database, inbox) == Drained(acknowledged=not is_lost, quarantined=is_lost)
+    assert (f"enqueued at {__file__}:" in capsys.readouterr().err) == is_lost
 
 
 @pytest.mark.parametrize("kind", ["savepoint", "joined", "autocommit"])
-def test_writes_that_another_session_keeps_are_not_reported(database, inbox, caplog, kind):
+def test_writes_that_another_session_keeps_are_allowed(database, inbox, kind):
     """The first is the unit of work that `TransactionLost` advises."""
 
     @inbox.consumer(Paid)
@@ -207,7 +203,7 @@ def test_writes_that_another_session_keeps_are_not_reported(database, inbox, cap
         session.execute(text("update credit set n = n"))
 
     assert run_until_idle(database, inbox) == Drained(acknowledged=1)
-    assert (_credits(), _warnings(caplog)) == ([0, 1], [])
+    assert _credits() == [0, 1]
 
 
 @pytest.mark.usefixtures("inbox")

@@ -25,11 +25,12 @@ def warned(caplog):
     return lambda: [one.seapost["appended_at"] for one in caplog.records if "append_not_committed" in one.getMessage()]
 
 
-def test_an_append_after_the_commit_is_reported(engine, shop, warned):
+def test_an_append_without_a_commit_is_reported(engine, shop, warned):
     """Also if its savepoint was released, or a later savepoint was rolled back."""
     with sessionmaker(engine)() as session:
         append(session, Counted(n=1))
         session.commit()
+    with Session(engine) as session:
         _, first = append(session, Counted(n=2)), here()
         session.begin_nested().rollback()
     with Session(engine) as session, session.begin_nested():
@@ -41,8 +42,6 @@ async def test_an_async_session_names_the_line_that_awaited(shop, warned):
     """The append itself runs in a greenlet."""
     made = async_engine_of(shop.database.dsn, "asyncpg", prepared=True)
     async with AsyncSession(made) as session:
-        await append_async(session, Counted(n=1))
-        await session.commit()
         _, line = await append_async(session, Counted(n=2)), here()
     await made.dispose()
     assert warned() == [line]

@@ -41,6 +41,8 @@ from examples.django_shop.outbox import OrderPlaced, application
 
 application.route(OrderPlaced, "nowhere", "mail")
 mail = seapost.Inbox("mail")
+class Other(seapost.Event, type="other.sent@1"): ...
+mail.effect(Other)(lambda event: None)
 again = seapost.Application("django-shop")
 """
 PARALLEL_TESTS = """
@@ -206,11 +208,13 @@ def test_commands_that_run_handlers_print_the_checks(manage, tmp_path, command):
     (tmp_path / "mistakes").mkdir()
     (tmp_path / "mistakes" / "__init__.py").touch()
     (tmp_path / "mistakes" / "inbox.py").write_text(MISTAKES)
-    (tmp_path / "apart.py").write_text("from mistakes.inbox import *\nboth = [mail, seapost.Inbox('x')]")
+    (tmp_path / "apart.py").write_text(
+        "from mistakes.inbox import *\nboth = [mail, seapost.Inbox('x')]\nboth[1].effect(Other)(lambda event: None)"
+    )
     arguments = ["seapost", *command, "apart:both", "--config=missing.toml"]
     output = manage("dbname=unused", *arguments, settings="INSTALLED_APPS += ['mistakes']", code=3)
     for name in ("mail", "x"):
-        assert output.count(f"(seapost.W002) ORM writes by handlers of the inbox {name!r}") == 1
+        assert output.count(f"(seapost.W002) Each running effect of the inbox {name!r}") == 1
     assert "(seapost.E003) order.placed@1 is routed" in output
     assert "missing.toml" in output
 

@@ -116,6 +116,7 @@ def test_an_uncommitted_enqueue_warns_with_its_line(database, sessions, caplog):
             with opened() as target:
                 chain.enqueue(target)
                 target.commit()
+            with opened() as target:
                 _, line = mail.enqueue(target), inspect.currentframe().f_lineno
                 end(target, ending)
         lines.append(f"{__file__}:{line}")
