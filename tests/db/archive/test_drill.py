@@ -14,7 +14,7 @@ import pytest
 from psycopg import sql
 
 from seapost.contracts.archive import RestoreDrillEvidence
-from seapost.model.errors import ArchiveClosed, ArchiveDiffers, ArchiveUnreadable, NotForRestoring
+from seapost.model.errors import ArchiveClosed, ArchiveDiffers, ArchiveUnreadable, NotForRestoring, NotReady
 from seapost.store import archive as store
 from seapost.upkeep.archive.drill import FOLDER, Drill
 from seapost.upkeep.archive.export import Sealed
@@ -85,6 +85,18 @@ def test_a_drill_restores_everything_and_builds_the_same_view(
         "select b.manifest_digest = a.manifest_digest, b.runtime_version from seapost.recovery_baseline as b"
         " join seapost.archive as a using (archive_id)"
     ) == [(True, "seapost test")]
+
+
+def test_a_drill_names_a_handler_that_fails(
+    database: TestDatabase, kernel: Kernel, tmp_path: Path, target: TestDatabase
+) -> None:
+    """With its version, its event and its line."""
+    _sealed(database, kernel, tmp_path)
+    broken = accounts.accounts("1", acts=accounts.Acts({"add": lambda: {}["missing"]}))
+    archives = [Archive(place) for place in places_at(Folder(tmp_path))]
+    words = r"Version 1 of accounts cannot apply the archived event [-\w]{36} \(KeyError: 'missing' at .*py:\d+\)"
+    with pytest.raises(NotReady, match=words):
+        Drill(archives, target.dsn, actor="tester", runtime="seapost test", projections=[broken]).run()
 
 
 @pytest.mark.req("RET-07", "TST-38")

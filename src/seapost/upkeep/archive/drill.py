@@ -34,9 +34,11 @@ from seapost.database.installer import migrate
 from seapost.database.installer.ownership import usable_role
 from seapost.database.pool import part_dsn
 from seapost.database.sessions import SessionOptions, connect
-from seapost.model.errors import ArchiveUnreadable, SeapostError
+from seapost.model.errors import ArchiveUnreadable, NotReady, SeapostError
+from seapost.projections.batch_reader import Poisoned
 from seapost.projections.rebuild import Rebuild, RebuildSettings
 from seapost.store import archive as store
+from seapost.telemetry.error_details import place_of
 from seapost.upkeep.archive.lines import MemberDigest, line_of, parts_of
 from seapost.upkeep.archive.source import ArchiveSource
 from seapost.upkeep.archive.verify import verify
@@ -151,13 +153,16 @@ class Drill:
         """Build a projection version from the archives, as the role that builds it in production."""
         target = projection.target
         _ = projection.register(connection, actor=self._actor)
-        report = Rebuild(
-            projection,
-            self._dsn,
-            actor=self._actor,
-            sources=[ArchiveSource(self._archives)],
-            settings=RebuildSettings(workers=1, role=usable_role(connection, ROLE)),
-        ).run()
+        settings = RebuildSettings(workers=1, role=usable_role(connection, ROLE))
+        sources = [ArchiveSource(self._archives)]
+        try:
+            report = Rebuild(projection, self._dsn, actor=self._actor, sources=sources, settings=settings).run()
+        except Poisoned as error:
+            place = place_of(error.__cause__ or error)
+            raise NotReady(
+                f"Version {target.version} of {target.name} cannot apply the archived event {error.event_id} "
+                f"({error.reason}{f' at {place}' if place else ''}). Fix its handler, and run the drill again."
+            ) from error
         built = store.view(connection, target=target)
         assert built is not None  # noqa: S101 - registered just before
         running = None if self._running is None else self._running(projection)
