@@ -127,6 +127,7 @@ from .server.receiver import create_app as create_app
 from .store import copies as copies
 from .store import projection_cutover as projection_cutover
 from .store import projection_feed as projection_feed
+from .store import projection_routes as projection_routes
 from .store import projections as projections
 from .store import status as status
 from .store.arrays import ByteaArray as ByteaArray

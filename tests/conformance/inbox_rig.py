@@ -154,7 +154,7 @@ class Rig:
 
         if self.kind == "projection":
             options |= {"destination": deciding.VIEWS, "receipt": deciding.ViewReceipt, "receipts": deciding.RECEIPTS}
-            projection = Projection("parcels", "1", consumer=deciding.VIEWER, **options)
+            projection = Projection("parcels", "1", consumer=deciding.VIEWER, concurrent=True, **options)
             projection.on(deciding.Weighed)(mutate)
             projection.register(self.kernel.connection, actor="tester")
             return projection.inbox

@@ -3,6 +3,7 @@
 import asyncio
 import json
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from types import SimpleNamespace
 
 import httpx
@@ -10,7 +11,9 @@ import psycopg
 import pytest
 from psycopg_pool import PoolTimeout
 
-from seapost.model.causes import cause_of, is_in_doubt
+from seapost.model.causes import SKIPPED, cause_of, is_in_doubt
+from seapost.model.delivery_set import ProjectionTarget
+from seapost.model.failure import Blame, Failure
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Retryable
 from seapost.server.receiver import ReceiverSettings, create_app
 from seapost.transport import wire
@@ -81,6 +84,24 @@ async def test_the_inbox_gets_the_shorter_timeout_less_a_margin(handle_seconds, 
     async with transport_to(app_of(receive, handle_seconds=handle_seconds)) as transport:
         await transport.deliver([claim()], timeout_seconds=30)
     assert expected - 5 < seen[0] <= expected
+
+
+@pytest.mark.req("ORD-02")
+@pytest.mark.parametrize("concurrent", [False, True])
+async def test_a_failure_stops_the_later_requests_of_a_line(concurrent):
+    """Its batch may be split, as for a proxy's limit. The rest would overtake the failed event."""
+    claims, target = [claim() for _ in range(3)], ProjectionTarget("view", "1", concurrent=concurrent)
+    claims = [replace(one, member=replace(one.member, projection=target)) for one in claims]
+
+    async def receive(request):
+        if request.deliveries[0].event_id == claims[1].fence.event_id:
+            return [Retryable(ErrorCode.DEPENDENCY_UNAVAILABLE, failure=Failure(Blame.EVENT))]
+        return await acknowledge(request)
+
+    async with transport_to(app_of(receive), limits=ONE_PER_REQUEST) as transport:
+        first, _, last = await transport.deliver(claims, timeout_seconds=30)
+    assert isinstance(first, Acknowledged)
+    assert last == (receipt(claims[2].fence.event_id) if concurrent else SKIPPED)
 
 
 @pytest.mark.parametrize("over_http", [False, True])

@@ -94,7 +94,9 @@ def test_what_was_frozen_to_the_old_version_goes_on_and_the_new_one_is_fed(
     with open_sync_pool(database.dsn, part="feed", role=kit.ROLE) as pool:
         with pool.connection() as connection:
             token = feed_store.claim(connection, target=projection.target, actor="feeder")
-        assert Feed(projection, pool, token).catch_up() == 1  # "b"; "seed" comes by the delivery that it froze
+        assert Feed(projection, pool, token).catch_up() == 0  # "b" waits for the delivery of "seed"
+        kernel.quarantine(*kernel.claim(kit.DESTINATION), *kernel.claim(kit.DESTINATION))
+        assert Feed(projection, pool, token).catch_up() == 1
     assert [row[0] for row in kit.balances(kernel, "1")] == ["a", "b"]
 
 
@@ -159,7 +161,7 @@ def test_stopping_the_active_version_waits_for_what_it_is_applying(database: Tes
     token = begun(kernel)
     _ = store.freeze(kernel.connection, name=kit.NAME, token=token, rest_max=100)
     with database.connect() as applying, database.connect(autocommit=True) as switching:
-        applying.execute("select * from seapost.projection_meet_v2('accounts', '1', null, '{}', '{}', '{}', '{}')")
+        applying.execute("select * from seapost.projection_meet_v3('accounts', '1', null, '{}', '{}', '{}', '{}')")
         waiting = threading.Thread(
             target=store.stop_active, args=(switching,), kwargs={"name": kit.NAME, "token": token}
         )

@@ -209,10 +209,10 @@ async def test_a_mutation_that_has_to_wait_leaves_the_revision(
 
 @pytest.mark.req("OPS-08", "NEG-46")
 async def test_when_a_mutation_fails_nothing_of_it_stays(shared: TestDatabase, kernel: Kernel, parcel: str) -> None:
-    """No effect, no revision, no count, no receipt; other aggregates of the batch are applied."""
+    """No effect, no revision, no count, no receipt; a concurrent version applies the batch's other aggregates."""
     claims = [event(parcel, 1), event(parcel, 2, "fail"), event(parcel, 3), event(f"{parcel}-other", 1)]
     count = applied_count(kernel)
-    async with running(shared, parcels().inbox) as behind:
+    async with running(shared, parcels(concurrent=True).inbox) as behind:
         outcomes = codes(await behind.receive(*claims))
         assert outcomes == ["applied", "dependency_unavailable", "revision_gap", "applied"]
         assert behind.effects(*claims) == ["apply@1", "apply@1"]

@@ -1,22 +1,20 @@
-"""A projection's user learns of missing keys and missing grants before the read model is wrong or unreadable."""
+"""A projection's user learns of outdated views and missing grants before the read model is unreadable."""
 
 from __future__ import annotations
 
 import logging
 import re
-import warnings
 
 import psycopg
 import pytest
 
 import seapost
-from seapost.model.errors import NotReady
+from seapost.model.errors import ContractError, NotReady
+from seapost.projections import switching_view
 from seapost.projections.cutover import Cutover
 from seapost.projections.rebuild import Rebuild
-from seapost.runtime import Worker
 from seapost.store.projection_changes import missing_grants
-from seapost.testing import run_until_idle, run_until_idle_async
-from tests.kit.eventually import eventually_async
+from seapost.testing import run_until_idle
 from tests.kit.server_defaults import set_defaults
 
 READER = "seapost_auditor"
@@ -25,18 +23,6 @@ WRITER = "seapost_consumer"
 
 class Packed(seapost.Event, type="crate.packed@1", producer="depot"):
     """The first event of a crate."""
-
-
-class PackedAgain(seapost.Event, type="crate.packed@2", producer="depot"):
-    """Another version of it."""
-
-
-class Sent(seapost.Event, type="crate.sent@1", producer="depot"):
-    """The second event of a crate."""
-
-
-class Hired(seapost.Event, type="driver.hired@1", producer="depot"):
-    """An event of another kind."""
 
 
 def deployed(database, *events, number="1", table="public.crates_1", script=""):
@@ -67,44 +53,28 @@ def append(database, *events, **options):
             seapost.append(connection, event(), **options)
 
 
-@pytest.mark.req("ORD-02")
-@pytest.mark.parametrize(
-    ("events", "options", "count"),
-    [
-        ((Packed, Sent), {}, 1),
-        ((Packed, Sent), {"key": "a", "revision": "next"}, 0),
-        ((Packed, Hired), {}, 0),
-        ((Packed, PackedAgain), {}, 0),
-    ],
-)
-def test_a_test_warns_once_of_several_types_without_keys(database, events, options, count):
-    """Types of different kinds, and versions of one type, need no key."""
-    crates = deployed(database, *events)
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always")
-        for _ in range(2):
-            append(database, *events, **options)
-            assert run_until_idle(database, crates).acknowledged == 4
-    assert sum("key=" in str(one.message) for one in caught) == count
-
-
-@pytest.mark.req("ORD-02")
-@pytest.mark.filterwarnings("error:Seapost")
-@pytest.mark.parametrize("runner", ["worker", "rebuild", "strict test"])
-async def test_missing_keys_are_logged_once_and_raise_nothing(database, capfd, runner):
-    """A cutover applies stored events through a rebuild."""
-    crates = deployed(database, Packed, Sent)
-    append(database, Packed, Sent)
-    if runner == "rebuild":
-        second = deployed(database, Packed, Sent, number="2", table="public.crates_2")
-        assert Rebuild(second, database.dsn, actor="tester").run().applied == 4
-    elif runner == "worker":
-        with database.connect(autocommit=True) as connection:
-            async with Worker(crates, dsn=database.dsn):
-                await eventually_async(lambda: len(connection.execute("table crates_1").fetchall()) == 4)
-    else:
-        assert (await run_until_idle_async(database, crates)).acknowledged == 4
-    assert capfd.readouterr().err.count("inbox.projection_unordered") == 1
+@pytest.mark.req("ORD-17")
+def test_a_switching_view_is_never_silently_empty(database):
+    """A cutover waits for the view, and one that an old release creates again raises. Other projections' views pass."""
+    deployed(database, Packed)
+    append(database, Packed)
+    second = deployed(database, Packed, number="2", table="next.crates")
+    Rebuild(second, database.dsn, actor="tester").run()
+    cutover, old = Cutover(second, database.dsn, actor="tester"), {"1": "public.crates_1"}
+    with database.connect(autocommit=True) as connection:
+        connection.execute(switching_view("public.crates", "crates", old))
+        connection.execute(switching_view("public.unknown", "crate", old))
+        with pytest.raises(NotReady, match=r"no table for version 2: crates\. Add"):
+            cutover.run()
+        connection.execute(switching_view("public.crates", "crates", old | {"2": "next.crates"}))
+        cutover.run()
+        assert len(connection.execute("table crates").fetchall()) == 2
+        connection.execute(switching_view("public.crates", "crates", old))
+        for view, words in ("crates", "no table for the active version, 2"), ("unknown", "is not registered"):
+            with pytest.raises(psycopg.DataError, match=words):
+                connection.execute(f"select count(*) from {view} where id = 1")  # noqa: S608 - two literals
+    with pytest.raises(ContractError, match="at least one version"):
+        switching_view("public.crates", "crates", {})
 
 
 @pytest.mark.req("SET-30")

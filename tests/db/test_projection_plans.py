@@ -81,7 +81,7 @@ def _measure(kernel: Kernel, keys: list[AggregateKey], event_ids: list[UUID], re
             (fresh, [bytes(32)] * BATCH, ["r"] * BATCH, [b"{}"] * BATCH),
         ),
         "meet": (
-            "select * from seapost.projection_meet_v2('parcels', '1', null, %s, %s, %s, %s)",
+            "select * from seapost.projection_meet_v3('parcels', '1', null, %s, %s, %s, %s)",
             (event_ids[:1], producers, kinds, ids),
         ),
         "wait": (

@@ -112,7 +112,7 @@ def _fold(victim: _Victim) -> None:
     victim.run("select seapost.completeness_watch_v1('view', '1')")
     victim.run("grant insert on public.view to seapost_consumer")
     victim.become("consumer")
-    victim.run("select from seapost.projection_meet_v2('view', '1', null, '{}', '{}', '{}', '{}')")
+    victim.run("select from seapost.projection_meet_v3('view', '1', null, '{}', '{}', '{}', '{}')")
     victim.run("insert into public.view values (1)")
     seen = UUID(int=1)
     victim.run("select seapost.observation_accept_v1(%s, 'view', '{}')", seen)

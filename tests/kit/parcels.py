@@ -25,11 +25,19 @@ class View:
     applied: list[tuple[str, int]] = field(default_factory=list[tuple[str, int]])
 
 
-def parcels(version: str = "1", view: View | None = None, prepare: Prepare | None = None) -> Projection:
+def parcels(
+    version: str = "1", view: View | None = None, prepare: Prepare | None = None, *, concurrent: bool = False
+) -> Projection:
     """The projection in one version; `hold` waits, `fail` raises, every other word is applied."""
     watched = view or View()
     projection = Projection(
-        "parcels", version, consumer=VIEWER, destination=VIEWS, receipt=ViewReceipt, receipts=RECEIPTS
+        "parcels",
+        version,
+        consumer=VIEWER,
+        destination=VIEWS,
+        receipt=ViewReceipt,
+        receipts=RECEIPTS,
+        concurrent=concurrent,
     )
 
     @projection.on(Weighed, prepare=prepare)

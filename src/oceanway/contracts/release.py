@@ -61,7 +61,7 @@ _ROUTES: Final[Mapping[type[OwnerEvent], tuple[str, ...]]] = {
 def application(projection: tuple[str, str] = PROJECTION) -> Application:
     """OceanWay's routes, with the projection version that the receipts of operations must name."""
     made = Application("oceanway", receipts=RECEIPTS)
-    target = ProjectionTarget(*projection)
+    target = ProjectionTarget(*projection, concurrent=True)
     for event in EVENTS:
         for name in _ROUTES.get(event, ("core_operations",)):
             consumer = CONSUMERS[name]

@@ -17,7 +17,15 @@ from oceanway.contracts.release import PROJECTION
 from oceanway.installation import store
 from oceanway.installation.errors import ReleaseIncomplete
 from seapost.contracts import DeliverySetDefinition
-from seapost.internal import RequiredProjectionTarget, connect, connect_async, part_dsn, projection_cutover, projections
+from seapost.internal import (
+    RequiredProjectionTarget,
+    connect,
+    connect_async,
+    part_dsn,
+    projection_cutover,
+    projection_routes,
+    projections,
+)
 from seapost.outbox import routes
 
 if TYPE_CHECKING:
@@ -67,6 +75,8 @@ def activate_release(dsn: str, application: Application, *, version: str = VERSI
 async def _activate(dsn: str, application: Application, version: str, actor: str) -> bool:
     async with await connect_async(part_dsn(dsn, "release", program="oceanway")) as connection:
         wanted = await routes.plan(connection, application, version=version)
+        for target in wanted.concurrent:
+            await projection_routes.set_concurrent_async(connection, target, actor=actor)
         if not (wanted.added or wanted.removed or wanted.events_added or wanted.events_removed or wanted.fair_lanes):
             return False  # possibly under another version, after a cutover was reverted
         await routes.apply(

@@ -148,6 +148,9 @@ def setting_changes(found: RoutePlan) -> list[str]:
         f"tenant_concurrency of {name}: from {before or 'no limit'} to {after or 'no limit'}"
         for name, (before, after) in found.tenant_concurrency.items()
     ]
+    lanes += [
+        f"concurrent of {one.name}@{one.version}: {'on' if one.concurrent else 'off'}" for one in found.concurrent
+    ]
     lanes += found.schedules
     return lanes + [f"ordering of {name}: {'on' if ordered else 'off'}" for name, ordered in found.ordered.items()]
 

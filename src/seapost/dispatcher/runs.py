@@ -15,8 +15,7 @@ from uuid import UUID
 
 from seapost.contracts.receipt_registry import ReceiptRegistry
 from seapost.contracts.verification import LocalVerifier, verify_acknowledgement
-from seapost.dispatcher.policy import SKIPPED
-from seapost.model.causes import is_in_doubt, is_skipped
+from seapost.model.causes import SKIPPED, is_in_doubt, is_skipped
 from seapost.model.delivery import Claim
 from seapost.model.failure import Want
 from seapost.model.outcome import Acknowledged, Outcome, Retryable

@@ -1,6 +1,6 @@
 """Finds what a consumer asks for: a delivery set's definition (REF-11), or a projection's unrouted revisions (OPS-11).
 
-A consumer that does not ask gets neither, so other implementations see no new field.
+A consumer that does not ask gets neither, except for a projection that applies one event at a time.
 """
 
 from __future__ import annotations
@@ -49,6 +49,20 @@ async def _revisions(context: Context, requests: Requests) -> list[Claim]:
             for one in await projections.unrouted(connection, target=target, gaps=list(gaps.values()), limit=limit):
                 found.setdefault((target, AggregateKey(one.producer, one.kind, one.id)), []).append(one)
     return [replace(one, revisions=tuple(found[target, key])) for one, target, key in asking if (target, key) in found]
+
+
+async def with_unrouted(context: Context, claims: list[Claim]) -> list[Claim]:
+    """A line's claims with the unrouted revisions before each, as far as those fit a request.
+
+    An event that had to ask for them would be overtaken.
+    """
+    target, event_ids = claims[0].member.projection, [claim.fence.event_id for claim in claims]
+    assert target is not None  # noqa: S101 - a line leads to a projection
+    async with context.session() as connection:
+        found = await projections.unrouted_before(connection, target=target, event_ids=event_ids, limit=REVISIONS_MAX)
+    if sum(map(len, found.values())) >= REVISIONS_MAX:
+        claims = claims[: max(1, *found)]
+    return [replace(one, revisions=tuple(found[at])) if at in found else one for at, one in enumerate(claims)]
 
 
 SUPPLIES: Final = {Want.DEFINITION: _definitions, Want.REVISION: _revisions}

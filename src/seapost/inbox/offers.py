@@ -10,7 +10,7 @@ from seapost.inbox.examine import Accepted, Refused
 from seapost.inbox.scheduling.answers import DEFERRED, Answers
 from seapost.inbox.scheduling.backlog import Call
 from seapost.model.delivery_set import ProjectionTarget
-from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome
+from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.store import projections
 from seapost.transport.protocol import DeliveryRequest
 
@@ -29,6 +29,8 @@ class Offers:
         if self._target is None:
             return
         failed = {at: request.deliveries[at] for at in offered if _is_failure(call.outcomes.get(at, DEFERRED))}
+        if not self._target.concurrent:  # a feed would leave out what a cutover has held back, and overtake it
+            failed = {at: one for at, one in failed.items() if not _is_held_back(call.outcomes[at])}
         if not failed:
             return
         try:
@@ -59,6 +61,10 @@ def is_genuine(found: Accepted | Refused) -> bool:
     return isinstance(found, Accepted) or (
         isinstance(found.outcome, NonRetryable) and found.outcome.code in _UNREADABLE
     )
+
+
+def _is_held_back(outcome: Outcome) -> bool:
+    return isinstance(outcome, Retryable) and outcome.failure.is_general
 
 
 def _is_failure(outcome: Outcome) -> bool:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+
+from seapost.model.errors import InvalidSetting
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,10 +22,21 @@ class DefinitionQuad:
 
 @dataclass(frozen=True, slots=True)
 class ProjectionTarget:
-    """The projection name and version that a delivery's receipt must match (SET-09)."""
+    """The projection name and version that a delivery's receipt must match (SET-09).
+
+    Attributes:
+        concurrent: whether that `Projection` has `concurrent=True`. It is applied with the routes, but is not part of
+            the delivery set.
+    """
 
     name: str
     version: str
+    concurrent: bool = field(default=False, compare=False, repr=False, kw_only=True)
+
+    def __post_init__(self) -> None:
+        """Reject a `concurrent` that is no boolean."""
+        if type(self.concurrent) is not bool:
+            raise InvalidSetting(f"concurrent: must be True or False, not {self.concurrent!r}.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,3 +56,8 @@ class Member:
     receipt_type: str
     receipt_schema_version: str
     projection: ProjectionTarget | None
+
+    @property
+    def is_in_line(self) -> bool:
+        """Whether it leads to a projection version that applies one event at a time (ORD-02)."""
+        return self.projection is not None and not self.projection.concurrent

@@ -8,6 +8,9 @@ from __future__ import annotations
 
 from typing import Final
 
+OTHER_VERSION: Final = "other_version"
+"""The delivery names a version of the projection that its consumer does not serve. `line_retried` knows this text."""
+
 NO_HANDLER: Final = "no_handler"
 """The reference of a `schema_unknown` that another process of the consumer, or its next release, may not give."""
 

@@ -279,7 +279,6 @@ class Rebuild:
                 passes += 1
         with pool.connection() as connection:
             unread = self._unread_archives(connection)
-            left = 0 if last_left is None else self._still_left(connection, last_left)
             is_caught_up = not (ended.waiting or self._counts.skipped or unread or self._stop.is_set())
             state = store.progress(
                 connection,
@@ -290,6 +289,7 @@ class Rebuild:
                 expected=expected,
                 is_caught_up=is_caught_up,
             )
+            left = 0 if last_left is None else self._still_left(connection, last_left)
         seconds, is_complete = time.monotonic() - self._started, is_caught_up and not left
         return RebuildReport(
             self._counts.applied, ended.waiting, self._counts.skipped, passes, seconds, state, is_complete, unread, left

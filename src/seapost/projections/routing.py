@@ -75,6 +75,8 @@ def reroute(connection: Connection[Any], projection: Projection, *, actor: str, 
         )
     optional = routed - {one.event_key() for one in old if one.mandatory}
     new = [_member(projection, pair, mandatory=pair not in optional) for pair in sorted(handled)]
+    if activate:
+        store.set_concurrent(connection, projection.target, actor=actor)
     if new == old:
         return Rerouting(None, is_routed=True)
     members = [*(one for one in active.members if one not in old), *new]

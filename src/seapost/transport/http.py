@@ -22,6 +22,7 @@ from urllib.parse import urlsplit
 from typing_extensions import override
 
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
+from seapost.model.causes import SKIPPED, holds_line
 from seapost.model.delivery import Claim
 from seapost.model.errors import AddressRefused, ContractError, InvalidSetting
 from seapost.model.extras import require_extras
@@ -197,6 +198,11 @@ class HttpTransport(BaseTransport):
             else:
                 for position, answer in zip(parcel.positions, answers, strict=True):
                     outcomes[position] = answer
+                attempts = (one.attempt_number for one in parcel.request.deliveries)
+                if claims[0].member.is_in_line and any(map(holds_line, answers, attempts)):
+                    for position in (position for later in waiting for position in later.positions):
+                        outcomes[position] = SKIPPED
+                    break
             # A `Retry-After` also stops the other calls that are in progress.
             if self._last_hold is not earlier_hold or not deadline.allows_another_request():
                 break

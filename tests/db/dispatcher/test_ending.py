@@ -14,6 +14,7 @@ from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.settle import Settler
 from seapost.inbox.failures import outcome_of
+from seapost.model.causes import SKIPPED
 from seapost.model.failure import Blame, Failure
 from seapost.model.outcome import ErrorCode, Retryable
 from seapost.transport.deadline import BUSY, NOT_SENT, RUNNING, UNFINISHED
@@ -100,7 +101,7 @@ async def test_a_delivery_that_was_not_tried_or_still_runs_does_not_age_out(lean
     """Neither does one that the dispatcher itself could not send."""
     lean_kernel.append_new()
     stalled = replace(DOWN, failure=Failure(Blame.DISPATCHER))
-    for outcome in (RUNNING, BUSY, NOT_SENT, UNFINISHED, policy.RELEASED, policy.ABANDONED, policy.SKIPPED, stalled):
+    for outcome in (RUNNING, BUSY, NOT_SENT, UNFINISHED, policy.RELEASED, policy.ABANDONED, SKIPPED, stalled):
         assert await line.attempt(outcome, 4 * DAY) == "pending", outcome
     assert await line.attempt(DOWN) == "retired"
 

@@ -8,8 +8,8 @@ from dataclasses import replace
 
 import pytest
 
-from seapost.dispatcher.policy import SKIPPED
 from seapost.dispatcher.runs import RunLength
+from seapost.model.causes import SKIPPED
 from seapost.model.outcome import ErrorCode, NonRetryable, Retryable
 from seapost.transport.base import BaseTransport
 from seapost.transport.progress import Progress

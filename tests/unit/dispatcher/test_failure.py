@@ -10,6 +10,7 @@ import pytest
 from seapost import Retry
 from seapost.dispatcher import DestinationSettings, policy
 from seapost.inbox.failures import outcome_of
+from seapost.model.causes import SKIPPED
 from seapost.model.failure import Blame, Failure, Want
 from seapost.model.outcome import RETRYABLE_CODES, ErrorCode, NonRetryable, Retryable
 from seapost.runtime import load_settings
@@ -74,7 +75,7 @@ def test_the_wire_always_has_the_failure():
     assert [(one, one.failure) for one in new] == [(one, one.failure) for one in outcomes]
 
 
-@pytest.mark.parametrize("failure", [Failure(Blame.DISPATCHER), policy.SKIPPED.failure])
+@pytest.mark.parametrize("failure", [Failure(Blame.DISPATCHER), SKIPPED.failure])
 def test_a_peer_cannot_speak_for_the_dispatcher(failure):
     """That would fail `/livez`, or hide attempts."""
     request = request_of([claim()])

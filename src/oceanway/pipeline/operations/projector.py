@@ -78,6 +78,7 @@ def new_projection(version: str) -> Projection:
         moment="applied_at",
         receipts=RECEIPTS,
         semantic_check=sense_of(version),
+        concurrent=True,  # a wallet's event may be projected before its run's (ORD-03)
     )
 
 

@@ -6,6 +6,8 @@ select v.delivery_set_version, m.event_type, m.schema_version, m.destination, m.
        m.projection_name, m.projection_version, m.member_id,
        v.definition_schema_version as delivery_set_definition_schema_version,
        v.digest_algorithm_version as delivery_set_definition_digest_algorithm_version,
-       encode(v.definition_digest, 'hex') as delivery_set_definition_digest, v.status
+       encode(v.definition_digest, 'hex') as delivery_set_definition_digest, v.status,
+       exists (select from seapost.projection_concurrent as c where c.projection_name = m.projection_name
+               and c.projection_version = m.projection_version) as is_concurrent
 from seapost.delivery_set_member as m
 join seapost.delivery_set_version as v on v.definition_id = m.definition_id;

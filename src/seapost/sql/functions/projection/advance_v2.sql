@@ -2,7 +2,7 @@
 -- version's summary. The summary is sharded by session to avoid lock waits. Returns the number of open gaps, or null if
 -- none was closed. `p_passed_counts` and `p_passed_sums` are the number and the sum of the revisions in each range that
 -- projection_awaited_v1 passed over (OPS-11, OPS-07).
--- Locks: the projection_aggregate rows, which projection_meet_v2 holds already; their projection_gap rows; one
+-- Locks: the projection_aggregate rows, which projection_meet_v3 holds already; their projection_gap rows; one
 -- projection_summary row.
 -- Errors: SP013 invalid argument; SP011 an aggregate is not at the expected revision.
 create or replace function seapost.projection_advance_v2(

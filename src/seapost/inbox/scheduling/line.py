@@ -1,0 +1,53 @@
+"""The order in which a projection version applies the events of one call, and where a failure ends the call (ORD-02).
+
+The claim decides what a failure means for later calls; see `line_retried`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Mapping, Sequence
+
+from seapost.inbox.examine import Accepted
+from seapost.model.causes import holds_line
+from seapost.model.outcome import Outcome
+from seapost.transport.protocol import IncomingDelivery
+
+
+def line_order(events: Sequence[tuple[int, Hashable, int]]) -> list[int]:
+    """The positions of these (ID, aggregate, revision) by ID, except that each follows its aggregate's lower ones."""
+    latest: dict[Hashable, int] = {}
+    places: list[tuple[int, int, int, int]] = []
+    for position, (event_id, key, revision) in sorted(enumerate(events), key=lambda one: (one[1][2], one[1][0])):
+        latest[key] = place = max(event_id, latest.get(key, 0))
+        places.append((place, revision, event_id, position))
+    return [position for *_, position in sorted(places)]
+
+
+class Line:
+    """The deliveries of one call, including those that were refused, but not a second copy of an event.
+
+    Attributes:
+        places: for each position in the call, its place in the line.
+    """
+
+    def __init__(self, deliveries: Sequence[IncomingDelivery], accepted: Mapping[int, Accepted]) -> None:
+        events: list[tuple[int, Hashable, int]] = []
+        for position, delivery in enumerate(deliveries):
+            if (item := accepted.get(position)) is None:
+                events.append((delivery.event_id.int, position, 0))
+            else:
+                one = item.received.aggregate
+                events.append((delivery.event_id.int, (item.received.producer, one.kind, one.id), one.revision))
+        self.places = {position: place for place, position in enumerate(line_order(events))}
+        firsts = {deliveries[position].event_id.int: position for position in reversed(range(len(deliveries)))}
+        self._attempts = {at: deliveries[at].attempt_number for at in self.places if firsts[events[at][0]] == at}
+
+    def held(self, starting: set[int], outcomes: Mapping[int, Outcome]) -> set[int]:
+        """Those of the starting positions that would overtake an event which is unfinished, or must be tried again."""
+        rest = starting & self._attempts.keys()
+        for position, attempt_number in self._attempts.items():
+            if position in rest:
+                rest.remove(position)
+            elif not rest or position not in outcomes or holds_line(outcomes[position], attempt_number):
+                break
+        return rest
