@@ -1,10 +1,11 @@
 -- Purpose: lets a database tell that it was loaded from a dump, remember whether it is production or a copy, and skip
 -- the revisions that a restore may have lost (decision 0052). Records when maintenance last ran.
 
-create table seapost.database_origin (  -- never updated; no key, so a dump that is loaded over it adds a row
+create table seapost.database_origin (  -- the installation and each answer; no key, so a dump loaded over it adds rows
     installed_at timestamptz not null,
     loaded_at timestamptz generated always as (seapost.clock_written_at(installed_at)) stored
 );
+create index database_origin_newest on seapost.database_origin (loaded_at);
 alter table seapost.database_origin replica identity full;
 insert into seapost.database_origin (installed_at) values (transaction_timestamp());
 
