@@ -90,7 +90,7 @@ def _pydantic_ai(url):
             OpenAIResponsesModel("gpt-6.1-sol", provider=OpenAIProvider(**options)),
             [*_RESPONSES, _FLEX, _ROUNDS, _UNCOUNTED],
         ),
-        (OpenAIChatModel("gpt-6.1-sol", provider=OpenAIProvider(**options)), [_AUDIO]),
+        (OpenAIChatModel("m", provider=OpenAIProvider(**options)), [_AUDIO]),
         (AnthropicModel("claude-sonnet-5-5", provider=AnthropicProvider(**options)), _MESSAGES),
         (GoogleModel("gemini-3-flash-preview", provider=GoogleProvider(**options)), gemini),
     ):
@@ -112,9 +112,7 @@ def _openai_agents(url):
         (agents.OpenAIChatCompletionsModel, True, [_AUDIO]),
     ):
         settings = agents.ModelSettings(preserve_raw_usage=is_raw)
-        agent = agents.Agent(
-            "a", model=kind("gpt-6.1-sol", client), tools=[agents.function_tool(clock)], model_settings=settings
-        )
+        agent = agents.Agent("a", model=kind("m", client), tools=[agents.function_tool(clock)], model_settings=settings)
         for name, given, right in cases:
             result = served(lambda: loop.run_until_complete(agents.Runner.run(agent, "q")), *given)  # noqa: B023
             yield f"{name}, the result", result, right

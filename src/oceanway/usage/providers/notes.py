@@ -80,7 +80,7 @@ def _of_codex(usage: Mapping[str, Any]) -> dict[str, Any]:
     rest = dict(usage)
     inputs = {"cached_tokens": rest.pop(CACHED, 0), "cache_write_tokens": rest.pop("cache_write_input_tokens", 0)}
     outputs = {REASONING: rest.pop("reasoning_output_tokens", 0)}
-    return {"input_tokens_details": inputs, "output_tokens_details": outputs, chat.ENTRIES: []} | rest
+    return {"input_tokens_details": inputs, "output_tokens_details": outputs, chat.ENTRIES: ()} | rest
 
 
 def require_counted(usage: Mapping[str, Any], units: Collection[str], counted: Collection[str]) -> None:
