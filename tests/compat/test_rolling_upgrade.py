@@ -1,17 +1,25 @@
 """The last release's real processes live through an upgrade and a rollback."""
 
-import signal
-
 import httpx
 import pytest
 
+from seapost.runtime.cli.exit_codes import ExitCode
 from tests.compat.installation import empty
 from tests.compat.rolling.deployments import OceanWay, OceanWayApart, Orbit, Release, Seapost
 from tests.compat.upgrade_notes import assert_announced
+from tests.kit.eventually import eventually
+from tests.kit.fleet import PRELUDE
 from tests.kit.tree import ROOT
 from tests.tasks.test_one_attempt import OWN_LIMIT
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+
+ENQUEUE = """
+if __name__ == "__main__":
+    from seapost.runtime import connect
+    with connect() as connection:
+        charge.enqueue(connection, 1)
+"""
 
 
 def _routes(url):
@@ -50,15 +58,20 @@ def test_the_last_release_works_until_post(last_release, kind):
 
 @pytest.mark.scenario
 @pytest.mark.req("DLV-27")
-def test_a_rollback_repeats_no_call_with_one_attempt(last_release, fleet):
+def test_a_rollback_repeats_no_call_with_one_attempt(last_release):
     """The last release's worker fails the call that a new one has started, and runs its hook."""
-    fleet.deploy(OWN_LIMIT)
-    fleet.enqueue("charge", 1)
-    new = fleet.worker(SEAPOST_DISPATCHER_DRAIN_SECONDS="0")
-    fleet.notes(1)
-    new.signal(signal.SIGTERM)
-    new.finish()
-    fleet.open("deployed")
-    fleet.worker(last_release)
-    fleet.finish()
-    assert fleet.notes() == ["alert 1", "charge 1"]
+    with empty() as site:
+        old, new, worker = Release(site, last_release), Release(site, ROOT), "seapost dispatch --app app:jobs"
+        site.env["SEAPOST_DATABASE_DSN"] = site.dsn()
+        (site.folder / "app.py").write_text(PRELUDE + OWN_LIMIT + ENQUEUE)
+        old.run("seapost migrate --app app:jobs")
+        new.run("seapost migrate --app app:jobs")
+        new.run("app.py")
+        with new.running(worker, code=ExitCode.NOT_DRAINED, SEAPOST_DISPATCHER_DRAIN_SECONDS="0"):
+            eventually((notes := site.folder / "notes").exists, deadline_seconds=60)
+        (site.folder / "deployed").touch()
+        with old.running(worker):
+            eventually(
+                lambda: site.deliveries("postgres").keys().isdisjoint({"pending", "leased"}), deadline_seconds=60
+            )
+        assert notes.read_text().splitlines() == ["charge 1", "alert 1"]

@@ -1,14 +1,11 @@
 """Real workers of a `Queue`, whose tasks note their starts in a file and wait for files that the test creates."""
 
-import sys
 from contextlib import ExitStack
-from pathlib import Path
 
 import pytest
 
 from tests.kit import commands
 from tests.kit.eventually import eventually
-from tests.kit.forked import command
 
 PRELUDE = """
 import asyncio, os, time, seapost
@@ -48,13 +45,9 @@ class Fleet:
         with self.connection.transaction():
             return [self.names[task].enqueue(self.connection, one) for one in calls]
 
-    def worker(self, tree=None, **env):
-        """Start one, by default with the current source."""
-        words, options = ["dispatch", "--app", "app:jobs"], {"env": self.env | env}
-        if tree is not None:
-            words = command("seapost", *words)
-            options = {"env": self.env | env | {"PYTHONPATH": f"{tree}/src"}, "program": Path(sys.executable)}
-        running = commands.Running(*words, folder=self._folder, **options)
+    def worker(self, **env):
+        """Start one."""
+        running = commands.Running("dispatch", "--app", "app:jobs", folder=self._folder, env=self.env | env)
         return self._stack.enter_context(running)
 
     def open(self, gate):

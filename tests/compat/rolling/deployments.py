@@ -41,7 +41,7 @@ class Release:
         return done
 
     @contextmanager
-    def running(self, line, *, port=None, folder=None, **env):
+    def running(self, line, *, port=None, folder=None, code=0, **env):
         """Run a command during the block, which starts once `port` is ready. It must then stop in order."""
         with Running(*command(*line.split()), program=PYTHON, **self._options(env, folder)) as process:
             try:
@@ -49,7 +49,7 @@ class Release:
                     eventually(lambda: _is_ready(process, port), what=f"the start of {line}", deadline_seconds=60)
                 yield
                 process.signal(signal.SIGTERM)
-                assert process.finish().code == 0
+                assert process.finish().code == code
             except Exception as error:
                 error.add_note(f"{self.tree}: {line}\n{''.join(process.stderr[-20:])}")
                 raise
