@@ -9,7 +9,6 @@ from itertools import permutations
 
 import pytest
 
-from oceanway.api import stripe_endpoint
 from oceanway.api.stripe_endpoint import StripeEndpoint
 from oceanway.cli.main import run
 from oceanway.client import Client, Conflict, InsufficientFunds, NotFound
@@ -25,7 +24,7 @@ pytestmark = pytest.mark.req("REF-68")
 
 @pytest.fixture
 def strict(api, take):
-    """Deliver events to an endpoint with the guide's settings, and give the last answer's status."""
+    """Deliver events to an endpoint that ignores references, and give the last answer's status."""
     _ = take
     endpoint = StripeEndpoint(api.pools[Database.BILLING], client_reference_id=False)
     return lambda *events: [endpoint.take(one) for one in events][-1]["status"]
@@ -98,9 +97,14 @@ def test_other_products_are_ignored_with_their_refunds(api, strict):
         assert not {first, second} & {one.id for one in default.payments("2025-01")}
 
 
-def test_a_reference_never_books_to_a_later_account(client, tenant, take, strict):
-    """The released settings take any checkout's reference, and the guide's only if the metadata asks for it."""
-    for deliver, named in ((take, None), (strict, "/client_reference_id")):
+def test_a_reference_never_books_to_a_later_account(api, client, tenant, take, strict):
+    """A setting takes any checkout's reference, and otherwise the metadata must ask for it."""
+    trusting = StripeEndpoint(api.pools[Database.BILLING], client_reference_id=True)
+
+    def trust(*events):
+        return [trusting.take(one) for one in events]
+
+    for deliver, named in ((trust, None), (strict, "/client_reference_id"), (take, "/client_reference_id")):
         pi, order, before = new_id(), new_id(), client.account("acme").balance
         deliver(checkout(new_id(), named, 1000, tenant=tenant, client_reference_id="acme"))
         assert client.account("acme").balance == before + 10
@@ -112,14 +116,31 @@ def test_a_reference_never_books_to_a_later_account(client, tenant, take, strict
         assert client.book_payment(pi, order).balance == 9
 
 
-def test_the_released_settings_warn(api, monkeypatch):
-    """The guide's do not."""
-    warnings = []
-    monkeypatch.setattr(stripe_endpoint, "import_module", lambda _name: None)
-    monkeypatch.setattr(stripe_endpoint._log, "warning", lambda name, **_fields: warnings.append(name))
-    for options in ({}, {"client_reference_id": False}):
-        StripeEndpoint(api.pools[Database.BILLING], ["whsec_a"], **options)
-    assert warnings == ["stripe_books_every_checkout"]
+def test_a_checkout_that_only_its_reference_names_is_listed(api, client, tenant, take, pi):
+    """It may have sold anything. An operator books it with its refund, and one that names nothing is ignored."""
+    paid = checkout(pi, None, 30_000, tenant=tenant, client_reference_id="acme")
+    assert take(paid, refunded(pi, 500)) == {"payment": pi, "status": "unbooked", "cause": "unmarked"}
+    assert (client.account("acme").balance, causes(client)) == (1, ["unmarked"])
+    assert (client.book_payment(pi, "acme").balance, causes(client)) == (296, [])
+    course, mug = new_id(), new_id()
+    take(checkout(course, None, 900, client_reference_id="acme"), checkout(mug, None, 900), refunded(mug, 900))
+    assert listed_by_default(api, course, mug) == ["unmarked"]
+
+
+def test_an_intent_or_a_top_up_marks_a_checkout(client, tenant, take):
+    """In every order of the events. The top-up counts once, and takes the refund."""
+    for is_by_hand in (False, True):
+        for order in permutations(range(3)):
+            pi = client.create_account(new_id()).id
+            if is_by_hand:
+                client.top_up(pi, 10, reference=pi)
+            events = [
+                checkout(pi, None, 1000, tenant=tenant, client_reference_id=pi),
+                intent(pi, None, 1000) if is_by_hand else intent(pi, pi, 1000, tenant=tenant),
+                refunded(pi, 300),
+            ]
+            take(*(events[place] for place in order))
+            assert (client.account(pi).balance, causes(client)) == (7, []), (is_by_hand, order)
 
 
 @pytest.mark.parametrize("is_first", [True, False])
