@@ -57,8 +57,9 @@ def check():
         for name, entry in json.loads(content).items()
         if entry.get("mode") in {"chat", "responses"} and entry.get("litellm_provider") in PROVIDERS
     }
-    changes = plan(content, [], effective_at=datetime.now(UTC)).changes
-    books = {new.name: new.prices for new, _ in changes if new.name in entries}
+    now = datetime.now(UTC)
+    changes = plan(content, [], effective_at=now).changes
+    books = {new.name: new.prices for new, *_ in changes if new.name in entries and new.effective_at == now}
     results = Counter()
     for name, prices in books.items():
         if "input_tokens" not in prices or name in SHADOWED:

@@ -11,7 +11,7 @@ import typer
 
 from seapost.internal import JsonOption, adopt_library_logs, logging
 
-__all__ = ["ConfigOption", "JsonOption", "WaitOption", "YesOption", "confirm", "parse_time", "start_logging"]
+__all__ = ["ConfigOption", "JsonOption", "WaitOption", "YesOption", "can_ask", "confirm", "parse_time", "start_logging"]
 
 ConfigOption = Annotated[
     Path | None,
@@ -35,6 +35,11 @@ def parse_time(text: str) -> datetime:
     return value if value.tzinfo else value.replace(tzinfo=UTC)
 
 
+def can_ask() -> bool:
+    """Whether the command runs on a terminal."""
+    return sys.stdin.isatty() and sys.stderr.isatty()
+
+
 def confirm(question: str) -> bool:
     """Ask on a terminal, and end the command unless the answer is yes. Returns whether it could ask."""
-    return sys.stdin.isatty() and sys.stderr.isatty() and typer.confirm(question, abort=True, err=True)
+    return can_ask() and typer.confirm(question, abort=True, err=True)

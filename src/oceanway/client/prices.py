@@ -31,6 +31,7 @@ def publish_prices(
     """Publish a version of a price book, with prices for `per` units.
 
     It prices usage from `effective_at`, which is a time or a day in UTC. By default it replaces the current prices.
+    To change a price of an undated book that has billed past usage, `effective_at` is required.
 
     Args:
         rules: how usage objects are read. 1 reads their top-level and cache counts, 2 all counts and the tier, and

@@ -39,6 +39,7 @@ class Options:
         timezone: of times without an offset.
         price_version: for a file without a price version column.
         tags: the heading for each tag.
+        service_tier: of the rows that show no other tier than the standard one.
     """
 
     account: str | None = None
@@ -51,3 +52,4 @@ class Options:
     encoding: str | None = None
     price_version: str | None = None
     tags: Mapping[str, str] = field(default_factory=dict[str, str])
+    service_tier: str | None = None

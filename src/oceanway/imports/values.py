@@ -13,6 +13,7 @@ from oceanway.imports.options import DateOrder, DecimalMark
 CELL_LENGTH_MAX: Final = 200
 TOTALS: Final = re.compile(r"((grand |sub-?)?totals?|sum):?", re.IGNORECASE)
 SUBTOTALS: Final = re.compile(rf"(.{{1,200}} )?{TOTALS.pattern}|totals?:? .{{1,200}}", re.IGNORECASE)
+_ROUNDED_ID: Final = re.compile(r"\d([.,]\d+)?E\+\d+")
 _NUMBERS: Final = {
     DecimalMark.POINT: re.compile(r"(?P<whole>[+-]?(\d*|[1-9]\d{0,2}(,\d\d)*([, '’]\d{3})+))(\.(?P<part>\d*))?"),
     DecimalMark.COMMA: re.compile(r"(?P<whole>[+-]?(\d*|[1-9]\d{0,2}([. '’]\d{3})+))(,(?P<part>\d*))?"),
@@ -30,6 +31,13 @@ _NOON: Final = 12
 
 class Ambiguous(Exception):
     """The value has two readings. The message names the option that decides."""
+
+
+def identifier(text: str) -> str:
+    """The ID of a row, unless it has lost digits."""
+    if _ROUNDED_ID.fullmatch(text):
+        raise ValueError("was rounded by a spreadsheet")
+    return text
 
 
 def number(text: str, mark: DecimalMark | None) -> str:
@@ -84,6 +92,11 @@ def instant(text: str, order: DateOrder | None, zone: tzinfo) -> datetime:
         return found.replace(tzinfo=found.tzinfo or zone).astimezone(UTC)
     except (ValueError, OverflowError):
         raise ValueError("must be a date or time, such as 2026-01-31 14:30:00") from None
+
+
+def is_day(text: str) -> bool:
+    """Whether a text that `instant` reads is a date without a time of day."""
+    return not re.search(r":|\dT\d|\d{10}", text)
 
 
 def is_instant(text: str) -> bool:

@@ -36,7 +36,8 @@ class NewPriceBook(RequestBody):
     prices: dict[Unit, Price] = Field(min_length=1, max_length=UNITS_MAX)
     effective_at: Instant | None = Field(
         default=None,
-        description="When the prices start to apply. Default: always, or from now if the book has a dated version.",
+        description="When the prices start to apply. Default: always, or from now if the book has a dated version. "
+        "Required to change a price of an undated book that has billed past usage.",
     )
     rules: Rules | None = Field(
         default=None, description="How usage objects are read. Default: as by the book's last version."
@@ -66,6 +67,8 @@ class PriceBook(ResponseBody):
     rules: int = 2
     is_rules_assumed: bool = Field(default=False, description="Whether nobody has chosen the rules.")
     context_tokens: int | None = None
+    is_imported: bool = Field(default=False, description="Whether it comes from a price file.")
+    markup: Number | None = Field(default=None, description="The percentage that the import added, if it is known.")
 
 
 def in_effect(versions: Sequence[PriceBook], at: datetime) -> PriceBook | None:

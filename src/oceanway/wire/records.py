@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Annotated, Literal
+from typing import Annotated, Final, Literal
 
 from pydantic import BeforeValidator, Field
 
@@ -25,6 +25,11 @@ from oceanway.wire.fields import (
 from oceanway.wire.runs import Priced
 
 Metered = Literal["billed", "differs", "open", "failed", "expired"]
+KEYS_MAX: Final = 5_000
+Keys = Annotated[
+    Annotated[dict[Id, Annotated[list[int], Field(min_length=1, max_length=KEYS_MAX)]], Field(max_length=8)] | None,
+    Field(description="For a file of sums: checksums of all its API keys, projects and the like, by heading."),
+]
 
 
 def _usage(reported: object) -> object:
@@ -39,6 +44,7 @@ class UsageRecord(Priced):
 
     usage: Annotated[Usage, BeforeValidator(_usage)]
     occurred_at: Instant | None = Field(default=None, description="Decides the statement period. Default: now.")
+    ends_at: Instant | None = Field(default=None, description="For an imported sum: when its period ends.")
     row_checksum: str | None = Field(
         default=None,
         pattern="^[0-9a-f]{16}$",
@@ -117,6 +123,7 @@ class PeriodRows(RequestBody):
     """Sums to compare with billed usage."""
 
     rows: list[PeriodRow] = Field(min_length=1, max_length=BATCH_MAX)
+    keys: Keys = None
 
 
 class PeriodUsage(ResponseBody):
@@ -131,6 +138,7 @@ class PeriodUsage(ResponseBody):
     repeated: Number = Field(description="The part of the amount that is for those records.")
     import_start: datetime | None = Field(description="The time of the import's first record, in any period.")
     import_end: datetime | None = Field(description="The time of its last record.")
+    has_other_keys: bool = Field(description="Whether the import shares none of the `keys` under some heading.")
 
 
 class NewImport(RequestBody):
@@ -138,6 +146,7 @@ class NewImport(RequestBody):
 
     name: TagValue = Field(description="Shown in the list of imports, such as the file's name.")
     digest: Id = Field(description="Identifies the content. An import with this digest is resumed, unless undone.")
+    keys: Keys = None
 
 
 class Import(ResponseBody):

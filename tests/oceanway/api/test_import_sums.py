@@ -25,7 +25,7 @@ pytestmark = pytest.mark.req("REF-63")
 
 
 class Result(NamedTuple):
-    """`verdict` is `quiet`, `warned` or `stopped`."""
+    """`verdict` is `quiet`, `warned`, `stopped`, or `partial` if rows were rejected."""
 
     verdict: str
     message: str
@@ -40,12 +40,14 @@ def load(client, oceanway, tmp_path):
         client.publish_prices(model, {"input_tokens": inputs, "output_tokens": outputs}, per=10**6)
 
     def load(lines, *options, header=ANTHROPIC, saved=None):
-        (path := tmp_path / "usage.csv").write_text("\n".join([header, *lines]))
+        (path := tmp_path / "usage.csv").write_text("\n".join([header, *lines]), encoding="utf-8")
         if saved:
             os.utime(path, (saved.timestamp(),) * 2)
         time = f"--column=time={header.partition(',')[0]}"
         code, out, error = oceanway("import", str(path), "--account=acme", time, *options, "--json")
-        assert code in {0, 1}, out + error
+        assert code in {0, 1, 7}, out + error
+        if code == 7:
+            return Result("partial", out, json.loads(out)["importId"])
         if code:
             return Result("stopped", out + error, None)
         return Result("warned" if "warning:" in error else "quiet", error, json.loads(out)["importId"])
@@ -70,10 +72,18 @@ CASES = {
     "a last day that has grown": (days((5, 1), (6, 2)), days((5, 1), (6, 3)), "stopped"),
     "the older download last": (days((5, 1), (6, 3)), days((5, 1), (6, 2)), "stopped"),
     "grouped by key": (days((5, 3), key=""), days((5, 1)) + days((5, 2), key="b"), "stopped"),
-    "some hours, then their day": (hours((10, 1)), days((5, 3)), "warned"),
-    "days, then a later hour": (days((5, 3), (6, 1)), hours((10, 2)), "warned"),
-    "another key": (days((5, 1), (6, 2)), days((5, 3), (6, 4), key="b"), "warned"),
-    "one equal day of three": (days((5, 3), (6, 1), (7, 1)), days((5, 1), (5, 2), (6, 5), (7, 6), key="b"), "warned"),
+    "some hours, then their day": (hours((10, 1)), days((5, 3)), "stopped"),
+    "days, then a later hour": (days((5, 3), (6, 1)), hours((10, 2)), "stopped"),
+    "a day, then a later hour": (days((5, 3)), hours((10, 2)), "stopped"),
+    "a day that has grown": (days((5, 1)), days((5, 2)), "stopped"),
+    "a respelled key": (days((5, 1), key="My key"), days((5, 2), key="my\xa0key"), "stopped"),
+    "a key, then a placeholder": (days((5, 1)), days((5, 2), key="NaN"), "stopped"),
+    "a key, then no key": (days((5, 1)), days((5, 2), key=""), "stopped"),
+    "no key, then a key": (days((5, 3), key=""), days((5, 2), key="b"), "stopped"),
+    "a key, then it and another": (days((5, 1)), days((5, 2)) + days((5, 3), key="b"), "stopped"),
+    "a renamed key, regrouped": (days((5, 3)), days((5, 1), (5, 2), key="b"), "stopped"),
+    "another key": (days((5, 1), (6, 2)), days((5, 3), (6, 4), key="b"), "quiet"),
+    "one equal day of three": (days((5, 3), (6, 1), (7, 1)), days((5, 1), (5, 2), (6, 5), (7, 6), key="b"), "quiet"),
     "the next hours": (hours((0, 1), (11, 2)), hours((12, 2), (13, 1)), "quiet"),
     "constant hours": (hours((0, 1)), hours((1, 1)), "quiet"),
     "the next day": (days((5, 1)), days((5, 1), (6, 3)), "quiet"),
@@ -85,7 +95,7 @@ CASES = {
 
 @pytest.mark.scenario(cases=10)
 @pytest.mark.parametrize("case", CASES)
-def test_an_overlap_stops_or_warns_and_names_the_earlier_import(client, load, case):
+def test_an_overlap_stops_and_names_the_earlier_import(client, load, case):
     """A dry run says the same. Once a file is billed, it is quiet."""
     first, second, verdict = CASES[case]
     earlier, charged = load(first), client.account("acme").charged
@@ -96,6 +106,33 @@ def test_an_overlap_stops_or_warns_and_names_the_earlier_import(client, load, ca
         assert f"import {earlier.import_id} (usage.csv) of 2026-01-05 to " in result.message
         assert "\\n" not in result.message
         assert load(second, "--allow-similar").verdict == load(second).verdict == "quiet"
+
+
+def spans(*sums, key="a"):
+    """OpenAI's rows, each with a day of January, a length in days, and millions of input tokens."""
+    starts = [(int((JANUARY + (day - 1) * DAY).timestamp()), length, count) for day, length, count in sums]
+    return [f"{at},{at + 86400 * length},9,large,{key},{count}000000,0,0" for at, length, count in starts]
+
+
+@pytest.mark.parametrize("options", [(), ("--own-run", "--wait=0")])
+def test_a_sum_covers_its_whole_period(client, load, oceanway, options):
+    """Its amount is named once. The next day is free, and so are its days after an undo."""
+    week = load(spans((5, 7, 7)), *options, header=OPENAI)
+    inside = load(spans((7, 1, 1), (11, 1, 2)), header=OPENAI)
+    assert f"cost 6, and 14 is already billed by import {week.import_id}" in inside.message
+    assert load(spans((4, 1, 1), (12, 1, 3)), header=OPENAI).verdict == "quiet"
+    assert load(spans((7, 1, 5), key="b"), "--dry-run", header=OPENAI).verdict == "quiet"
+    assert oceanway("import", "--undo", week.import_id, "--wait=0")[0] == 0
+    assert load(spans((7, 1, 1), (11, 1, 2)), header=OPENAI).verdict == "quiet"
+    assert len(client.imports()) == 3
+
+
+def test_other_usage_is_billed_unless_a_sign_shows_the_same(client, load):
+    """The option is for exports that name no key, and a regrouped copy still stops."""
+    load(days((5, 3), key=""))
+    assert "pass --other-usage" in load(days((5, 4), key="")).message
+    assert "costs exactly as much" in load(days((5, 1), (5, 2), key=""), "--other-usage").message
+    assert (load(days((5, 4), key=""), "--other-usage").verdict, client.account("acme").charged) == ("quiet", 14)
 
 
 UNNAMED = {
@@ -150,6 +187,7 @@ ADVICE = {
     ),
     "older": (days((5, 1), (6, 3), (7, 1)), days((4, 1), (5, 1), (6, 2)), "2026-01-05 to 2026-01-07.", {"leave"}),
     "older or corrected": (days((5, 1), (6, 3)), days((5, 1), (6, 2)), "cost 4, and 6 is", {"leave", "undo", "again"}),
+    "a part": (days((4, 1), (5, 1)), days((5, 2)), "Nothing was billed", {"undo", "fresh"}),
     "warned, larger": (days((5, 1)), days((5, 2)), "in addition", {"nothing", "undo", "again"}),
     "warned, a part": (days((4, 1), (5, 1)), days((5, 2)), "in addition", {"nothing", "take back", "undo", "fresh"}),
     "warned, older": (days((5, 2), (6, 1)), days((5, 1)), "in addition", {"nothing", "take back"}),
@@ -159,9 +197,10 @@ ADVICE = {
 @pytest.mark.scenario(cases=5)
 @pytest.mark.parametrize("case", ADVICE)
 def test_the_advice_follows_from_the_amounts_and_the_days(load, case):
-    """Only a stop mentions the option that overrides it."""
+    """Only a stop mentions an option that overrides it. Without a provider's headings, the rows only may be sums."""
     first, second, fact, advice = ADVICE[case]
-    earlier, result = load(first), load(second)
+    header = "date,model,api_key,input_tokens,output_tokens" if case.startswith("warned") else ANTHROPIC
+    earlier, result = load(first, header=header), load(second, header=header)
     phrases = {
         "undo": f"--undo {earlier.import_id}",
         "again": "import this file again",
@@ -172,65 +211,7 @@ def test_the_advice_follows_from_the_amounts_and_the_days(load, case):
     }
     assert fact in result.message
     assert {name for name, phrase in phrases.items() if phrase in result.message} == advice
-    assert ("--allow-similar" in result.message) == (result.verdict == "stopped")
-
-
-def test_a_file_that_was_saved_before_its_last_day_ended_is_billed_with_a_warning(client, load):
-    """However much later it is imported, and whatever --allow-similar says about other files."""
-    lines = days((4, 1), (5, 1))
-    result = load(lines, "--allow-similar", saved=JANUARY + 4 * DAY + 10 * HOUR)
-    assert "2026-01-05 00:00 to 2026-01-06 00:00 UTC are unfinished" in result.message
-    assert "starts on 2026-01-04" in result.message
-    assert client.account("acme").charged == 4
-    assert load(lines, saved=JANUARY + 5 * DAY).verdict == "quiet"
-    now = int(datetime.now(UTC).timestamp())
-    assert "unfinished" in load([f"{now - 3600},{now + 3600},1,large,a,1,0,0"], header=OPENAI).message
-
-
-def test_the_advised_export_ends_before_an_unfinished_day(client, load, oceanway):
-    """Otherwise each week's download would undo all earlier weeks."""
-    earlier = load(days((4, 1), (5, 1)), saved=JANUARY + 4.5 * DAY)
-    stop = load(days((4, 1), (5, 2), (6, 1), (7, 1)), saved=JANUARY + 6.5 * DAY)
-    assert "fresh export of all days from 2026-01-04 to 2026-01-06." in stop.message
-    assert oceanway("import", "--undo", earlier.import_id, "--wait=0")[0] == 0
-    assert load(days((4, 1), (5, 2), (6, 1))).verdict == load(days((6, 1), (7, 3))).verdict == "quiet"
-    assert client.account("acme").charged == 14
-
-
-def test_sums_that_have_lost_their_tier_or_time_are_named(client, load):
-    """A `groupby` drops the columns of text, and adds up the Unix times that it does not group by."""
-    prices = {"input_tokens": 2, "output_tokens": 2, "input_tokens__batch": 1, "input_tokens__flex": 1}
-    client.publish_prices("tiered", prices, per=10**6)
-
-    def tried(heading, cell, *options, start=1767225600):
-        return load([f"{start},,2,tiered,,1000,0,0,{cell}"], "--dry-run", *options, header=f"{OPENAI},{heading}")
-
-    assert "in the tier batch or flex, so" in tried("project_id", "shop").message
-    assert "in the tier flex, so" in tried("batch", "False").message
-    assert "in the tier batch, so" in tried("service_tier", "default").message
-    both = tried("service_tier,batch", "default,False")
-    assert both.verdict == tried("batch", "True", "--ignore=batch").verdict == "quiet"
-    trimmed = "date,model,input_tokens,input_cached_tokens"
-    assert "in the tier batch or flex, so" in load(["2026-01-05,tiered,1000,0"], "--dry-run", header=trimmed).message
-    assert load(["2026-01-05 10:17,tiered,1000,0"], "--dry-run", header=trimmed).verdict == "quiet"
-    assert "--column time=start_time_iso" in tried("start_time_iso", "2026-01-01T00:00Z", start=2 * 1767225600).message
-    assert tried("start_time_iso", "2025-12-31T16:00-08:00").verdict == "warned"
-
-
-def test_batch_flags_that_were_added_up_stop_the_import(client, load):
-    """Rows that were grouped by the flag are billed, although their ends are added up too."""
-    client.publish_prices("tiered", {"input_tokens": 2, "output_tokens": 2, "input_tokens__batch": 1}, per=10**6)
-
-    def summed(*rows):
-        starts = (int((JANUARY + day * DAY).timestamp()) for day in range(len(rows)))
-        lines = [f"{a},{n * (a + 86400)},2,tiered,,1000000,0,0,{b}" for a, (n, b) in zip(starts, rows, strict=True)]
-        return load(lines, header=f"{OPENAI},batch")
-
-    for row in (2, 1), (7, 1), (1, 2):
-        assert f"Line 3, batch: {row[1]} comes from adding up rows" in summed((1, 0), row).message
-    assert client.account("acme").charged == 0
-    assert summed((2, True), (2, 0), (1, 1)).verdict == "quiet"
-    assert client.account("acme").charged == 4
+    assert ("pass --" in result.message) == (result.verdict == "stopped")
 
 
 def test_pandas_totals_are_skipped_and_its_joined_text_is_explained(client, oceanway, tmp_path):
@@ -256,11 +237,11 @@ def test_the_upgrade_notes_find_and_refund_a_doubled_day(api, client, load, ocea
 
 
 def test_a_day_that_was_imported_before_its_end_stops_its_later_sum(api, load):
-    """Otherwise a single day may be that of another key."""
+    """Release 0.13.0 billed such a day. Otherwise the seller can say that it is of another key."""
     earlier = load(days((5, 1)))
-    assert load(days((5, 2)), "--dry-run").verdict == "warned"
+    assert load(days((5, 2)), "--dry-run", "--other-usage").verdict == "quiet"
     api.sql("update api.import set created_at = '2026-01-05 18:00Z' where import_id = %s", earlier.import_id)
-    result = load(days((5, 2)))
+    result = load(days((5, 2)), "--other-usage")
     assert (result.verdict, "before that period had ended" in result.message) == ("stopped", True)
 
 
@@ -273,7 +254,7 @@ def test_litellms_daily_export_meets_the_calls_that_are_billed(client, load):
         row = f"{run.occurred_at.astimezone(UTC):%F},shop,t1,large,0.002,1,{tokens},{tokens},0"
         return load([row], "--ignore=Requests", "--dry-run", header=header, saved=JANUARY)
 
-    assert (day(1000).verdict, day(1500).verdict) == ("stopped", "warned")
+    assert (day(1000).verdict, day(1500).verdict) == ("stopped", "stopped")
     assert "calls that were not imported" in day(1500).message
     client.correct(run.id, {"input_tokens": 0})
     assert day(1000).verdict == "quiet"
@@ -284,14 +265,6 @@ def test_a_period_can_have_more_rows_than_a_request(load, monkeypatch):
     monkeypatch.setattr(sums, "BATCH_MAX", 2)
     billed = days((5, 1), (5, 2), (5, 3))
     assert load(billed).verdict == load(billed + days((5, 7))).verdict == "quiet"
-
-
-def test_a_server_without_the_check_gets_a_warning(client, load, monkeypatch):
-    """The command can be newer than the server."""
-    post = sums.post
-    monkeypatch.setattr(sums, "post", lambda path, *more, **body: post(f"{path}-unknown", *more, **body))
-    assert "too old" in load(days((5, 1))).message
-    assert client.account("acme").charged == 2
 
 
 def test_a_merged_tier_does_not_bill_again_what_was_billed_without_it(client, oceanway, tmp_path):
@@ -358,30 +331,24 @@ def price(calls):
 
 @pytest.mark.scenario(cases=3)
 @pytest.mark.parametrize("seed", range(40))
-def test_any_exports_of_a_month_cost_its_calls_or_the_import_says_so(client, load, oceanway, request, capsys, seed):
-    """A file that has no billed call, and shares no day and model with one, is quiet. A warned import is undone."""
+def test_any_exports_of_a_month_cost_its_calls_or_the_import_stops(client, load, request, capsys, seed):
+    """A file that has no billed call, and shares no day and model with one, is quiet."""
     seed = varied(seed)
     request.node.add_report_section("call", "seed", f"{seed}\n{capsys.readouterr().out}")  # `load` reads the output
     rng, verdicts = random.Random(seed), Counter()
-    calls, header, billed, whole_days = month(rng), rng.choice([ANTHROPIC, OPENAI]), set(), set()
+    calls, header, billed = month(rng), rng.choice([ANTHROPIC, OPENAI]), set()
     for _ in range(14):
         start, width, keys = JANUARY + rng.randrange(28) * DAY, rng.choice([HOUR, DAY]), rng.choice(["a", "b", "ab"])
         start += rng.choice([0, rng.randrange(24)]) * HOUR * (width == HOUR)
         end = start + rng.randrange(1, 10) * DAY - rng.choice([0, rng.random()]) * DAY  # the time of the download
         part = {call for call in calls if start <= call.time < end and call.key in keys}
-        # The manual's limit: hours of a day whose sum came in an import that billed no other day.
-        part -= {call for call in part if width == HOUR and (call.time.day, call.model) in whole_days}
         if not part:
             continue
         result = load(export(part, width, by_key=rng.random() < 0.5, header=header), header=header)
         verdicts[result.verdict] += 1
         if result.verdict == "quiet":
-            new, billed = part - billed, billed | part
-            if width == DAY and len({call.time.day for call in new}) == 1:
-                whole_days |= {(call.time.day, call.model) for call in new}
+            billed |= part
         else:
             assert {(call.time.day, call.model) for call in part} & {(call.time.day, call.model) for call in billed}
-        if result.verdict == "warned":
-            assert oceanway("import", "--undo", result.import_id, "--wait=0")[0] == 0
         assert client.account("acme").charged == price(billed), result
     assert 0 < verdicts["quiet"] < verdicts.total()

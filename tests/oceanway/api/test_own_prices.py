@@ -1,33 +1,75 @@
-"""`oceanway prices import` names the seller's own prices before it replaces them."""
+"""`oceanway prices import` replaces the seller's own prices only on request."""
 
 import json
+from datetime import date
 from decimal import Decimal
 
 import pytest
+
+pytestmark = pytest.mark.req("REF-64")
 
 
 @pytest.fixture
 def imported(oceanway, tmp_path):
     """Import one price for the seller's book `mini` and for the new book `large`."""
 
-    def imported(price, *options, typed=None):
-        path = tmp_path / "prices.json"
-        path.write_text(json.dumps({name: {"input_cost_per_token": price} for name in ("mini", "large")}))
+    def imported(price, *options, typed=None, announced=None):
+        path, entry = tmp_path / "prices.json", {"input_cost_per_token": price}
+        if announced:
+            entry["scheduled_pricing"] = [{"effective_at": "2900-01-01T00:00:00Z", "input_cost_per_token": announced}]
+        path.write_text(json.dumps(dict.fromkeys(("mini", "large"), entry)))
         return oceanway("prices", "import", str(path), *options, typed=typed)
 
     return imported
 
 
 def test_the_printed_way_back_restores_the_prices(client, imported):
-    """A script is not asked. Restored prices are the seller's own again, and imported ones never are."""
+    """Restored prices are the seller's own again, and imported ones never are."""
     own = client.price_book("mini").prices
     for price in (1e-6, 2e-6):
-        code, _, notes = imported(price)
+        code, _, notes = imported(price, "--yes")
         assert (code, client.price_book("mini").prices) == (0, {"input_tokens": Decimal(str(price))})
         assert "output_tokens, per 1,000,000: 0.6 -> no price" in notes
         assert ("your own prices of mini" in notes, "large" in notes) == (True, False)
         exec(notes.partition("in Python:")[2], {})  # noqa: S102
         assert client.price_book("mini").prices == own
+
+
+def prices(client, name):
+    """Of an input token: now, and after the announced change."""
+    return [client.price_book(name, at=at).prices["input_tokens"] for at in (None, date(2900, 1, 2))]
+
+
+def test_an_import_that_cannot_ask_skips_them(client, imported):
+    """With their announced changes. Its preview says the same, and the other models are published."""
+    own = client.price_books("mini")
+    for options in (["--dry-run"], []):
+        code, out, notes = imported(1, *options, announced=2)
+        assert (code, "pass --yes to replace them" in out, notes) == (7, True, "")
+    assert (client.price_books("mini"), prices(client, "large")) == (own, [1, 2])
+
+
+def test_an_announced_price_does_not_end_a_later_version_of_the_seller(client, imported):
+    """Nor does a copy of the seller's earlier version. Publishing an old version again changes nothing."""
+    imported(1, "--model=large", announced=2)
+    for price in (5, 7, 5):
+        client.publish_prices("large", {"input_tokens": price}, version=f"own-{price}")
+    assert (imported(1, announced=2)[0], prices(client, "large")) == (7, [7, 7])
+    notes = imported(1, "--yes", "--model=large")[2]
+    client.publish_prices("large", {"input_tokens": 7}, version="own-7")
+    assert prices(client, "large") == [1, 1]
+    exec(notes.partition("in Python:")[2], {})  # noqa: S102
+    assert prices(client, "large") == [7, 7]
+
+
+def test_the_seller_keeps_a_future_version(client, imported):
+    """An import corrects the present, and an own version ends at the seller's next one."""
+    imported(1, "--model=large")
+    client.publish_prices("large", {"input_tokens": 9}, version="later", effective_at=date(2800, 1, 1))
+    assert (imported(3, "--model=large")[0], prices(client, "large")) == (0, [3, 9])
+    assert (imported(4, "--model=large", announced=6)[0], prices(client, "large")) == (7, [4, 9])
+    client.publish_prices("large", {"input_tokens": 8}, version="now")
+    assert prices(client, "large") == [8, 9]
 
 
 @pytest.mark.parametrize(("options", "typed"), [((), "y\n"), (("--yes",), "")])

@@ -90,7 +90,7 @@ def test_a_price_import_moves_a_book_only_on_request(api, client, tenant, tmp_pa
     (path := tmp_path / "prices.json").write_text(json.dumps({"old": entry, "new": long}))
     assert run(["prices", "import", str(path)]) == 7
     assert [(book.name, book.rules) for book in client.price_books()] == [("mini", 3), ("old", 1)]
-    assert run(["prices", "import", str(path), "--rules=3"]) == 0
+    assert run(["prices", "import", str(path), "--rules=3", "--yes"]) == 0
     assert client.price_book("new").context_tokens == 5000
     assert run(["prices", "import", str(path)]) == 0
     assert [book.rules for book in client.price_books("old")] == [1, 3]

@@ -209,3 +209,12 @@ def test_a_workbook_has_the_limit_of_other_files_once_unpacked(read, monkeypatch
     monkeypatch.setitem(sys.modules, "openpyxl", None)
     with pytest.raises(UnreadableFile, match=r"seapost\[xlsx\]"):
         read(content)
+
+
+def test_a_usage_object_beside_counts_is_rejected_with_those_columns(read):
+    """Langfuse exports both. Either could be the whole usage, and leaving one out settles that."""
+    line = json.dumps({"id": "a", "usage": {"input": 9, "unit": "TOKENS"}, "promptTokens": 9, "completionTokens": 1})
+    (row,) = read(line, account="acme", price_book="large")
+    assert "also has completion_tokens, prompt_tokens; pass --ignore" in row.reason
+    (row,) = read(line, account="acme", price_book="large", ignore=["usage"])
+    assert row.quantities == {"input_tokens": 9, "output_tokens": 1}

@@ -82,6 +82,7 @@ def test_prices_are_exact_and_rounding_is_reported():
         {"search_context_cost_per_query": {"low": 1, "high": 2}},
         {"tiered_pricing": [{"range": [5, 9], IN: 1}]},
         {f"{OUT}_flex": 1},
+        *({"scheduled_pricing": one} for one in ({IN: 2}, [{IN: 2}], [{"effective_at": "soon"}], [7], "2027")),
         *({OUT: value} for value in (-1, True, "1,5", float("nan"), 1e300)),
     ],
 )
@@ -102,6 +103,31 @@ def test_a_field_that_no_ordinary_call_needs_is_only_named(fields):
     """The model is imported without options."""
     found = planned({IN: 1} | fields)
     assert (found.changes[0].new.prices, [gap.field for gap in found.ignored]) == ({"input_tokens": 1}, list(fields))
+
+
+def test_announced_changes_add_up_in_the_order_of_their_times():
+    """A null removes a price, a time without an offset is in UTC, and a field without a unit skips the model."""
+    changes = [{"effective_at": "2900-01-01T00:00:00", OUT: None}, {"effective_at": "2900-01-01T00:00+01:00", IN: 3}]
+    entry = {IN: 1, OUT: 2, "scheduled_pricing": changes}
+    assert [(one.new.effective_at, one.new.prices) for one in planned(entry).changes] == [
+        (NOW, {"input_tokens": 1, "output_tokens": 2}),
+        (datetime(2899, 12, 31, 23, tzinfo=UTC), {"input_tokens": 3, "output_tokens": 2}),
+        (datetime(2900, 1, 1, tzinfo=UTC), {"input_tokens": 3}),
+    ]
+    changes[0]["input_cost_per_request"] = 1
+    assert (planned(entry).changes, planned(entry).skipped[0].field) == ([], "input_cost_per_request")
+
+
+@pytest.mark.req("REF-64")
+def test_a_model_with_only_zeros_is_published_by_its_exact_name_alone():
+    """A book that is free already is unchanged, and a paid one stays paid."""
+    content = json.dumps({"m": {IN: 0}}).encode()
+    free, paid = (PriceBook(name="m", version="1", currency="USD", prices={"input_tokens": one}) for one in (0, 1))
+    for published, models in (([], []), ([], ["m*"]), ([paid], [])):
+        found = plan(content, published, effective_at=NOW, models=models)
+        assert (found.changes, "exact name" in found.skipped[0].reason) == ([], True)
+    assert plan(content, [], effective_at=NOW, models=["*", "m"]).free == ["m"]
+    assert plan(content, [free], effective_at=NOW).unchanged == ["m"]
 
 
 def test_a_model_that_cannot_be_imported_is_named():

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Final
+from decimal import Decimal
+from typing import Annotated, Final
 
-from fastapi import Response
+from fastapi import Query, Response
 
 from oceanway import wire
 from oceanway.api import prices
@@ -14,12 +15,15 @@ from oceanway.wire.fields import Id, Instant, Name
 from oceanway.wire.prices import Candidates
 
 router: Final = new_router()
+Markup = Annotated[Decimal | None, Query(gt=-100, lt=10**6, decimal_places=9, description="Of an import, in percent.")]
 
 
 @router.post("/price-books", response_model=wire.PriceBook)
-def publish_prices(caller: Manager, body: wire.NewPriceBook, *, imported: bool = False) -> Response:
+def publish_prices(
+    caller: Manager, body: wire.NewPriceBook, *, imported: bool = False, markup: Markup = None
+) -> Response:
     """Publish a version of a price book; `imported` if it comes from a price file. Scope: `manage`."""
-    return caller.respond(lambda session: prices.publish_prices(session, body, is_imported=imported))
+    return caller.respond(lambda session: prices.publish_prices(session, body, is_imported=imported, markup=markup))
 
 
 @router.get("/price-books", response_model=list[wire.PriceBook])

@@ -30,7 +30,7 @@ def find_similar_usage(caller: Reader, body: UsageSample) -> list[SimilarRecords
 @router.post("/usage/periods")
 def find_usage_in_periods(caller: Reader, body: PeriodRows) -> list[PeriodUsage]:
     """Total the billed usage that these sums may include, by period and import. Scope: `read`."""
-    return caller.execute(lambda session: records.in_periods(session, body.rows))
+    return caller.execute(lambda session: records.in_periods(session, body))
 
 
 @router.post("/usage/taken")

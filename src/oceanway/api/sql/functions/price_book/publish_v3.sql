@@ -4,7 +4,7 @@
 --   A new book has rules 3 if those rules would miss some of its units, and no version of the tenant misses one of
 --   these too: then no program can be reporting them separately. p_rules_needed has the rules that read each unit.
 -- Locks: the book's name (advisory), then the version.
--- Errors: OW001 the version exists with different content.
+-- Errors: OW001 the version exists with different content; OW003 as price_book_check_undated.
 -- Returns: the version.
 create or replace function api.price_book_publish_v3(
     p_tenant text, p_name text, p_version text, p_currency text, p_prices jsonb, p_effective_at timestamptz,
@@ -23,6 +23,7 @@ declare
     v_missed text[];
 begin
     perform pg_advisory_xact_lock(hashtextextended('api.price_book ' || p_name, 0));
+    perform api.price_book_check_undated(p_name, p_version, p_prices) where p_effective_at is null;
     v_rules := coalesce(p_rules, greatest(api.price_book_default_rules(p_tenant, p_name), p_rules_min));
     v_missed := array(select n.key from jsonb_each_text(p_rules_needed) as n where n.value::integer > v_rules);
     if p_rules is null and v_missed <> '{}' and not exists (

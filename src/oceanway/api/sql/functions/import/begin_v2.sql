@@ -2,7 +2,7 @@
 -- Locks: the import.
 -- Errors: OW001 an undo is unfinished; its remaining records would pass for duplicates.
 -- Returns: the import's ID.
-create or replace function api.import_begin_v1(p_tenant text, p_name text, p_digest text)
+create or replace function api.import_begin_v2(p_tenant text, p_name text, p_digest text, p_keys jsonb)
 returns text
 language plpgsql
 security definer
@@ -16,7 +16,7 @@ begin
         raise exception using errcode = 'OW001',
             message = format('import: the undo of %s is unfinished; repeat it first', v_import);
     end if;
-    insert into api.import as i (tenant, name, digest) values (p_tenant, p_name, p_digest)
+    insert into api.import as i (tenant, name, digest, keys) values (p_tenant, p_name, p_digest, p_keys)
     on conflict (tenant, digest) where state = 'billed' do update set name = i.name
     returning i.import_id into strict v_import;
     return v_import;
