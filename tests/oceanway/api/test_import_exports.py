@@ -141,9 +141,10 @@ def test_options_of_earlier_imports_keep_their_meaning(load):
     additional = "--column=cached_input_tokens=input_cached_tokens"
     assert "would be billed twice" in load("openai.csv", lines, additional)[1]
     uncached = "--column=input_tokens=input_uncached_tokens", "--ignore=input_tokens", additional
-    assert load("openai.csv", lines, *uncached)[1]["amounts"] == {"USD": "0.066"}
+    tier = "--service-tier=standard"
+    assert load("openai.csv", lines, tier, *uncached)[1]["amounts"] == {"USD": "0.066"}
     part = "--column=cached_tokens=input_cached_tokens", "--ignore=input_uncached_tokens"
-    assert [load("openai.csv", lines, *options)[1]["duplicates"] for options in (part, ())] == [1, 1]
+    assert [load("openai.csv", lines, tier, *options)[1]["duplicates"] for options in (part, ())] == [1, 1]
 
 
 def test_cached_tokens_that_the_total_shows_in_the_input_are_refused(client, load):
