@@ -44,7 +44,7 @@ def test_calls_wait_without_an_attempt_or_a_thread(site):
     """More calls wait for an hour than the queue has threads, and the other tasks still run."""
     site.write(SETTINGS, __init__=APP, tasks=TASKS)
     site.manage("migrate")
-    site.manage("shell", "-c", CALLS)
+    assert "hostname" not in site.manage("shell", "-c", CALLS)
     (starts := site.folder / "starts").touch()
     with site.worker() as worker:
         eventually(lambda: len(starts.read_text().splitlines()) == 7, deadline_seconds=90)
@@ -57,7 +57,8 @@ def test_calls_wait_without_an_attempt_or_a_thread(site):
     assert times[-1] - times[0] >= 1.5
     rows = site.database.connect().execute("select status, count(*) from seapost.outbox_deliveries group by 1")
     assert dict(rows.fetchall()) == {"acknowledged": 7, "pending": 5}
-    assert ("failing" in status, '"error"' in log, '"warning"' in log) == (False, False, False), status + log
+    assert ("Healthy" in status, "retrying" in status) == (True, False), status
+    assert [word for word in ('"error"', "warning", "hostname") if word in log.lower()] == [], log
 
 
 @pytest.mark.parametrize("interval", [0.1, 1, 10, 600])

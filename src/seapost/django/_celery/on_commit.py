@@ -12,7 +12,7 @@ from functools import wraps
 from typing import Any
 
 from celery.contrib.django.task import DjangoTask
-from django.db import DEFAULT_DB_ALIAS
+from django.db import DEFAULT_DB_ALIAS, connection
 
 from seapost.adapters._django.routing import project_alias
 from seapost.django._celery.discovery import has_relay, has_transport, takes_lock
@@ -29,7 +29,7 @@ def _commits_with_caller(task: Any) -> bool:  # noqa: ANN401 - Celery's
 def _at_once(name: str, on_commit: Callable[..., None]) -> Callable[..., None]:
     @wraps(on_commit)
     def send(task: DjangoTask, /, *args: object, **kwargs: object) -> None:
-        if _commits_with_caller(task):
+        if _commits_with_caller(task) and not connection.needs_rollback:  # a doomed transaction takes no statement
             getattr(task, name)(*args, **kwargs)
         else:
             on_commit(task, *args, **kwargs)
