@@ -16,6 +16,6 @@ create index delivery_set_member_projection on seapost.delivery_set_member (dest
 do $$
 begin
     if pg_relation_size('seapost.delivery_ready') <= 4 * 1024 * 1024 then
-        create index delivery_ready_line on seapost.delivery_ready (member_id, standing, event_id) where not scheduled;
+        create index delivery_ready_line on seapost.delivery_ready (member_id, scheduled, standing, event_id);
     end if;
 end $$;
