@@ -2,18 +2,27 @@
 
 import asyncio
 import subprocess
+import sys
+import time
 from contextlib import ExitStack
+from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
 import seapost
 from seapost.cli.main import run
+from seapost.console import Access, create_console
 from seapost.database.installer import migrate
+from seapost.dispatcher import heartbeat
 from seapost.errors import InvalidSetting, UnsupportedDatabase
+from seapost.runtime import load_settings
 from seapost.runtime.changes import schema_changes
 from seapost.testing import FakeConsumer, TestDatabase, run_until_idle
 from tests.kit import commands
+from tests.kit.console import TOKEN, client
 from tests.kit.database import open_directory
+from tests.kit.dispatching import open_context
 from tests.kit.eventually import eventually_async
 from tests.kit.hosting import REPORT, restore, say_production
 from tests.kit.kernel import Kernel
@@ -23,6 +32,8 @@ from tests.kit.streams import Service, stream
 __all__ = ["stream"]
 pytestmark = pytest.mark.req("RTY-09")
 COMMAND = "`seapost restored production`"
+RELOAD = "update seapost.database_origin set installed_at = installed_at"
+"""Writes the origin again, as the load of a dump does."""
 
 
 class Noted(seapost.Event, type="note.written@1", producer="shop"):
@@ -113,10 +124,12 @@ def test_a_dump_is_held_until_an_operator_answers(production, load, capsys):
     assert (claims(loaded), migrate(loaded.dsn).hold) == ([2, 2], None)
 
 
-def test_a_copy_delivers_only_new_events_and_no_webhook(production, load):
+def test_a_copy_delivers_only_new_events_and_no_webhook(production, load, capsys):
     """A dump of the copy needs no answer, unless the copy has become production."""
     copy = load(production)
+    append(copy, Filed, "early")
     assert answer(copy, "copy") == 0
+    assert "added on the copy itself" in capsys.readouterr().err
     assert append(copy) == 2
     assert claims(copy) == [0, 1]
     assert kernel_of(copy).rows(
@@ -125,6 +138,53 @@ def test_a_copy_delivers_only_new_events_and_no_webhook(production, load):
     assert hold(load(copy)) is None
     assert answer(copy, "production") == 0
     assert hold(load(copy)) == "loaded"
+
+
+def test_status_and_doctor_say_that_a_paused_webhook_is_a_copys(production, capsys, monkeypatch):
+    """Production's pause has no such warning. Under `manage.py`, each command is shown as it is typed there."""
+    monkeypatch.setattr(sys, "argv", ["manage.py"])
+
+    def said(words):
+        assert run([*words.split(), "--dsn", production.dsn]) == 0
+        return capsys.readouterr().out
+
+    said("destination pause hooks")
+    assert "a copy" not in said("status")
+    said("restored copy --yes")
+    for text in (said("status"), said("doctor --no-audit")):
+        assert "hooks: This database is a copy, and the destination may still reach real customers" in text
+        assert "`manage.py seapost destination resume hooks`" in text
+        assert "`seapost " not in text
+
+
+async def test_the_console_shows_the_hold(production):
+    """On the overview and on a destination's page, until the answer."""
+    settings = load_settings({"database": {"dsn": production.dsn}})
+
+    async def shown():
+        async with client(create_console(settings=settings, access=Access(token=TOKEN))) as browser:
+            pages = [(await browser.get(path)).raise_for_status() for path in ("/", "/destinations/hooks")]
+        return ["seapost restored production" in page.text for page in pages]
+
+    kernel_of(production).run(RELOAD)
+    assert await shown() == [True, True]
+    say_production(production.dsn)
+    assert await shown() == [False, False]
+
+
+async def test_the_next_heartbeat_logs_a_new_hold_and_repeats_it_after_a_minute(production, monkeypatch):
+    """As when a database is refreshed under a running worker."""
+    now, logged = [0], []
+    monkeypatch.setattr(heartbeat, "_LOG", Mock(error=lambda *_, **__: logged.append(now[0])))
+    changes = {10: RELOAD, 80: "select seapost.database_confirm_v1('tester')", 90: RELOAD}
+    kernel = kernel_of(production)
+    async with open_context(production) as context:
+        beat = heartbeat.Heartbeat(replace(context, clock=lambda: now[0]), [])
+        for now[0] in range(0, 100, 5):
+            if now[0] in changes:
+                kernel.run(changes[now[0]])
+            await beat._report([])
+    assert logged == [10, 70, 90]
 
 
 @pytest.mark.scenario
@@ -175,8 +235,8 @@ def test_a_database_whose_origin_is_not_loaded_yet_is_held(production):
     assert claims(production) == [1, 1]
 
 
-@pytest.mark.parametrize("role", ["production", pytest.param("copy", marks=pytest.mark.scenario)])
-def test_a_dump_over_a_migrated_schema_is_refused(production, strict_database, load, capsys, role):
+@pytest.mark.parametrize("role", ["copy", pytest.param("production", marks=pytest.mark.scenario)])
+def test_a_dump_over_a_migrated_schema_is_refused(production, strict_database, load, capsys, monkeypatch, role):
     """The operator can accept the loss. A dump of the result is an ordinary one."""
     programs = kernel_of(production).value("select setting from pg_config where name = 'BINDIR'")
     dump = subprocess.check_output([f"{programs}/pg_dump", production.dsn])
@@ -185,8 +245,10 @@ def test_a_dump_over_a_migrated_schema_is_refused(production, strict_database, l
     assert claims(mixed) == [0, 0]
     with pytest.raises(UnsupportedDatabase, match="loaded over the existing schema"):
         migrate(mixed.dsn)
+    monkeypatch.setattr(sys, "argv", ["manage.py"])
     assert answer(mixed, role) != 0
-    assert "--mixed" in capsys.readouterr().err
+    [refusal] = capsys.readouterr().err.splitlines()
+    assert all(words in refusal for words in ("stray partitions", "--mixed", "`manage.py seapost restored copy"))
     assert hold(mixed) == "mixed"
     assert answer(mixed, role, "--mixed") == 0
     assert migrate(mixed.dsn).hold is None
@@ -196,16 +258,30 @@ def test_a_dump_over_a_migrated_schema_is_refused(production, strict_database, l
 
 @pytest.mark.req("KEY-07")
 def test_each_restore_of_a_backup_starts_above_the_revisions_before_it(production, load):
-    """Also for a key that the backup lacks, and before the answer. Other types keep their numbers."""
+    """Also for a busy key, one that the backup lacks, and before the answer. Other types keep their numbers."""
     first = load(production)
     seen = [append(production), append(production, key="b"), append(first), append(first, key="b")]
     say_production(first.dsn)
     assert append(first) == seen[2] + 1
     assert (append(first, Filed, "c"), append(first, Shared, "d")) == (1, 1)
+    started = time.monotonic()
     second = load(production)
+    busiest = seen[2] + 1 + 50_000 * (time.monotonic() - started)
     say_production(second.dsn)
     assert seen[:2] == [2, 1]
-    assert 1_000_000 < seen[2] == seen[3] < seen[2] + 1 < append(second) < 2_000_000
+    assert 1_000_000 < seen[2] == seen[3] < busiest < append(second)
+
+
+@pytest.mark.req("KEY-07")
+def test_repeated_jumps_of_an_old_database_stay_exact_in_javascript(production):
+    """The years count in the first jump only."""
+    kernel = kernel_of(production)
+    kernel.run("update seapost.database_origin set installed_at = installed_at - interval '100 years'")
+    first = append(production)
+    for _ in range(5):
+        kernel.run(RELOAD)
+        last = append(production)
+    assert first + 5_000_000 < last < first * 1.001 < 2**53 / 20
 
 
 @pytest.mark.req("KEY-07")

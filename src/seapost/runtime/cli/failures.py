@@ -11,6 +11,7 @@ from typing import Final
 import psycopg
 import typer
 
+from seapost.database.advice import as_typed
 from seapost.model import errors
 from seapost.model.errors import SeapostError
 from seapost.model.extras import extra_of, needs, require_extras
@@ -73,7 +74,7 @@ def failure_of(error: BaseException, program: str = "seapost") -> Failure:
         case ChildFailed():
             return error.failure
         case SeapostError():
-            return Failure(_code_of(error), type(error).__name__, _one_line(str(error)))
+            return Failure(_code_of(error), type(error).__name__, as_typed(_one_line(str(error))))
         case typer.TyperException():
             return Failure(ExitCode.USAGE, "UsageError", _one_line(error.format_message()))
         case psycopg.Error():
@@ -110,9 +111,8 @@ def _database_failure(error: psycopg.Error, program: str) -> Failure:
         case psycopg.errors.QueryCanceled() | psycopg.errors.LockNotAvailable():
             return Failure(ExitCode.UNREACHABLE, kind, f"The database timed out: {text}.")
         case psycopg.errors.UndefinedTable() | psycopg.errors.UndefinedFunction() | psycopg.errors.InvalidSchemaName():
-            return Failure(
-                ExitCode.SCHEMA, kind, f"The schema does not match this release: {text}; run `seapost migrate`."
-            )
+            message = f"The schema does not match this release: {text}; run `seapost migrate`."
+            return Failure(ExitCode.SCHEMA, kind, as_typed(message))
         case psycopg.errors.ReadOnlySqlTransaction():
             message = f"The database is read-only: {text}. Lift the write freeze, or connect to the primary."
             return Failure(ExitCode.FAILED, kind, message)
