@@ -48,6 +48,9 @@ def test_the_last_release_works_until_post(last_release, kind):
         deployment.migrate(old)
         with deployment.serving(old) as rolled_back:
             deployment.use(old, rolled_back)
+        if kind is Orbit:  # its checker refuses a member that it does not know
+            old.run("orbit events export facts.jsonl")
+            old.run("orbit events verify facts.jsonl")
 
         deployment.migrate(new, "--post")
         with deployment.serving(new) as finished:

@@ -13,7 +13,7 @@ FETCHED_ROWS: Final = 2_000
 
 _PARTS: Final[tuple[LiteralString, ...]] = (
     "select * from orbit.history_journal_v1(%s)",
-    "select * from orbit.history_subscriptions_v1(%s)",
+    "select * from orbit.history_subscriptions_v2(%s)",
     "select * from orbit.history_audit_v1(%s)",
     "select * from orbit.history_tasks_v1(%s)",
 )

@@ -150,8 +150,8 @@ def test_a_damaged_database_is_found_out_by_the_right_invariant(
         lines: list[str] = []
         connection.execute("set local session_replication_role = replica")
         assert connection.execute(statement).rowcount > 0, what
-        for part in ("journal", "subscriptions", "audit", "tasks"):
-            lines += [row[0] for row in connection.execute(f"select orbit.history_{part}_v1(null)".encode())]
+        for part in ("journal_v1", "subscriptions_v2", "audit_v1", "tasks_v1"):
+            lines += [row[0] for row in connection.execute(f"select orbit.history_{part}(null)".encode())]
         connection.rollback()
         verdict = verdict_of(lines, aged)
         assert verdict.found[invariant], f"{what}: {verdict.violations}"

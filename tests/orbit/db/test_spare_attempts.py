@@ -1,5 +1,6 @@
 """Attempts that do not count: a graceful stop (TSK-24), and a lease that another task may have cost (TSK-25)."""
 
+import json
 from collections import Counter
 from itertools import product
 
@@ -76,6 +77,21 @@ def test_a_task_that_kills_its_worker_fails_alone(platform, take_turns):
             case
         )
         assert platform.task(killer)["attempt_count"] <= max(killers_most, most) + 1, case
+
+
+@pytest.mark.req("orbit:TSK-12", "orbit:TSK-13")
+def test_a_task_that_failed_with_its_worker_shows_the_cause(platform):
+    """Unlike one whose function failed, or that an operator has failed."""
+    lost, raised, resolved = (platform.start(policy=one, max_attempts=1) for one in ("safe", "safe", "unsafe"))
+    platform.confirm(raised, "failed", effect="unknown")
+    kill(platform, [lost, resolved])
+    platform.resolve(resolved.task_id, 3, "failed")
+    platform.connection.execute("update orbit.credentials set actions = '{tasks:inspect}'")
+    for held, cause in ((lost, "lease_expired"), (raised, None), (resolved, None)):
+        for_operator = platform.value("select orbit.admin_get_task_v1(%s)", held.task_id)
+        for_owner = platform.value("select orbit.task_details_v1(%s, %s)", platform.place.token_sha256, held.task_id)
+        for task in map(json.loads, (for_operator, for_owner)):
+            assert (task["state"], task["review_cause"]) == ("failed", cause)
 
 
 @pytest.mark.req("orbit:TSK-25")

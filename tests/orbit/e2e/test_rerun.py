@@ -120,6 +120,17 @@ async def test_a_selection_leaves_out_cancelled_tasks(orbit_database, orbit_scen
     assert _states(scene) == ["needs_review", "failed", "queued", "queued"]
 
 
+def test_the_refusal_of_the_state_cancelled_names_the_remedy(cli, orbit_server, orbit_scene):
+    """By its ID and in a batch."""
+    task = orbit_scene.submit()
+    cli(f"tasks cancel {task} --reason r")
+    (alone,) = cli(f"tasks rerun {task} --reason r", 1)["refused"]
+    with sdk.ManagementClient(orbit_server.base_url, orbit_scene.owner.token) as client:
+        (in_batch,) = client.rerun_tasks(list(client.iter_tasks()), reason="r")
+    assert (alone["code"], alone["detail"]) == ("TASK_STATE_CONFLICT", in_batch.detail)
+    assert "submit it again under a new idempotency key" in in_batch.detail
+
+
 async def test_the_console_explains_and_reruns(console, orbit_scene):
     """Only the ticked tasks are rerun, and one that changed after the page was loaded is reported."""
     scene = orbit_scene

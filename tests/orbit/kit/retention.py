@@ -42,7 +42,7 @@ def apply(database, directory=None):
 def history(scene):
     """The exported history."""
     rows = scene.rows(
-        "select orbit.history_journal_v1(null) union all select orbit.history_subscriptions_v1(null)"
+        "select orbit.history_journal_v1(null) union all select orbit.history_subscriptions_v2(null)"
         " union all select orbit.history_audit_v1(null)"
     )
     return History.of(parse_line(line, where="export") for (line,) in rows)

@@ -27,9 +27,9 @@ begin
         return query select v_stored.response_status, v_stored.response_json, true, null::text;
         return;
     end if;
-    if p_in_batch and orbit.task_was_cancelled(v_task) then
+    if p_in_batch and v_task.state in ('needs_review', 'failed') and orbit.task_was_cancelled(v_task) then
         raise exception using errcode = 'OB012',
-            message = format('task %s was cancelled, so a batch does not rerun it', p_task_id);
+            message = format('task %s was cancelled, so a batch does not rerun it; rerun it alone', p_task_id);
     end if;
     v_task := orbit.task_rerun(v_credential.credential_id, v_task.queue_id, p_task_id, p_expected_revision, p_reason);
     v_body := orbit.task_body(v_task);

@@ -12,6 +12,9 @@ begin
     if p_task.state = 'needs_review' then
         v_cause := case (select a.state from orbit.task_attempts as a where a.attempt_id = p_task.current_attempt_id)
             when 'EXPIRED' then 'lease_expired' when 'FAILED' then 'attempt_failed' else 'cancelled' end;
+    elsif p_task.state = 'failed' and p_task.effect_uncertain then  -- a lost lease leaves no result that explains it
+        select 'lease_expired' into v_cause from orbit.task_attempts as a
+        where a.attempt_id = p_task.current_attempt_id and a.state = 'EXPIRED';
     end if;
     p_task.result_json := null;
     return left(orbit.task_body(p_task), -length('"result":null}'))

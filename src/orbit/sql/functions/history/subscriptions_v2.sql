@@ -2,7 +2,7 @@
 --   no guarantee covers them. Null is every namespace.
 -- Locks: none
 -- Errors: none
-create or replace function orbit.history_subscriptions_v1(p_namespace text)
+create or replace function orbit.history_subscriptions_v2(p_namespace text)
 returns setof text
 language sql
 stable
