@@ -19,8 +19,6 @@ from seapost.telemetry.logging import get_logger
 RETRY_SECONDS: Final = 0.5
 
 _LOG: Final = get_logger("seapost.monitor")
-_PARTS: Final[list[tuple[Callable[[], Sequence[LoopStatus]], Callable[[], Sequence[str]]]]] = []
-"""The workers and receivers of this process. Whichever has the port answers the probes for all."""
 
 
 def refuse_green_thread(name: str) -> None:
@@ -41,7 +39,7 @@ def shared_monitoring(
     stopped = threading.Event()
 
     def start() -> None:
-        bound = server.enter_context(monitoring(host, port, _progress, _obstacles))
+        bound = server.enter_context(monitoring(host, port, progress, obstacles))
         _LOG.info(LogEvent.SERVER_STARTED, address=base_url(host, bound))
 
     def retry() -> None:
@@ -51,8 +49,6 @@ def shared_monitoring(
                 return
 
     with ExitStack() as server, ExitStack() as waiting:
-        _PARTS.append(part := (progress, obstacles))
-        _ = waiting.callback(_PARTS.remove, part)
         try:
             start()
         except InvalidSetting as error:
@@ -64,11 +60,3 @@ def shared_monitoring(
             _ = waiting.callback(thread.join)
             _ = waiting.callback(stopped.set)
         yield
-
-
-def _progress() -> list[LoopStatus]:
-    return [loop for progress, _ in _PARTS.copy() for loop in progress()]
-
-
-def _obstacles() -> list[str]:
-    return [problem for _, obstacles in _PARTS.copy() for problem in obstacles()]

@@ -1,11 +1,13 @@
 """A site's visitors get no metrics from its receiver."""
 
+import socket
+
 import httpx
 import pytest
 from fastapi import FastAPI
 from fastapi.testclient import TestClient
 
-from seapost.runtime import Receiver, Worker, load_settings
+from seapost.runtime import Receiver, load_settings
 from tests.kit.consumer import Script, scripted_inbox
 from tests.kit.serving import free_port
 
@@ -29,13 +31,10 @@ def test_only_a_receiver_that_is_served_alone_has_the_route(database, prefix, st
     assert found == [status, 200, 200]
 
 
-async def test_a_mounted_receiver_has_them_on_the_monitor_port(database):
-    """That port also answers for a worker of the same process, which started too late to get it."""
-    settings, inbox = settings_of(database, monitor={"port": (port := free_port())}), scripted_inbox(Script())
-    client = httpx.AsyncClient(base_url=f"http://127.0.0.1:{port}", trust_env=False)
-    async with client, Receiver(inbox, settings=settings).lifespan():
-        assert "seapost_" in (await client.get("/metrics")).text
-        assert (await client.get("/readyz")).status_code == 200
-        assert (await client.get("/livez")).json()["loops"] == []
-        async with Worker(inbox, settings=settings).lifespan():
-            assert (await client.get("/livez")).json()["loops"]
+async def test_a_mounted_receiver_has_them_on_a_port_of_its_own(database):
+    """It leaves `monitor.port` to a worker that has the same settings."""
+    ports = {"monitor_port": free_port()}, {"port": free_port()}
+    settings = settings_of(database, receiver={"unauthenticated": True, **ports[0]}, monitor=ports[1])
+    async with httpx.AsyncClient(trust_env=False) as client, Receiver(scripted_inbox(Script()), settings=settings):
+        assert "seapost_" in (await client.get(f"http://127.0.0.1:{ports[0]['monitor_port']}/metrics")).text
+        socket.create_server(("127.0.0.1", ports[1]["port"])).close()
