@@ -27,6 +27,10 @@ class Copied(Edited, type="customer.copied@1", partial=False):
         (Edited, lambda event: event.model_fields_set, None),
         (Edited, lambda event: event.model_dump(), {"name": "Bob", "plan": "free"}),
         (Edited, lambda _: Edited(name="own").model_dump(exclude_unset=True), {"name": "own"}),
+        (Edited, lambda _: Edited(plan="pro").model_dump(exclude_unset=True), {"plan": "pro"}),
+        (Edited, lambda event: event.model_dump(exclude_unset=True, exclude={"plan"}), {"name": "Bob"}),
+        (Edited, lambda event: event.model_dump(exclude_unset=True, include={"name"}), {"name": "Bob"}),
+        (Edited, lambda event: event.model_dump(exclude_unset=True, exclude_defaults=True), {"name": "Bob"}),
         (Copied, lambda event: event.model_dump(exclude_unset=True), {"name": "Bob", "plan": "free"}),
     ],
 )
