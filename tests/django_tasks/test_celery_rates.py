@@ -28,8 +28,8 @@ def record(name):
     with open("starts", "a") as file:
         file.write(f"{name} {time.monotonic()}\\n")
 
-@shared_task(rate_limit="2/s")
-def sms(): record("sms")
+@shared_task(rate_limit="2/s", bind=True)
+def sms(self): record("again" if self.request.delivery_info["redelivered"] else "sms")
 
 @shared_task(rate_limit="1/h")
 def report(): record("report")
