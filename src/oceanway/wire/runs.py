@@ -78,7 +78,7 @@ class RunReport(Report):
 class NewReview(RequestBody):
     """Why a call cannot be billed."""
 
-    cause: Cause = Field(description="`unanswered`: the caller received nothing, so the hold is released.")
+    cause: Cause = Field(description="`unanswered`: the call was cut off before an answer, so the hold is released.")
     detail: str = Field(max_length=1_000, pattern=r"^[ -~]*$")
     usage: dict[str, Any] | None = Field(default=None, description="The provider's usage object, if it sent one.")
     broken: bool = Field(

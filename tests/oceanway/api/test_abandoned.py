@@ -73,7 +73,7 @@ def test_a_call_without_usage_gives_up_and_logs_its_hold(service, monkeypatch, c
 def test_a_report_and_a_lasting_loop_outlast_the_outage(service, client, monkeypatch, caplog, place, ending):
     """The call is closed, and leaves no hold."""
     assert abandon(service, monkeypatch, place, outage_seconds=3 * GRACE_SECONDS, ending=ending)
-    assert client.run("a").outcome == ("succeeded" if place == "report" else "failed")
+    assert client.run("a").outcome == {"report": "succeeded", "admission": "failed", "block": "expired"}[place]
     assert (client.account("acme").reserved, caplog.messages) == (0, [])
 
 

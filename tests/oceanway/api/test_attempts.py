@@ -5,6 +5,7 @@ from contextlib import nullcontext, suppress
 from decimal import Decimal
 from uuid import uuid4
 
+import httpx2
 import pytest
 
 from oceanway.client import AsyncClient, Conflict, InsufficientFunds, InvalidRequest, UsageRecord
@@ -94,9 +95,9 @@ def test_a_late_count_corrects_the_interim_one_that_the_expiry_has_billed(api, c
 
 def test_an_expired_call_stays_in_review_only_if_it_was_served(client, expire, books, oceanway):
     """An interim report shows that, and a failure the opposite. A waived call stays free."""
-    with suppress(TimeoutError), meter(client, run_id="hung"):
+    with suppress(ConnectionError), meter(client, run_id="hung"):
         expire()
-        raise TimeoutError
+        raise ConnectionError
     with suppress(Conflict), meter(client, run_id="streamed") as call:
         expire()
         call.report(USAGE, interim=True)
@@ -150,6 +151,39 @@ async def test_the_async_block_lists_a_refused_count(api, tenant, books, is_canc
 
     await asyncio.wait([asyncio.create_task(call())])
     assert books() == ({"a": "unpriced"}, HOLD, 0)
+
+
+@BOTH
+def test_a_block_that_is_cut_off_is_listed_and_holds_nothing(api, client, books, own_run):
+    """Another error is a failure. An interim report is billed, and a call that the block has closed stays so."""
+    cuts = TimeoutError, httpx2.ReadTimeout, KeyboardInterrupt, SystemExit, GeneratorExit
+    for kind in (*cuts, httpx2.ConnectError):
+        with pytest.raises(kind), meter(client, run_id=kind.__name__, reserve="0.1", own_run=own_run):
+            raise kind("cut")
+    with suppress(TimeoutError), meter(client, run_id="interim", reserve="0.2", own_run=own_run) as call:
+        call.report(USAGE, interim=True)
+        raise TimeoutError
+    with suppress(TimeoutError), meter(client, run_id="closed", reserve="0.1", own_run=own_run):
+        client.close_run("closed", outcome="failed")
+        raise TimeoutError
+    api.settle()
+    assert books() == ({kind.__name__: "unanswered" for kind in cuts}, 0, COST)
+
+
+@pytest.mark.parametrize("is_inside", [False, True])
+async def test_the_async_block_lists_a_call_that_is_cut_off(api, client, tenant, books, is_inside):
+    """By a timeout inside it or a cancellation. The retry gets the ID, and a late count bills the first call."""
+    async with AsyncClient(api.url, api.key(tenant)) as service:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(None) as outer, meter(service), asyncio.timeout(None) as inner:
+                (inner if is_inside else outer).reschedule(0)
+                await asyncio.Event().wait()
+    assert books() == ({"a": "unanswered"}, 0, 0)
+    with meter(client) as call:
+        call.report(USAGE)
+    (first,) = books()[0]
+    client.close_run(first, USAGE)
+    assert books() == ({}, 0, 2 * COST)
 
 
 @pytest.mark.parametrize("earlier", ["failed", "open", "expired"])

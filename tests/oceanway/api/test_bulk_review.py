@@ -113,6 +113,8 @@ def test_a_bulk_decision_takes_the_selected_calls_after_a_preview(api, client, s
     assert names(oceanway("review", "--json")) == ["early", "cut", "other", "late"]
     code, output, _ = oceanway("review", "--bill", "--yes")
     assert (code, "Charged 0.045 USD for 3 of 4" in output) == (7, True)
+    code, output, _ = oceanway("review", "--bill", "--dry-run")
+    assert (code, "No selected call can be decided" in output, "Would charge" in output) == (7, True, False)
     assert client.account("acme").available == Decimal("0.84")
     with monkeypatch.context() as stranger:
         stranger.setenv("OCEANWAY_API_KEY", api.key())

@@ -111,9 +111,9 @@ def test_the_tutorial_and_the_tool_loop_bill_whole_responses(client):
 
 @pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("usage", [{"images": 1}, USAGE, answers.MESSAGE_EVENTS[:2]])
-async def test_a_cancellation_at_any_await_closes_the_call(service, client, caplog, usage):
-    """Admission included. A report is billed, or logged if the server or the client refuses it."""
-    reported = []
+async def test_a_cancellation_at_any_await_closes_the_call(service, client, http, caplog, usage):
+    """Admission included. A report is billed, or logged and listed if the server or the client refuses it."""
+    reported, listed = [], []
 
     async def call():
         with suppress(InvalidRequest):
@@ -123,9 +123,12 @@ async def test_a_cancellation_at_any_await_closes_the_call(service, client, capl
 
     async def check():
         await service.close()
+        for one in http.get("/v1/reviews").json():
+            listed.append(one["id"])
+            http.post(f"/v1/runs/{one['id']}/decision", json={"waive": True}).raise_for_status()
         assert books(client) == (0, WHOLE * len(reported) if usage is USAGE else 0)
         refused = [one.args[0] for one in caplog.records if "was refused" in one.getMessage()]
-        assert refused == ([] if usage is USAGE else reported)
+        assert refused == listed == ([] if usage is USAGE else reported)
 
     assert await cancel_at_each_await(call, check, before=service.close) > 10
     await check()

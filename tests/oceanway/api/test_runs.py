@@ -131,8 +131,8 @@ def test_cache_tokens_inside_the_input_count_are_billed_once(client, usage):
 def test_a_closed_whole_run_admits_no_second_call(api, client):
     """A retry under the same ID would call the model without reserved funds, and could not report its usage."""
     terms = {"reserve": "0.1", "run_id": "job", "own_run": True}
-    with pytest.raises(TimeoutError), client.meter("acme", "mini", **terms):
-        raise TimeoutError
+    with pytest.raises(ConnectionError), client.meter("acme", "mini", **terms):
+        raise ConnectionError
     api.settle()
     with pytest.raises(Conflict, match="already failed"), client.meter("acme", "mini", **terms):
         pytest.fail("the model was called")
@@ -141,8 +141,8 @@ def test_a_closed_whole_run_admits_no_second_call(api, client):
 @BOTH
 def test_unfinished_runs_release_their_funds(api, client, tenant):
     """A failed call, a forgotten report and an expired run cost nothing, but reported usage is billed at expiry."""
-    with pytest.raises(TimeoutError), client.meter("acme", "mini", reserve="0.1", run_id="failed"):
-        raise TimeoutError
+    with pytest.raises(ConnectionError), client.meter("acme", "mini", reserve="0.1", run_id="failed"):
+        raise ConnectionError
     with pytest.raises(InvalidRequest, match="report"), client.meter("acme", "mini", reserve="0.1"):
         pass
     for name in ("silent", "reported"):

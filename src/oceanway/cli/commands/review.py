@@ -144,5 +144,7 @@ def _each(output: Output, calls: list[_Call], charge: Callable[[str], str], *, d
             advance()
     done = [(one["currency"], Decimal(one["charge"])) for one in calls if not one["problem"]]
     summary = f"{'Would charge' if dry_run else 'Charged'} {money.sums(done)} for {len(done)} of {len(calls)} calls."
+    if calls and not done:
+        summary = "No selected call can be decided; see the column `problem`."
     output.emit({"dry_run": dry_run, "reviews": calls}, table(calls, "charge", "problem"), summary)
     return ExitCode.DONE if len(done) == len(calls) else ExitCode.CHECK_FAILED
