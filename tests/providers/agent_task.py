@@ -1,6 +1,6 @@
 """The manual's task for an agent, with the real pydantic-ai and a real worker, pays once for each round.
 
-OceanWay runs from `.venv`. The provider fails once, the worker is killed in a round, and a checkpoint is lost.
+OceanWay runs from `.venv`. Each fault in `SHOP` happens once, in the first task.
 """
 
 import json
@@ -27,23 +27,27 @@ SERVER = Path(__file__).parents[2] / ".venv/bin"
 WORKER = Path(sys.executable).parent / "seapost"
 ROUND = Decimal("0.003")
 WAIT_SECONDS_MAX = 240
+STATES = {"acknowledged": "succeeded", "quarantined": "failed", "waiting": "waiting"}
 SETTINGS = "[destinations.queue-default]\nlease_seconds = 6\nbackoff_max_seconds = 1\n"
 SHOP = """
 import os
+import signal
 from pathlib import Path
+from threading import Timer
 
+import psycopg
 from pydantic_ai import Agent
 from pydantic_ai.messages import ModelMessagesTypeAdapter
 from pydantic_ai.models.openai import OpenAIResponsesModel
 from pydantic_ai.providers.openai import OpenAIProvider
 
 
-def fail_once(name, kill):
+def fail_once(name, kill, kind=ConnectionError):
     if not Path(name).exists():
         Path(name).touch()
         if kill:
             os.kill(os.getpid(), 9)
-        raise ConnectionError(name)
+        raise kind(name)
 
 
 class Model(OpenAIResponsesModel):
@@ -51,13 +55,18 @@ class Model(OpenAIResponsesModel):
         if len(messages) == 3:
             fail_once("unreachable", kill=False)
         response = await super().request(messages, *arguments)
+        if not Path("outage").exists():  # longer than a client retries by default
+            Path("outage").touch()
+            os.kill(int(os.environ["SERVER_PID"]), signal.SIGSTOP)
+            Timer(32, os.kill, (int(os.environ["SERVER_PID"]), signal.SIGCONT)).start()
         if len(messages) == 3:
             fail_once("in the second round", kill=True)
+            fail_once("too slow", kill=False, kind=TimeoutError)
         return response
 
 
 provider = OpenAIProvider(base_url=os.environ["PROVIDER"], api_key="local")
-assistant = Agent(Model("gpt-6.1-sol", provider=provider))
+assistant = Agent(Model("gpt-6.1-sol", provider=provider), instructions="Help.")
 assistant.tool_plain(name="clock")(lambda: "noon")
 
 
@@ -66,6 +75,7 @@ async def load_checkpoint(key):
 
 
 async def save_checkpoint(key, messages):
+    fail_once("the database is away", kill=False, kind=psycopg.OperationalError)
     if len(messages) == 6:
         fail_once("before the last checkpoint", kill=False)
     Path(key).write_bytes(ModelMessagesTypeAdapter.dump_json(messages))
@@ -97,10 +107,11 @@ def _running(command, **options):
 def _run_task(connection, options):
     """Enqueue the task, restart its worker whenever it dies, and return how the task has ended."""
     subprocess.run([sys.executable, "-c", ENQUEUE], check=True, **options)
-    query = "select status from seapost.outbox_deliveries order by event_id desc limit 1"
+    query = """select case when status = 'pending' and available_at > now() + interval '50 minutes' then 'waiting'
+        else status::text end from seapost.outbox_deliveries order by event_id desc limit 1"""
 
     def ended():
-        return {"acknowledged": "succeeded", "quarantined": "failed"}.get(connection.execute(query).fetchone()[0])
+        return STATES.get(connection.execute(query).fetchone()[0])
 
     for _ in range(3):
         with _running([WORKER, "dispatch", "--app", "shop:jobs"], **options) as worker:
@@ -113,7 +124,8 @@ def _run_task(connection, options):
 def _cases(folder, url, stack):
     log = stack.enter_context((folder / "log").open("w"))
     options = {"cwd": folder, "stdout": log, "stderr": log}
-    stack.enter_context(_running([SERVER / "oceanway", "up", "--port=0", "--no-console"], **options))
+    server = stack.enter_context(_running([SERVER / "oceanway", "up", "--port=0", "--no-console"], **options))
+    stack.callback(server.send_signal, signal.SIGCONT)
     _until(lambda: "is ready" in (folder / "log").read_text())
     saved = json.loads((folder / ".oceanway/client.json").read_text())
     client = stack.enter_context(Client(saved["url"], saved["key"]))
@@ -122,7 +134,7 @@ def _cases(folder, url, stack):
     client.publish_prices("large-model", {"input_tokens": 1, "output_tokens": 10}, per=10**6)
     dsn = subprocess.check_output([SERVER / "python", "-c", DSN], cwd=folder, text=True).strip()
     connection = stack.enter_context(psycopg.connect(dsn, autocommit=True))
-    options["env"] = os.environ | {"SEAPOST_DATABASE_DSN": dsn, "PROVIDER": url}
+    options["env"] = os.environ | {"SEAPOST_DATABASE_DSN": dsn, "PROVIDER": url, "SERVER_PID": str(server.pid)}
     (folder / "seapost.toml").write_text(SETTINGS)
     (folder / "shop.py").write_text(SHOP + agent_recipe())
     subprocess.run([WORKER, "migrate", "--app", "shop:jobs"], check=True, **options)
@@ -131,11 +143,18 @@ def _cases(folder, url, stack):
         causes = sorted(one.error.partition(":")[0] for one in client.list_runs(state="expired").runs)
         return state, len(UPCOMING), client.account("acme").charged, client.account("acme").reserved, causes
 
-    UPCOMING.extend([frameworks.CALLS] * 3 + [frameworks.SAYS] * 2)
-    yield "failures and a kill", books(_run_task(connection, options)), ("succeeded", 0, 4 * ROUND, 0, ["expired"])
+    listed = ["expired", "unanswered"]
+    UPCOMING.extend([frameworks.CALLS] * 4 + [frameworks.SAYS] * 3)
+    yield "failures and a kill", books(_run_task(connection, options)), ("succeeded", 1, 4 * ROUND, 0, listed)
+    UPCOMING.clear()
+    filtered = {"status": "incomplete", "incomplete_details": {"reason": "content_filter"}, "output": []}
+    UPCOMING.extend([frameworks.SAYS | filtered] * 2)
+    yield "a content filter", books(_run_task(connection, options)), ("failed", 1, 5 * ROUND, 0, listed)
+    UPCOMING.clear()
     UPCOMING.extend([frameworks.response(answers.SEARCH)] * 2)
-    right = "failed", 1, 4 * ROUND, Decimal("0.5"), ["expired", "unpriced"]
+    right = "failed", 1, 5 * ROUND, Decimal("0.5"), [*listed, "unpriced"]
     yield "an unpriced search", books(_run_task(connection, options)), right
+    yield "no funds", books(_run_task(connection, options)), ("waiting", *right[1:])
     UPCOMING.clear()
 
 
