@@ -233,13 +233,13 @@ def rollback(
 
 
 async def _retire_failing(operator: Operator, active: ProjectionTarget, output: Output) -> None:
-    """A faulty or removed version can never acknowledge these. A later cutover applies their events."""
+    """A faulty or removed version can never acknowledge these. Its follower or next cutover applies their events."""
     async with operator.readers.connection() as reading:
         failing = await projection_routes.failing(reading, active.name, active.version)
     with connected(operator.settings.database) as outbox:
         for version, destination in failing:
             queued = projection_routes.backlog(outbox, ProjectionTarget(active.name, version))
-            for start in range(0, len(queued), RETIRE_BATCH):
+            for start in reversed(range(0, len(queued), RETIRE_BATCH)):  # no later delivery may become the first
                 selection = Selection(destination=destination, event_ids=queued[start : start + RETIRE_BATCH])
                 preview = await operator.redelivery.preview("retire", selection)
                 _ = await operator.redelivery.run(preview, key=str(uuid4()), case="projection-rollback")

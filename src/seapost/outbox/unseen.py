@@ -25,6 +25,7 @@ Readers = Callable[[Collection[str]], Awaitable[Mapping[str, str]]]
 """The version that readers see of these projections, for those that another database is known to hold."""
 
 _CUTOVER = "`seapost projection cutover APP`"
+_MOVES_THEM = f"{_CUTOVER} moves them to a new version, and `seapost projection rollback APP` to a former one."
 
 
 @runtime_checkable
@@ -92,7 +93,7 @@ async def judge(
             members = [one for one in members if name not in projection_versions([one])]
             taken = {one.key()[:3] for one in members}
             members += [one for one in active if name in projection_versions([one]) and one.key()[:3] not in taken]
-            notes.append(f"{differs}. They stay with version {_listed(before[name])}; {_CUTOVER} moves them.")
+            notes.append(f"{differs}. They stay with version {_listed(before[name])}; {_MOVES_THEM}")
     return Verdict(members, notes)
 
 

@@ -19,9 +19,10 @@ from uuid import UUID, uuid4
 import psycopg
 
 from seapost.model.errors import ClaimFenced, SeapostError, SwitchUnderWay
-from seapost.projections.batch_reader import OnPoison
+from seapost.projections.batch_reader import OnPoison, Poisoned
 from seapost.projections.feed import BACKOFF_SECONDS_MAX, FULL_PASS_SECONDS, IDLE_SECONDS, Feed
 from seapost.projections.projection import ProjectionInbox
+from seapost.store import projection_cutover
 from seapost.store import projection_feed as store
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -70,8 +71,8 @@ def _run(followers: Sequence[Follower], stop: Event) -> None:
 class Follower:
     """Follows one version whenever it has the lease.
 
-    An event that the handler rejects is recorded with the version, holds back only its aggregate, and is tried again
-    with the next full pass.
+    An event that the handler cannot apply is recorded with the version, and is tried again with the next full pass. It
+    holds back only its aggregate if the version is active or concurrent. Any other version stops there (ORD-02).
     """
 
     def __init__(self, projection: Projection, pool: SyncPool) -> None:
@@ -82,13 +83,15 @@ class Follower:
         self._feed: Feed | None = None
         self._renew_at = self._replace_at = 0.0
         self._failure: type[Exception] | None = None
+        self._poison: UUID | None = None
+        self._is_stalled = False
 
     def step(self) -> int:
         """Run one pass if it is this process's turn, and return the number of events applied. Never raises."""
         try:
             if time.monotonic() >= self._renew_at:
                 self._renew()
-            applied = 0 if self._feed is None else self._feed.once()
+            applied = self._once()
         except (ClaimFenced, SwitchUnderWay):
             self._feed = None
         except Exception as error:  # noqa: BLE001 - the process goes on serving, and this is tried again
@@ -106,12 +109,28 @@ class Follower:
         with suppress(psycopg.Error, SeapostError):
             _ = self._lease(timedelta(0))
 
+    def _once(self) -> int:
+        if self._feed is None or self._token is None or self._is_stalled:
+            return 0
+        try:
+            return self._feed.once()
+        except Poisoned as error:
+            if error.event_id != self._poison:
+                key, cause = self._projection.inbox.key, error.__cause__
+                _log.error(LogEvent.FOLLOWING_FAILED, consumer=key, event_id=error.event_id, exc_info=cause)
+            self._poison, target = error.event_id, self._projection.target
+        with self._pool.connection() as connection:
+            is_active = projection_cutover.current(connection, name=target.name) == target.version
+        self._is_stalled = not (is_active or target.concurrent)
+        self._feed = Feed(self._projection, self._pool, self._token, on_poison=OnPoison.SKIP)
+        return self._once()
+
     def _renew(self) -> None:
         token, now = self._lease(LEASE), time.monotonic()
         if token is None:
             self._feed = None
         elif self._feed is None or token != self._token or now >= self._replace_at:
-            self._feed = Feed(self._projection, self._pool, token, on_poison=OnPoison.SKIP)
+            self._feed, self._is_stalled = Feed(self._projection, self._pool, token), False
             self._replace_at = now + FULL_PASS_SECONDS - 2 * RENEW_SECONDS  # a new feed begins with the full pass
         self._token, self._renew_at = token, now + RENEW_SECONDS
 

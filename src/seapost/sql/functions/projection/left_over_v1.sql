@@ -15,6 +15,7 @@ set jit = off
 as $$
 declare
     v_held constant uuid := case when not p_is_fetched then seapost.projection_held_after_v1(p_name, p_version) end;
+    v_is_seen constant boolean := p_version = seapost.projection_current(p_name);
     v_key constant text := (select v.receipt_key from seapost.projection_version as v
                             where v.projection_name = p_name and v.projection_version = p_version);
 begin
@@ -35,11 +36,15 @@ begin
             select from seapost.inbox_receipt as i where i.consumer = v_key and i.event_id = s.event_id))
     select count(*), max(l.event_id::text collate "C")::uuid from lacking as l
     where l.event_id > v_held
-       or exists (select from seapost.projection_offer as o
+       or v_is_seen and exists (select from seapost.projection_offer as o
                   where o.projection_name = p_name and o.projection_version = p_version and o.event_id = l.event_id)
        or exists (select from seapost.event as e
                   join seapost.delivery_set_member as m on m.definition_id = e.definition_id
                    and m.event_type = e.event_type and m.schema_version = e.schema_version
                   where e.event_id = l.event_id
-                    and m.mandatory and m.projection_name = p_name and m.projection_version = p_version);
+                    and m.mandatory and m.projection_name = p_name and m.projection_version = p_version)
+          and (v_is_seen or not exists (select from seapost.delivery_generation as g
+                  join seapost.delivery_set_member as m on m.member_id = g.member_id
+                  where g.event_id = l.event_id and g.outcome = 'retired'
+                    and m.projection_name = p_name and m.projection_version = p_version));
 end $$;
