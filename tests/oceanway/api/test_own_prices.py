@@ -62,6 +62,34 @@ def test_an_announced_price_does_not_end_a_later_version_of_the_seller(client, i
     assert prices(client, "large") == [7, 7]
 
 
+def test_a_version_for_a_past_period_changes_no_future_price(client, imported):
+    """The next import finds nothing of the seller's in its way."""
+    imported(2, "--model=large", announced=4)
+    client.publish_prices("large", {"input_tokens": 1}, version="last-year", effective_at=date(2025, 1, 1))
+    assert (prices(client, "large"), imported(2, "--model=large", announced=4)[0]) == ([2, 4], 0)
+
+
+def test_only_the_prices_that_the_seller_changes_override_an_announcement(client, oceanway, tmp_path):
+    """Each step replaces the one before, and can be repeated. A version with the announced date cancels the change."""
+    rise = {"effective_at": "2900-01-01T00:00:00Z", "input_cost_per_token": 4, "output_cost_per_token": 8}
+    entry = {"input_cost_per_token": 2, "output_cost_per_token": 4, "scheduled_pricing": [rise]}
+    (path := tmp_path / "prices.json").write_text(json.dumps({"large": entry}))
+    assert oceanway("prices", "import", str(path))[0] == 0
+    steps = [  # input, output and searches: what is published, from when, and what applies after the announced date
+        ((2, 4, 9), None, (4, 8, 9)),
+        ((3, 4, 9), None, (3, 8, 9)),
+        ((3, 4), None, (3, 8)),
+        ((3, 4, 7), date(2800, 1, 1), (3, 8, 7)),
+        ((3, 4), date(2900, 1, 1), (3, 4)),
+    ]
+    units = "input_tokens", "output_tokens", "web_search_requests"
+    for number, (own, start, expected) in [*enumerate(steps), (0, (*steps[0][:2], (3, 4)))]:
+        tens = {unit: price * 10 for unit, price in zip(units, own, strict=False)}
+        for _ in range(2):
+            client.publish_prices("large", tens, per=10, version=f"own-{number}", effective_at=start)
+            assert client.price_book("large", at=date(2900, 1, 2)).prices == dict(zip(units, expected, strict=False))
+
+
 def test_the_seller_keeps_a_future_version(client, imported):
     """An import corrects the present, and an own version ends at the seller's next one."""
     imported(1, "--model=large")

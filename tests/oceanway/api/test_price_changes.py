@@ -3,6 +3,7 @@
 import json
 import random
 from datetime import UTC, date, datetime, timedelta
+from uuid import uuid4
 
 import pytest
 
@@ -56,8 +57,26 @@ def test_after_an_undated_change_earlier_records_name_their_version(client, use)
     assert bill(client, "late", JANUARY).startswith("price_book_version: is required for usage before")
     assert [bill(client, "late", JANUARY, price_book_version="1"), bill(client, "late", JANUARY)] == [2, 2]
     assert [bill(client, "new", after), bill(client, "timeless", None)] == [4, 4]
-    publish(client, 2, "3", effective_at=date(2026, 1, 1))
-    assert bill(client, "dated", JANUARY) == 2
+    publish(client, 4, "3", effective_at=date(2026, 2, 1))  # as the refusal advises
+    assert price_at(client) * 1000 == 4
+    publish(client, 2, "4", effective_at=date(2026, 1, 1))
+    assert [bill(client, "before", JANUARY), bill(client, "after", JANUARY + timedelta(17))] == [2, 4]
+
+
+@pytest.mark.parametrize("is_late", [False, True])
+def test_the_decision_of_a_call_is_no_past_usage(api, client, tenant, oceanway, is_late):
+    """Nor is a late count. Both show that the book is in use."""
+    publish(client, 2, "1")
+    client.admit("acme", "m", reserve="0.1", run_id="slow", attempt_id=uuid4())
+    aging = "update api.call set expires_at = now(), occurred_at = now() - interval '1 hour' where call_id = %s"
+    api.sql(aging, f"ow.api/{tenant}|slow")
+    api.forwarder.step(100)
+    if is_late:
+        assert client.close_run("slow", {IN: 1}).id != "slow"
+    else:
+        assert oceanway("review", "slow", "--bill", f"--usage={IN}=1")[0] == 0
+    publish(client, 4, "2")
+    assert bill(client, "old", JANUARY).startswith("price_book_version: is required for usage before")
 
 
 def test_a_price_that_has_billed_nothing_is_corrected_for_all_times(client):

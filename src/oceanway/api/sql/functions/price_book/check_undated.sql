@@ -21,13 +21,15 @@ begin
         return;
     end if;
     -- The run of a usage record is closed at the time at which it expires. An undone one has no usage.
-    select bool_or((u.closed_at = u.expires_at and u.occurred_at < u.closed_at - interval '1 minute') is true)
+    -- A record that decides an expired call counts as that call.
+    select bool_or((u.closed_at = u.expires_at and u.occurred_at < u.closed_at - interval '1 minute') is true
+        and (u.id in (select r.run_id from api.record as r where r.record_id like '%/expired')) is not true)
     into v_bills_past
     from (
-        select c.occurred_at, c.closed_at, c.expires_at, c.outcome, c.reports from api.call as c
+        select c.call_id as id, c.occurred_at, c.closed_at, c.expires_at, c.outcome, c.reports from api.call as c
         where c.price_book = any (v_versions)
         union all
-        select a.occurred_at, a.closed_at, a.expires_at, a.outcome, a.reports from api.run as a
+        select a.run_id, a.occurred_at, a.closed_at, a.expires_at, a.outcome, a.reports from api.run as a
         where a.price_book = p_name) as u
     where u.outcome is null or u.reports -> -1 <> '{}';
     if v_bills_past then
