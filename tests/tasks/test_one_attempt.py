@@ -86,6 +86,8 @@ def test_a_kill_repeats_no_call_and_fails_only_those_that_had_started(fleet, tmp
     fleet.finish()
     assert fleet.notes() == [f"alert {one}" for one in started] + [f"charge {one}" for one in range(6)]
     assert errors(fleet, calls) == ["Interrupted" if one in started else None for one in range(6)]
+    for line in ("delivery list", f"delivery show {calls[started[0]]} queue-default"):
+        assert "not started again" in commands.seapost(*line.split(), folder=tmp_path, env=fleet.env).stdout
     line = "quarantine redeliver --type charge --case checked --yes"
     assert commands.seapost(*line.split(), folder=tmp_path, env=fleet.env).code == 0
     fleet.finish()

@@ -23,7 +23,10 @@ class ExitCode(IntEnum):
     INTERRUPTED = 130
 
 
-ABANDONED: Final = "stopped before all running work was finished and recorded; it will be delivered again"
+ABANDONED: Final = (
+    "stopped before all running work was finished and recorded; it will be delivered again, "
+    "unless it may start only once"
+)
 """The summary that goes with `NOT_DRAINED`."""
 
 MEANINGS: Final[dict[ExitCode, str]] = {
@@ -36,7 +39,7 @@ MEANINGS: Final[dict[ExitCode, str]] = {
     ExitCode.NOT_FOUND: "The requested object does not exist in this database.",
     ExitCode.CHECK_FAILED: "A check found a problem, such as inconsistent data, a difference or an invalid receipt.",
     ExitCode.PARTIAL: "Partial success; the output lists what remains.",
-    ExitCode.NOT_DRAINED: "The worker abandoned running work or leases at shutdown; they will be delivered again.",
+    ExitCode.NOT_DRAINED: "The worker abandoned running work or leases at shutdown; they are retried or quarantined.",
     ExitCode.OUTPUT_LOST: "The command may have succeeded, but writing to standard output failed.",
     ExitCode.INTERRUPTED: "Interrupted by Ctrl-C. The command is safe to run again.",
 }
