@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import contextmanager
 
 import pytest
@@ -165,6 +166,68 @@ def test_jobs_see_the_rows_of_the_tests_session(inbox, kind, end):
     assert (run_until_idle(db.session, inbox), _credits()) == (Drained(acknowledged=1), [0, 7, 8])
     db.session.rollback()
     assert 8 not in _credits()
+
+
+PROGRAMS = {  # the steps, of which those in brackets have an application context of their own, and the rows that stay
+    "[ add commit ]": 1,
+    "[ add commit add commit ] add commit": 3,
+    "read [ add commit ]": 1,
+    "read [ read [ add commit ] ] add flush rollback": 1,
+    "add flush [ add commit ] commit": 2,
+    "savepoint commit": 1,
+    "savepoint rollback": 0,
+    "remove add commit read": 1,
+    "[ add ]": None,
+    "[ add flush ] commit": None,
+    "add flush [ read commit ]": None,
+    "savepoint": None,
+    "read savepoint": None,
+    "[ savepoint ]": None,
+}
+
+
+def _perform(program, n, context):
+    scopes = []
+    for step in program.split():
+        match step:
+            case "[":
+                scopes.append(context())
+                scopes[-1].push()
+            case "]":
+                scopes.pop().pop()
+            case "add":
+                db.session.add(Credit(n=n))
+            case "read":
+                _credits()
+            case "savepoint":
+                with db.session.begin_nested():
+                    db.session.add(Credit(n=n))
+            case _:
+                getattr(db.session, step)()
+
+
+@pytest.mark.req("TSK-03")
+@pytest.mark.parametrize("runner", ["worker", "session"])
+def test_the_tests_session_gives_an_effect_the_outcome_that_it_has_in_a_worker(database, inbox, runner):
+    """The test can still roll back all of it. None stands for quarantine."""
+    programs, context = dict(enumerate(PROGRAMS, start=2)), inbox.transactions.context
+    inbox.effect(Paid, concurrency=1)(lambda event: _perform(programs.get(event.n, ""), event.n, context))
+    ids = {n: append(db.session, Paid(n=n)) for n in programs}
+
+    async def work():
+        connection = database.connect(autocommit=True)
+        async with Worker(inbox, dsn=database.dsn):
+            await eventually_async(lambda: not connection.execute("select 1 from seapost.delivery_queue").fetchall())
+
+    db.session.commit()
+    asyncio.run(work()) if runner == "worker" else run_until_idle(db.session, inbox)
+    states = dict(db.session.execute(text("select event_id, status from seapost.outbox_deliveries")).all())
+    rows = _credits()
+    assert {one: (states[ids[n]], rows.count(n)) for n, one in programs.items()} == {
+        one: ("quarantined" if count is None else "acknowledged", count or 0) for one, count in PROGRAMS.items()
+    }
+    db.session.rollback()
+    assert _credits() == (rows if runner == "worker" else [0])
 
 
 WORK = {

@@ -168,15 +168,48 @@ def test_so_has_one_in_a_test_that_is_rolled_back(app, mail):
             take_steps(session, "commit-enqueue", mail, None)
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("then", ["runs", "commits"])
-@pytest.mark.parametrize(("steps", "warns"), [("enqueue", True), ("enqueue-409", True), ("enqueue-commit", False)])
-def test_a_test_is_warned_of_a_task_that_production_would_only_log(app, mail, steps, warns, then):
-    """When it runs the task, or when another request would store it."""
-    with app.app_context(), warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always")
-        post(app, steps)
-        run_until_idle(db.session, mail.jobs) if then == "runs" else post(app, "commit")
-    assert [f"{__file__}:" in str(one.message) for one in caught] == [True] * warns
+def test_a_test_runs_only_the_tasks_that_production_stores(app, database, mail, caplog, then):
+    """It is warned where production logs: when it runs tasks, or when another request commits. It keeps its rows."""
+    views = ["enqueue", "enqueue-enqueue-409", "enqueue-raise", "crash", "enqueue-commit-enqueue-409", "commit-enqueue"]
+    production, test = {}, {}
+    for steps in views:
+        caplog.clear()
+        with suppress(KeyError):
+            post(app, steps)
+        logged = sum("append_not_committed" in one.getMessage() for one in caplog.records)
+        production[steps] = run_until_idle(database, mail.jobs).acknowledged, logged
+        with app.app_context(), warnings.catch_warnings(record=True) as caught:
+            warnings.simplefilter("always")
+            with suppress(KeyError):
+                post(app, steps)
+            if then == "commits":
+                post(app, "commit")
+            ran = run_until_idle(db.session, mail.jobs).acknowledged
+            db.session.commit()
+        test[steps] = ran, sum(f"{__file__}:" in str(one.message) for one in caught)
+    assert test == production == dict.fromkeys(views, (0, 0)) | {"enqueue": (0, 1), views[4]: (1, 0)}
+
+
+def test_an_aborted_view_leaves_the_rows_and_tasks_of_its_test(app, mail):
+    """The test has not committed them."""
+    with app.app_context():
+        take_steps(db.session, "write-enqueue", mail, None)
+        assert post(app, "enqueue-raise") == 403
+        assert (run_until_idle(db.session, mail.jobs).acknowledged, db.session.query(Note).count()) == (1, 1)
+
+
+def test_only_an_unknown_teardown_function_lets_a_dropped_task_run(app, mail):
+    """Flask-Alembic's never commits."""
+    app.teardown_appcontext(teardown := lambda _error: None)
+    with app.app_context():
+        assert post(app, "commit-enqueue") == 200
+        with pytest.warns(UserWarning, match="not committed"):
+            assert run_until_idle(db.session, mail.jobs).acknowledged == 1
+        teardown.__module__ = "flask_alembic.extension"
+        assert post(app, "commit-enqueue") == REFUSED
+        assert run_until_idle(db.session, mail.jobs).acknowledged == 0
 
 
 def test_a_test_may_enqueue_by_itself_or_replace_commit_with_flush(app, mail):
@@ -185,7 +218,7 @@ def test_a_test_may_enqueue_by_itself_or_replace_commit_with_flush(app, mail):
         take_steps(db.session, "commit-enqueue", mail, None)
         assert run_until_idle(db.session, mail.jobs).acknowledged == 1
         with patch.object(db.session, "commit", db.session.flush):
-            assert post(app, "commit-enqueue-commit") == 200
+            assert post(app, "commit-enqueue-commit-409") == 409
             assert run_until_idle(db.session, mail.jobs).acknowledged == 1
 
 
