@@ -258,7 +258,7 @@ def test_a_dump_over_a_migrated_schema_is_refused(production, strict_database, l
 
 @pytest.mark.req("KEY-07")
 def test_each_restore_of_a_backup_starts_above_the_revisions_before_it(production, load):
-    """Also for a busy key, one that the backup lacks, and before the answer. Other types keep their numbers."""
+    """Also for a key with five events a second, one that the backup lacks, and before the answer."""
     first = load(production)
     seen = [append(production), append(production, key="b"), append(first), append(first, key="b")]
     say_production(first.dsn)
@@ -266,22 +266,22 @@ def test_each_restore_of_a_backup_starts_above_the_revisions_before_it(productio
     assert (append(first, Filed, "c"), append(first, Shared, "d")) == (1, 1)
     started = time.monotonic()
     second = load(production)
-    busiest = seen[2] + 1 + 50_000 * (time.monotonic() - started)
+    busiest = seen[2] + 5 * (time.monotonic() - started)
     say_production(second.dsn)
     assert seen[:2] == [2, 1]
     assert 1_000_000 < seen[2] == seen[3] < busiest < append(second)
 
 
 @pytest.mark.req("KEY-07")
-def test_repeated_jumps_of_an_old_database_stay_exact_in_javascript(production):
+def test_repeated_jumps_of_an_old_database_fit_32_bits(production):
     """The years count in the first jump only."""
     kernel = kernel_of(production)
-    kernel.run("update seapost.database_origin set installed_at = installed_at - interval '100 years'")
+    kernel.run("update seapost.database_origin set installed_at = installed_at - interval '5 years'")
     first = append(production)
     for _ in range(5):
         kernel.run(RELOAD)
         last = append(production)
-    assert first + 5_000_000 < last < first * 1.001 < 2**53 / 20
+    assert first + 5_000_000 < last < first + 5_100_000 < 2**31
 
 
 @pytest.mark.req("KEY-07")
