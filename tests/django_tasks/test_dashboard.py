@@ -16,6 +16,7 @@ EVENT = FIRST[: FIRST.index("sales = ")]
 NONE = EVENT + "application = seapost.Application('store')\napplication.event(Sold)"
 BOTH = FIRST + FIRST.removeprefix(EVENT).replace("sales = ", "first = sales\nsales = ").replace("1", "2")
 WRITE = "    transaction.execute("
+STALLED = "projections: The following version 2 of sales could not apply"
 FAILING = "select failure_count > 0 from seapost.projection_backlog"
 REFUNDED = "\nclass Refunded(seapost.Event, type='item.refunded@1'):\n    cents: int\n"
 ROUTE_REFUNDED = """
@@ -183,7 +184,8 @@ def test_status_advises_what_helps_while_workers_run(site):
         rollback = ("seapost", "projection", "rollback", "jobs.inbox:first")
         eventually(lambda: site.manage(*rollback) and "retired" in _states(site))  # a running attempt is left
         site.manage("shell", "-c", REFUND)
-        after = site.manage("seapost", "status")
+        eventually(lambda: STALLED in site.manage("seapost", "status"))
+        after = site.manage("seapost", "status").replace(STALLED, "")
     assert _column(site, "select cents from sales_1") == [0, 1]
     assert "projection cutover APP" in before
     assert not any(part in before + after for part in ("misse", "replay", "migrate --app", "projections:")), after
