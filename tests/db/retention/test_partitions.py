@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import shutil
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
 from datetime import timedelta
-from pathlib import Path
 from uuid import UUID
 
 import psycopg
 import pytest
 
 from seapost.database.doctor import examine
-from seapost.database.installer import migrate
 from seapost.database.installer.tree import packaged_tree
 from seapost.model.errors import CannotSplit
 from seapost.store import retention as store
@@ -170,22 +166,16 @@ def test_an_event_that_arrives_beyond_the_bound_at_the_last_moment_is_moved(
 
 
 @pytest.mark.req("F71")
-def test_the_upgrade_drops_the_constraints_of_an_earlier_release(empty_database: TestDatabase, tmp_path: Path) -> None:
+def test_the_upgrade_drops_the_constraints_of_an_earlier_release(database: TestDatabase) -> None:
     """Up to 0.10.0, an unfinished split left constraints that refuse later events."""
-    tree = packaged_tree()
-    shutil.copytree(str(tree.root), tmp_path, dirs_exist_ok=True)
-    for path in tmp_path.glob("migrations/*.sql"):
-        if path.name >= "0059":
-            path.unlink()
-    migrate(empty_database.dsn, tree=replace(tree, root=tmp_path, version="0.10.0"))
-    kernel = Kernel(empty_database.connect(autocommit=True))
+    kernel = Kernel(database.connect(autocommit=True))
     kernel.route()
     for table in (*TABLES, "accepted_event"):
         bound = "check (event_id < '01900000-0000-0000-0000-000000000000')"
         kernel.run(f"alter table seapost.{table}_0001 add constraint ends_019000000000 {bound}")
     with pytest.raises(psycopg.errors.CheckViolation):
         kernel.append_new()
-    migrate(empty_database.dsn)
+    kernel.connection.execute((packaged_tree().root / "migrations/0059_unfinished_splits.pre.sql").read_bytes())
     assert (len(kernel.append_new()), kernel.value(MARKS)) == (1, 0)
 
 

@@ -78,7 +78,7 @@ async def test_a_resend_just_after_a_failed_probe_sends_everything(database, mon
             await operator.retry_now("hooks")
         else:
             for kind in ("retire", "replay"):
-                selection = runtime.Selection(destination="hooks", event_ids=event_ids)
+                selection = runtime.Selection(destination="hooks", event_ids=event_ids, withdrawn=kind == "replay")
                 await operator.redelivery.run(await operator.redelivery.preview(kind, selection), key=kind, case="C")
         with closing(repaired):
             await site.delivered(event_ids)
