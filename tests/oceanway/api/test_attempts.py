@@ -1,7 +1,7 @@
 """A call of `meter` that was served is billed once, or is in review."""
 
 import asyncio
-from contextlib import nullcontext, suppress
+from contextlib import AsyncExitStack, ExitStack, nullcontext, suppress
 from decimal import Decimal
 from uuid import uuid4
 
@@ -203,6 +203,52 @@ def test_a_retry_gets_the_id_of_a_call_that_billed_nothing(api, client, expire, 
     assert (client.run("a").total, len(client.list_runs(tags={"try": "1"}).runs)) == (COST, 1)
     with pytest.raises(Conflict), meter(client, reserve="0.7"):
         pytest.fail("a billed call was admitted again")
+
+
+@pytest.mark.parametrize(
+    ("usage", "is_interim", "error", "cause"),
+    [
+        (None, False, ConnectionError, None),
+        (None, False, TimeoutError, "unanswered"),
+        (USAGE, False, None, None),
+        (USAGE, True, None, "no_count"),
+        (SEARCHED, False, None, "unpriced"),
+    ],
+)
+@pytest.mark.parametrize("is_async", [False, True])
+async def test_a_slow_attempt_leaves_the_call_of_its_retry_alone(
+    api, client, tenant, books, is_async, usage, is_interim, error, cause
+):
+    """However it ends while the retry is open, each attempt has its own bill or review."""
+    name = "a" * 128
+    async with AsyncClient(api.url, api.key(tenant)) as service:
+        with ExitStack() as retry:
+            with suppress(ConnectionError, TimeoutError, InvalidRequest, Conflict):
+                async with AsyncExitStack() as stack:
+                    block = meter(service if is_async else client, run_id=name, reserve="0.3")
+                    slow = await stack.enter_async_context(block) if is_async else stack.enter_context(block)
+                    call = retry.enter_context(meter(client, run_id=name))
+                    if error:
+                        raise error
+                    report = slow.report(usage, interim=is_interim)
+                    if is_async:
+                        await report
+            assert (client.run(name).outcome, client.run(name).usage) == (None, None)
+            assert call.report({"input_tokens": 2_000_000}).total == 2 * COST
+    reviews, _, charged = books()
+    assert reviews == ({f"{name[:91]}.{slow.attempt_id}": cause} if cause else {})
+    assert charged == (2 if error or cause else 3) * COST
+
+
+def test_a_delayed_admission_does_not_take_the_id_back(client, books):
+    """Its report bills its own call, once."""
+    first, second = uuid4(), uuid4()
+    for attempt in (first, second, first):
+        client.admit("acme", "mini", reserve=HOLD, run_id="a", attempt_id=attempt)
+    for _ in range(2):
+        client.report("a", USAGE, attempt_id=first)
+    assert books() == ({}, HOLD, COST)
+    assert client.close_run("a", USAGE, attempt_id=second).id == "a"
 
 
 def test_only_a_new_attempt_of_the_account_takes_an_id(client, expire, books):

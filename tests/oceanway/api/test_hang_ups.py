@@ -69,10 +69,10 @@ async def test_the_recipe_reports_through_an_outage(service, client, monkeypatch
     """It lasts longer than the client's own retries."""
     close_run, failures = service.close_run, [Unavailable("down")] * 3
 
-    async def flaky(*arguments):
+    async def flaky(*arguments, **options):
         if failures:
             raise failures.pop()
-        return await close_run(*arguments)
+        return await close_run(*arguments, **options)
 
     monkeypatch.setattr(service, "close_run", flaky)
     async with service:
@@ -165,7 +165,7 @@ def test_the_end_of_the_loop_waits_for_a_cancelled_call(service, client, place):
 async def test_an_outage_at_the_end_of_a_block_is_logged(service, client, caplog, monkeypatch):
     """A cancelled task would not see it. The call stays open for its report."""
 
-    async def unavailable(*_arguments):
+    async def unavailable(*_arguments, **_options):
         raise Unavailable("down")
 
     monkeypatch.setattr(service, "close_run", unavailable)
