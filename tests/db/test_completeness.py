@@ -12,6 +12,7 @@ import pytest
 from psycopg import sql
 
 from seapost.model.errors import InvalidSetting, WrongIsolation
+from seapost.projections.batch_reader import OnPoison
 from seapost.projections.completeness import Comparison, compare, prove
 from seapost.projections.observations import Observation, accept, apply_observations
 from seapost.projections.semantic_check import CheckResult
@@ -105,7 +106,7 @@ def test_the_metrics_of_a_projection_say_what_it_lacks(database: TestDatabase, k
     odd = kit.delivery(builders.envelope(kit.MOVED, payload={"amount": "much"}), "2")
     _ = asyncio.run(kit.deliver(database, kit.accounts("2", many=False), kit.delivery(foreign, "2"), odd))
     kernel.append(kit.moved("behind", 2))
-    _ = kit.rebuild(database, kit.accounts("2"))
+    _ = kit.rebuild(database, kit.accounts("2"), on_poison=OnPoison.SKIP)
     _ = asyncio.run(kit.deliver(database, kit.accounts("2"), kit.delivery(kit.moved("ahead", 2), "2")))
     proof = prove(kernel.connection, kit.accounts("2"))
     assert proof.document["eventReceiptAntiJoin"] == 3  # the refused one, and the two behind a gap

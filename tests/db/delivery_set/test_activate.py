@@ -87,15 +87,15 @@ def test_a_receipt_of_another_projection_version_settles_neither_event(kernel: K
         kernel.register(candidate)
         kernel.activate(f"orders-{version}", candidate)
         kernel.append_new(PLACED)
-    old, new = kernel.claim(SEARCH)
-    for claim, wrong in ((old, "2"), (new, "1")):
+    for wrong in ("2", "1"):
+        [claim] = kernel.claim(SEARCH)
         receipt = builders.receipt_for(claim, projectionVersion=wrong)
         unprojected = builders.receipt_for(replace(claim, member=replace(claim.member, projection=None)))
         refusal = (claim.fence.event_id, claim.fence.attempt_id, "invalid")
         assert kernel.acknowledge(claim, receipts=[receipt]) == [refusal]
         assert kernel.acknowledge(claim, receipts=[unprojected]) == [refusal]
         assert kernel.status(claim.fence.event_id, SEARCH) == "leased"
-    assert kernel.acknowledge(old, new) == []
+        assert kernel.acknowledge(claim) == []
 
 
 @pytest.mark.req("REF-14")

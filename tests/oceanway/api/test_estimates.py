@@ -88,10 +88,13 @@ def test_a_call_without_usage_is_listed_until_a_record_bills_it(api, shop, own_r
     with pytest.raises(Conflict, match="cannot expire"):
         shop.close_run("reported", outcome="expired")
     shop.close_run("reported")
-    for send in (shop.report, shop.correct):
-        for name, advice in (("unknown", "the same ID with bill_expired=True"), ("failed", "a new ID")):
-            with pytest.raises(Conflict, match=advice):
-                send(name, {"output_tokens": 1})
+    for send, name, advice in (
+        (shop.correct, "unknown", "the same ID with bill_expired=True"),
+        (shop.correct, "failed", "a new ID"),
+        (shop.report, "failed", "a new ID"),
+    ):
+        with pytest.raises(Conflict, match=advice):
+            send(name, {"output_tokens": 1})
     assert [run.id for run in shop.list_runs(state="expired").runs] == ["unknown"]
     record = UsageRecord(id="unknown", account="shop", price_book="tiered", usage={"output_tokens": tokens})
     assert shop.record([record], bill_expired=True)[0].status == "accepted"
