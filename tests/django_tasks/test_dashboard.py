@@ -231,16 +231,15 @@ def test_a_delivery_that_meets_the_setup_is_a_duplicate(site):
 
 @pytest.mark.scenario
 @pytest.mark.parametrize(
-    ("decorator", "statement", "reports"),
+    ("decorator", "statement", "code"),
     [("on", "delete from sales_1", 1), ("on_many", "delete from sales_1", 1), ("on", "select 1", 0)],
 )
-def test_a_write_on_djangos_connection_is_reported_once(shop, decorator, statement, reports):
-    """The rebuild goes on."""
+def test_a_write_on_djangos_connection_stops_the_rebuild(shop, decorator, statement, code):
+    """A read does not."""
     handler = f"def add(*_):\n    from django.db import connection\n    connection.cursor().execute({statement!r})\n"
-    code = FIRST[: FIRST.index("def add")] + handler + FIRST[FIRST.index("application = ") :]
-    _release(shop, code.replace(".on(", f".{decorator}("))
-    said = _run(shop, "cutover")
-    assert said.count("transaction.execute") == said.count("jobs.inbox.add") == reports
+    source = FIRST[: FIRST.index("def add")] + handler + FIRST[FIRST.index("application = ") :]
+    _release(shop, source.replace(".on(", f".{decorator}("))
+    assert ("transaction.execute" in _run(shop, "cutover", code=code)) == bool(code)
 
 
 @pytest.mark.scenario

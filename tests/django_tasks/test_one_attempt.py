@@ -56,4 +56,4 @@ def test_an_interrupted_task_fails_instead_of_starting_again(site, stop):
     assert sorted(starts.read_text().split()) == ["celery", "django"]
     result = site.manage("shell", "-c", RESULT)
     assert "FAILED" in result
-    assert "The worker stopped" in result
+    assert "was not started again" in result
