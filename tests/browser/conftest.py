@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import shutil
 from urllib.parse import urlsplit
 
@@ -15,6 +16,10 @@ OFFLINE = [
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
 ]
 REPORT_VIOLATIONS = "addEventListener('securitypolicyviolation', e => reportFault(`CSP: ${e.violatedDirective}`))"
+IS_COVERED = """() => [...document.querySelectorAll("a, button, input")].every((control) => {
+  const {x, y, width, height} = control.getBoundingClientRect();
+  return !control.contains(document.elementFromPoint(x + width / 2, y + height / 2));
+})"""
 
 
 @pytest.fixture
@@ -43,3 +48,35 @@ async def page():
         await opened.add_init_script(REPORT_VIOLATIONS)
         yield opened
     assert not faults
+
+
+@pytest.fixture(params=["at once", "with latency", "onto the next page"])
+def double_click(request, page):
+    """Clicks twice at a button's place, and returns when the page that results has loaded.
+
+    The clicks are 0 or 200 ms apart. With latency, the server has acted on the first when the second comes, but the
+    browser has no answer. In the last case the next page has loaded, and a button of it lies under the second click.
+    """
+
+    async def click(button):
+        await button.click(trial=True)
+        box, session = await button.bounding_box(), await page.context.new_cdp_session(page)
+        place = {"x": box["x"] + box["width"] / 2, "y": box["y"] + box["height"] / 2}
+        conditions = {"offline": False, "downloadThroughput": -1, "uploadThroughput": -1}
+        await session.send("Network.enable")
+        await session.send("Network.emulateNetworkConditions", conditions | {"latency": 400 * ("lat" in request.param)})
+        is_late = request.param == "onto the next page"
+        if is_late:  # a busy machine must not outlast the page's protection
+            await session.send("Animation.setPlaybackRate", {"playbackRate": 0.02})
+        async with page.expect_event("load"):
+            await page.mouse.click(**place)
+            if not is_late:
+                await asyncio.sleep(0.2 * ("lat" in request.param))
+                await page.mouse.click(**place)
+        if is_late:
+            assert await page.evaluate(IS_COVERED), "a second click can reach the next page"
+            await page.mouse.click(**place)
+            await session.send("Animation.setPlaybackRate", {"playbackRate": 1})
+        await session.detach()
+
+    return click

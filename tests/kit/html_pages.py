@@ -1,11 +1,14 @@
 """Requests a mounted console's pages in process, and reads them as a user does."""
 
 import re
+from collections import deque
 from html import unescape
 
 import httpx
 from starlette.applications import Starlette
 from starlette.routing import Mount
+
+from tests.kit.console import links
 
 
 def mounted(console):
@@ -41,3 +44,19 @@ async def all_rows(client, path, **query):
             return rows
         response = await client.get(response.url.join(unescape(link[1])))
     raise AssertionError("the pages do not end")
+
+
+async def crawl(client, *starts, pages_max=1_500):
+    """Follow every link of a `mounted` console from these paths. Return each page's HTML by URL; no link may fail."""
+    pending, pages = deque(client.build_request("GET", path).url for path in starts or ["/"]), {}
+    seen = {*pending}
+    while pending:
+        response = await client.get(url := pending.popleft())
+        assert response.status_code == 200, (str(url), visible(response.text))
+        if "html" in response.headers["content-type"]:
+            pages[str(url)] = response.text
+            found = {response.url.join(link) for link in links(response)} - seen
+            seen |= found
+            pending += sorted((one for one in found if one.host == url.host), key=str)
+        assert len(seen) <= pages_max, f"the links do not end: {url}"
+    return pages

@@ -22,8 +22,9 @@ from starlette.types import Receive, Scope, Send
 from seapost.console.access import SESSION_SECONDS, Access, cookie_name
 from seapost.console.formats import FILTERS
 from seapost.console.problems import Problem, problem_of
-from seapost.console.visit import Visit
+from seapost.console.visit import Answer, Visit
 from seapost.model.errors import InvalidSetting
+from seapost.runtime.submissions import Answers, once
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
@@ -60,6 +61,7 @@ class Section:
     Attributes:
         pages: GET views by path, such as `/tasks/{task_id}`. The entry links to the first.
         actions: POST views. The shell checks the CSRF token and the `actions` permission.
+        answers: internal. With it, a form that is submitted twice runs its action once.
         group: the heading above the entry.
         icon: a name from `templates/icons.html`.
         package: the package whose `templates` directory the views use.
@@ -71,6 +73,7 @@ class Section:
     pages: Mapping[str, View]
     _: KW_ONLY
     actions: Mapping[str, View] = field(default_factory=dict[str, View])
+    answers: Answers | None = None
     group: str = ""
     icon: str = "list"
     package: str = "seapost.console"
@@ -177,7 +180,15 @@ class Console:
                 raise Problem(403, "Access denied", "Log in to the application as a user who may open this console.")
             return _login_page(visit, visit.here() if visit.request.method == "GET" else "")
         visit.user = user
-        return await self._dispatch(visit)
+        try:
+            return await self._dispatch(visit)
+        except Exception as error:
+            problem = problem_of(error)
+            if problem is None or problem.status != 400 or (back := visit.returned(problem.detail)) is None:  # noqa: PLR2004
+                raise
+        response = await self._dispatch(back)
+        response.status_code = 400
+        return response
 
     async def _dispatch(self, visit: Visit) -> Response:
         wanted = "GET" if visit.request.method == "HEAD" else visit.request.method
@@ -186,7 +197,7 @@ class Console:
             if match := pattern.match(visit.path):
                 if method == wanted:
                     visit.section, visit.base, visit.path_params = section.path, section.base, match.groupdict()
-                    return await self._run(view, visit)
+                    return await self._run(view, visit, section.answers)
                 allowed.append(method)
         if allowed:
             return PlainTextResponse("Method not allowed.\n", 405, {"allow": ", ".join(allowed)})
@@ -194,8 +205,8 @@ class Console:
             return visit.redirect(visit.url(self._home))
         raise Problem(404, "Not found", "The console has no page at this address.")
 
-    async def _run(self, view: View, visit: Visit) -> Response:
-        if visit.request.method == "POST":
+    async def _run(self, view: View, visit: Visit, answers: Answers | None) -> Response:
+        if is_action := visit.request.method == "POST":
             visit.require("actions")
             await visit.read_form(bytes_max=ACTION_BYTES_MAX)
         try:
@@ -204,6 +215,8 @@ class Console:
         except TimeoutError:
             raise Problem(503, "The console is busy", "Earlier requests are still waiting for the database.") from None
         try:
+            if is_action and answers and visit.get("_once"):
+                return await _act_once(view, visit, answers)
             return await view(visit)
         finally:
             self._slots.release()
@@ -224,6 +237,15 @@ class Console:
         response = visit.redirect(visit.url(unquote(path), **dict(parse_qsl(query))))
         visit.set_cookie(response, cookie, self.access.new_session(), seconds=SESSION_SECONDS)
         return response
+
+
+async def _act_once(view: View, visit: Visit, answers: Answers) -> Response:
+    async def act() -> tuple[str, str]:
+        response = await view(visit)
+        assert isinstance(response, Answer), "an action must end in visit.redirect; a preview is a GET page"  # noqa: S101
+        return response.url, response.notice
+
+    return visit.redirect(*await once(answers, (visit.user.name, visit.path, visit.fields), act))
 
 
 def _login_page(visit: Visit, target: str, *, refused: bool = False) -> Response:

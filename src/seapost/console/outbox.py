@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
 
 from starlette.responses import Response
 
@@ -14,6 +15,7 @@ from seapost.console.visit import Visit
 from seapost.database.urls import Dsn
 from seapost.model.errors import InvalidSetting
 from seapost.runtime import Operator, Settings
+from seapost.runtime.submissions import outbox_answers
 
 OutboxView = Callable[[Visit, Operator], Awaitable[Response]]
 
@@ -57,7 +59,8 @@ def outbox_sections(operator: Operator, *, base: str = "", group: str = "", read
     ) -> Section:
         reads = {path: bind(view) for path, view in pages.items()}
         writes = {path: bind(view) for path, view in (actions or {}).items() if not read_only}
-        return Section(title, reads, actions=writes, icon=icon, base=base, group=group)
+        answers = partial(outbox_answers, operator.settings)
+        return Section(title, reads, actions=writes, answers=answers, icon=icon, base=base, group=group)
 
     return [
         section(

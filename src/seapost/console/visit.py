@@ -17,8 +17,18 @@ from seapost.console.problems import Problem
 from seapost.model.errors import InvalidSetting
 
 FORM_BYTES_MAX: Final = 16_384
+NOTICE_BYTES_MAX: Final = 1_200
+"""Quoted, a notice must fit into a cookie."""
 VALUE_LENGTH_MAX: Final = 2_048
 ANONYMOUS: Final = User("anonymous")
+
+
+class Answer(RedirectResponse):
+    """The end of an action: the page to show next, and what to say there."""
+
+    def __init__(self, url: str, notice: str) -> None:
+        super().__init__(url, 303)
+        self.url, self.notice = url, notice
 
 
 class Visit:
@@ -29,6 +39,8 @@ class Visit:
         prefix: the console's own path.
         section: the path of the current section.
         hidden: the paths of sections to leave out of the navigation.
+        fields: the query parameters (GET) or form fields (POST).
+        mistake: why a form of this page was refused, if the user has just submitted it.
     """
 
     def __init__(self, request: Request, templates: Environment, *, prefix: str, path: str) -> None:
@@ -42,11 +54,14 @@ class Visit:
         self.path_params: dict[str, str] = {}
         self._templates = templates
         self._notice_cookie = cookie_name(request, "notice", self.prefix)
-        self._items = request.query_params.multi_items()
+        self.fields = request.query_params.multi_items()
+        self.mistake = ""
+        self._refused: list[tuple[str, str]] = []
+        self._form = ""
 
     def get(self, name: str) -> str | None:
         """A path parameter, or else a query parameter (GET) or form field (POST). None if absent or empty."""
-        value = self.path_params.get(name) or dict(self._items).get(name, "")
+        value = self.path_params.get(name) or dict(self.fields).get(name, "")
         if len(value) > VALUE_LENGTH_MAX or "\0" in value:
             raise InvalidSetting(f"{name}: must have at most {VALUE_LENGTH_MAX} characters and no NUL.")
         return value or None
@@ -67,7 +82,7 @@ class Visit:
     def uuids(self, name: str) -> list[UUID]:
         """The UUIDs of a repeated parameter, or of one that separates them by spaces."""
         try:
-            return [UUID(text) for key, value in self._items if key == name for text in value.split()]
+            return [UUID(text) for key, value in self.fields if key == name for text in value.split()]
         except ValueError:
             raise InvalidSetting(f"{name}: must be UUIDs.") from None
 
@@ -101,13 +116,34 @@ class Visit:
         """A link to this page with some query parameters changed; None removes one."""
         return self.root_url(self.path, **{**self.request.query_params, **changes})
 
+    def returned(self, mistake: str) -> Visit | None:
+        """A visit to the page whose form this request submitted, with the user's mistake and entries."""
+        path, _, query = dict(self.fields).get("_page", "").partition("?")
+        if not path:
+            return None
+        request = Request({**self.request.scope, "method": "GET", "query_string": query.encode()})
+        back = Visit(request, self._templates, prefix=unquote(self.prefix), path=unquote(path))
+        back.user, back.mistake, back._refused = self.user, mistake, self.fields
+        return back
+
+    def open_form(self, name: str) -> dict[str, str]:
+        """For `ui.form`: the hidden fields that identify a form and its page."""
+        self._form = name
+        return {"_form": name, "_page": f"{quote(self.path)}?{self.request.query_params}"}
+
+    def entered(self, name: str) -> list[str]:
+        """For a template: a field's values in the open form if that was refused, and otherwise in the query."""
+        was_refused = ("_form", self._form) in self._refused
+        return [value for key, value in (self._refused if was_refused else self.fields) if key == name]
+
     def render(self, template: str, /, **context: object) -> Response:
         """Render a template, which also receives `visit`, `user`, `url` and `now`."""
         cookies = self.request.cookies
         known = csrf_cookie(self.request)
         csrf = known or secrets.token_hex(16)
         notice = "" if "hx-request" in self.request.headers else unquote(cookies.get(self._notice_cookie, ""))
-        shell = {"visit": self, "user": self.user, "url": self.url, "now": datetime.now(UTC), "csrf": csrf}
+        shell: dict[str, object] = {"visit": self, "user": self.user, "url": self.url, "now": datetime.now(UTC)}
+        shell |= {"csrf": csrf, "once": secrets.token_hex(16)}
         page = self._templates.get_template(template).render(
             shell | context, notice=notice, logged_in=self.user is not ANONYMOUS
         )
@@ -120,9 +156,11 @@ class Visit:
 
     def redirect(self, url: str, notice: str = "") -> Response:
         """Redirect to a link made by `url`, and show `notice` there once."""
-        response = RedirectResponse(url, 303)
+        response = Answer(url, notice)
         if notice:
-            self.set_cookie(response, self._notice_cookie, quote(notice[:300], safe=""), seconds=60)
+            self.set_cookie(
+                response, self._notice_cookie, quote(notice.encode()[:NOTICE_BYTES_MAX], safe=""), seconds=60
+            )
         return response
 
     def set_cookie(self, response: Response, name: str, value: str, *, seconds: int | None = None) -> None:
@@ -137,5 +175,5 @@ class Visit:
             body += chunk
             if len(body) > bytes_max:
                 raise Problem(413, "Form too large", f"A form must have at most {bytes_max} bytes.")
-        self._items = parse_qsl(body.decode(errors="replace"))
-        check_csrf(self.request, dict(self._items).get("csrf", ""))
+        self.fields = parse_qsl(body.decode(errors="replace"))
+        check_csrf(self.request, dict(self.fields).get("csrf", ""))
