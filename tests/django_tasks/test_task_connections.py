@@ -85,9 +85,9 @@ def in_a_thread():
     thread.join()
 """
 SOON_OVERDUE = """
-from seapost.inbox import permits, selecting
+from seapost.inbox import caller, selecting
 selecting.HANDLER_TIMEOUT_SECONDS = 1
-permits.WARN_SECONDS = 3
+caller.WARN_SECONDS = 3
 """
 SESSIONS = "select pid from pg_stat_activity where application_name = 'tasks' and datname = current_database()"
 FAILED = "select from seapost.outbox_deliveries where status = 'quarantined' having count(*) = {}"

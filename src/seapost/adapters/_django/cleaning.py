@@ -16,8 +16,8 @@ from django.db import connections, reset_queries
 
 from seapost.adapters._django import lifetime
 from seapost.database.forks import IN_CHILD
+from seapost.inbox.caller import Caller
 from seapost.inbox.link import Link
-from seapost.inbox.permits import Caller
 from seapost.model.jobs import Occasion
 
 SHARED_SECONDS: Final = 1.0

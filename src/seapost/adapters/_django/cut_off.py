@@ -11,9 +11,9 @@ from psycopg import Error, OperationalError
 from psycopg.pq import TransactionStatus
 
 from seapost.database.cancellation import abort_connection
+from seapost.inbox.caller import CALLER, Caller
 from seapost.inbox.failures import HandlerTimedOut
 from seapost.inbox.link import CANCEL_SECONDS
-from seapost.inbox.permits import CALLER, Caller
 
 _INCOMPLETE: Final = set[Caller]()
 """The running calls in which a query has failed because of a cut-off."""
