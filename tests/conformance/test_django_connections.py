@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
@@ -87,9 +88,10 @@ async def test_an_idle_thread_closes_its_connection_as_it_ends(alias, has_adapte
     """Although `CONN_MAX_AGE` would keep it. One thread stays for the next event, with its connection."""
     monkeypatch.setattr("seapost.inbox.scheduling.workers.RETIRE_SECONDS", 0.001)
     workers = Workers(seapost.Inbox("any", transactions=DjangoTransactions(alias) if has_adapter else None))
-    opened = []
+    opened, together = [], threading.Barrier(3)
 
     async def work():
+        together.wait(20)  # or one thread might take two calls
         connections[alias].ensure_connection()
         opened.append(connections[alias].connection)
 

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
-from functools import partial
+from functools import lru_cache, partial
+from threading import get_ident
 from time import monotonic, process_time, thread_time
 from typing import Any, Final
 
 from seapost.inbox.stepping import stepped
 
 HELD_SECONDS_MIN: Final = 0.01  # a call that blocks or computes for less is not judged
+READING_SECONDS: Final = HELD_SECONDS_MIN / 10  # how long a reading of the CPU clocks is reused
 LAG_SECONDS: Final = 0.02  # a thread's computing matters only if the loop learns of its end this late
 PAUSE_SECONDS: Final = 0.2  # time for the loop to renew leases and write receipts
 STARVED_SECONDS: Final = 1.0  # summed over calls, so that one short stall lowers no limit
@@ -22,13 +24,19 @@ class Usage:
     def __init__(self) -> None:
         self.began_at = self.ended_at = monotonic()
         self.blocked_seconds = 0.0
-        self.thread_seconds, self.process_seconds = -thread_time(), -process_time()
+        self.thread_seconds, self.process_seconds = _cpu_seconds(get_ident(), self.began_at // READING_SECONDS)
 
     def stop(self) -> None:
         """The call has ended."""
         self.ended_at = monotonic()
-        self.thread_seconds += thread_time()
-        self.process_seconds += process_time()
+        thread, process = _cpu_seconds(get_ident(), self.ended_at // READING_SECONDS)
+        self.thread_seconds, self.process_seconds = thread - self.thread_seconds, process - self.process_seconds
+
+
+@lru_cache(maxsize=16)
+def _cpu_seconds(_thread: int, _period: float) -> tuple[float, float]:
+    """Each clock costs a system call, so the quick calls of one thread and period share a reading."""
+    return thread_time(), process_time()
 
 
 class Starvation:
