@@ -1,4 +1,4 @@
-"""Lists deliveries with their arguments, and searches those. It reads them after masking, so it reveals no secret."""
+"""Lists deliveries or events with their arguments, and searches those after masking, so it reveals no secret."""
 
 from __future__ import annotations
 
@@ -6,12 +6,17 @@ import asyncio
 import json
 import re
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from functools import lru_cache
 from time import monotonic
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, Generic, TypeAlias
 from uuid import UUID
 
+from typing_extensions import TypeVar
+
 from seapost.model.deliveries import DeliveryFilter, DeliverySummary
-from seapost.model.inspection import EventSummary
+from seapost.model.inspection import EventFilter, EventSummary
 from seapost.model.task_names import task_name
 from seapost.runtime.calls import Call, call_in
 from seapost.store import health
@@ -22,19 +27,29 @@ if TYPE_CHECKING:
     from seapost.runtime import Operator
 
 InThread: TypeAlias = Callable[[Callable[[], dict[UUID, Call]]], Awaitable[dict[UUID, Call]]]
+ItemT = TypeVar("ItemT", bound=DeliverySummary | EventSummary, default=DeliverySummary)
+_Page: TypeAlias = tuple[Sequence[ItemT], dict[UUID, Call], str | None]
 
 PAGE_SIZE: Final = 100
+EVENTS_PAGE_SIZE: Final = 50
 SECONDS: Final = 5.0
 _WORD: Final = re.compile(r"""(?:"(?:[^"\\]|\\.)*+"|'(?:[^'\\]|\\.)*+'|\S)+""")
+_ARGUMENT: Final = re.compile(r"(\w*)=([^\[{].*?),?")  # a list or an object has spaces, so it is several words
 
 
-class Found(NamedTuple):
-    """The matches, their calls, where to go on, and how many other tasks have arguments that cannot be shown here."""
+@dataclass(frozen=True, slots=True)
+class Found(Generic[ItemT]):
+    """The matches, their calls, where to go on, and how many other tasks have arguments that cannot be shown here.
 
-    items: list[DeliverySummary]
+    Attributes:
+        searched_to: as in `EventPage`.
+    """
+
+    items: list[ItemT]
     calls: dict[UUID, Call]
     next: str | None = None
     unsearched: int = 0
+    searched_to: datetime | None = None
 
 
 async def find(
@@ -47,27 +62,76 @@ async def find(
     limit: int,
     seconds: float,
     in_thread: InThread = asyncio.to_thread,
-) -> Found:
+) -> Found[DeliverySummary]:
     """The next matches, until there are `limit` or the time is up. Without `may_read`, only an event ID matches."""
-    items, calls, unsearched = list[DeliverySummary](), dict[UUID, Call](), 0
-    words, deadline = _words(text), monotonic() + seconds
-    if (named := await _with_id(operator, where, text)) or (words and not may_read):
+    if (named := await _with_id(operator, where, text)) or (_words(text) and not may_read):
         return Found(named, await read_calls(operator, named, in_thread) if may_read else {})
-    while True:
-        size, seconds = PAGE_SIZE if words else limit - len(items), max(deadline - monotonic(), 0)
+
+    async def page_at(cursor: str | None, size: int, seconds: float) -> _Page[DeliverySummary]:
         page = await operator.deliveries(where, limit=size, cursor=cursor, search_seconds=seconds, messages=True)
-        read = await read_calls(operator, page.items, in_thread) if may_read else {}
-        for one in page.items:
+        return page.items, await read_calls(operator, page.items, in_thread) if may_read else {}, page.next
+
+    return await _scan(page_at, text, cursor, limit, seconds)
+
+
+async def find_events(
+    operator: Operator,
+    where: EventFilter,
+    text: str,
+    cursor: str | None,
+    *,
+    may_read: bool,
+    only_calls: bool = False,
+    in_thread: InThread = asyncio.to_thread,
+) -> Found[EventSummary]:
+    """The same among the stored events, finished or not, newest first."""
+    from seapost.runtime.operator.search import SEARCH_SECONDS, time_of  # noqa: PLC0415 - it loads much of a worker
+
+    async def page_at(cursor: str | None, size: int, seconds: float) -> _Page[EventSummary]:
+        page = await operator.events(where, limit=size, cursor=cursor, search_seconds=seconds)
+        items = [one for one in page.items if not only_calls or _task(one)]
+        return items, await read_calls(operator, items, in_thread) if may_read else {}, page.next
+
+    if (event_id := _as_id(text)) and (await operator.events(named := replace(where, event_id=event_id))).items:
+        where, text = named, ""
+    elif _words(text) and not may_read:
+        return Found([], {})
+    found = await _scan(page_at, text, cursor, EVENTS_PAGE_SIZE, SECONDS if text or only_calls else SEARCH_SECONDS)
+    is_cut_short = found.next and len(found.items) < EVENTS_PAGE_SIZE
+    return replace(found, searched_to=time_of(UUID(found.next))) if is_cut_short else found
+
+
+async def _scan(
+    page_at: Callable[[str | None, int, float], Awaitable[_Page[ItemT]]],
+    text: str,
+    cursor: str | None,
+    limit: int,
+    seconds: float,
+) -> Found[ItemT]:
+    items, calls, unsearched = list[ItemT](), dict[UUID, Call](), 0
+    words, deadline = _words(text), monotonic() + seconds
+    while True:
+        size = PAGE_SIZE if words else limit - len(items)
+        page, read, cursor = await page_at(cursor, size, max(deadline - monotonic(), 0))
+        for one in page:
             if len(items) == limit:
-                return Found(items, calls, f"{items[-1].event_id}/{items[-1].destination}", unsearched)
+                return Found(items, calls, _cursor_after(items[-1]), unsearched)
             call = read.get(one.event_id, Call())
-            if call.celery_id == text.strip() or _has(one, call, words):
+            if call.celery_id == text.strip() or _has(_task(one), call, words):
                 items.append(one)
                 calls[one.event_id] = call
             else:
                 unsearched += call.is_partial
-        if (cursor := page.next) is None or len(items) == limit or monotonic() >= deadline:
+        if cursor is None or len(items) == limit or monotonic() >= deadline:
             return Found(items, calls, cursor, unsearched)
+
+
+def _cursor_after(item: DeliverySummary | EventSummary) -> str:
+    return f"{item.event_id}/{item.destination}" if isinstance(item, DeliverySummary) else str(item.event_id)
+
+
+def _task(item: DeliverySummary | EventSummary) -> str | None:
+    return task_name(item.event_type, item.key if isinstance(item, DeliverySummary) else item.aggregate_kind)
 
 
 async def read_calls(
@@ -89,30 +153,45 @@ def unsearched_note(count: int) -> str:
 
 def _words(text: str) -> list[str]:
     """As in Django's own search, quotation marks keep words together."""
-    words: list[str] = _WORD.findall(text.casefold())
-    return [
-        re.sub(rf"\\([\\{one[0]}])", r"\1", one[1:-1]) if re.fullmatch(r"""(["']).+\1""", one) else one for one in words
-    ]
+    return [_unquoted(one) or one for one in _WORD.findall(text.casefold())]
 
 
-def _has(delivery: DeliverySummary, call: Call, words: list[str]) -> bool:
+def _unquoted(word: str) -> str:
+    return re.sub(rf"\\([\\{word[0]}])", r"\1", word[1:-1]) if re.fullmatch(r"""(["']).*\1""", word) else word
+
+
+def _has(task: str | None, call: Call, words: list[str]) -> bool:
     """A word may be typed as the row shows it, or without JSON's escapes."""
-    folded = f"{task_name(delivery.event_type, delivery.key) or ''}({call.arguments})".casefold()
-    return all(_is_in(folded, one) or _is_in(folded, json.dumps(one, ensure_ascii=False)[1:-1]) for one in words)
+    folded = f"{task or ''}({call.arguments})".casefold()
+    return all(_pattern(one).search(folded) for one in words)
 
 
-def _is_in(text: str, word: str) -> bool:
-    """`order=42` finds neither order 420 nor 142, and needs no quotation marks around a string."""
-    return bool(re.search(re.escape(word).replace("=", '="?') + r"(?!\d)" * bool(re.search(r"=\S*\d$", word)), text))
+@lru_cache(maxsize=64)
+def _pattern(word: str) -> re.Pattern[str]:
+    """`name=value` is one whole argument, and needs no quotation marks. Any other word may be part of a longer one."""
+    if not (argument := _ARGUMENT.fullmatch(word)):
+        return re.compile(_either(word))
+    name, value = argument[1], _unquoted(argument[2])
+    start = rf"(?:\(|, ){re.escape(name)}" if name else ""
+    return re.compile(rf'{start}=(?:"(?:{_either(value)})"|{re.escape(value)})(?:, |\)$)')
+
+
+def _either(text: str) -> str:
+    return f"{re.escape(text)}|{re.escape(json.dumps(text, ensure_ascii=False)[1:-1])}"
+
+
+def _as_id(text: str) -> UUID | None:
+    try:
+        return UUID(text.strip())
+    except ValueError:
+        return None
 
 
 async def _with_id(operator: Operator, where: DeliveryFilter, text: str) -> list[DeliverySummary]:
     """The deliveries of the event with this ID, however long the backlog is."""
     from seapost.runtime.operator.deliveries import cursor_before  # noqa: PLC0415 - it loads much of a worker
 
-    try:
-        event_id = UUID(text.strip())
-    except ValueError:
+    if (event_id := _as_id(text)) is None:
         return []
     async with operator.readers.connection() as connection:
         names = [where.destination] if where.destination else sorted(await health.routed(connection))

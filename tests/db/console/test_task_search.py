@@ -59,15 +59,15 @@ async def test_an_action_takes_only_what_the_search_found(database, calls):
     assert 'welcome(address="ada@example.com", token="***")' in words(page)
     assert ("hunter2" in page.text, "<b>" in page.text) == (False, False)
     assert listed(await browser.get("/deliveries", params={"q": "hunter2"})) == []
-    page = await browser.get("/deliveries", params={"q": "address=ada@", "type": "welcome"})
+    page = await browser.get("/deliveries", params={"q": "address=ada@example.com", "type": "welcome"})
     assert listed(page) == calls[:1]
-    form = {"target": fields(page)["target"], "q": "address=ada@", "type": "welcome", "action": "retire"}
+    form = {"target": fields(page)["target"], "q": "address=ada@example.com", "type": "welcome", "action": "retire"}
     for ticked in {}, {"event": calls[0]}:
         preview = await browser.get("/deliveries/preview", params=form | ticked)
         assert (fields(preview)["events"], "<code>welcome</code>" in preview.text) == (calls[0], True)
-        assert "with the task or event type welcome and the search address=ada@." in words(preview)
+        assert "with the task or event type welcome and the search address=ada@example.com." in words(preview)
     done = await browser.post("/deliveries/action", data=fields(preview) | {"case": "mistake"})
-    back = "/deliveries?destination=queue-default&type=welcome&q=address%3Dada%40"
+    back = "/deliveries?destination=queue-default&type=welcome&q=address%3Dada%40example.com"
     assert (done.headers["location"], f'href="{html.escape(back)}">Cancel' in preview.text) == (back, True)
     assert listed(await browser.get("/deliveries")) == calls[1:]
     assert "charge(\n" in words(await browser.get(f"/events/{calls[2]}?payload=1"))

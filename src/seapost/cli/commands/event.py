@@ -5,15 +5,19 @@ from __future__ import annotations
 import asyncio
 import json
 from typing import Annotated
+from uuid import UUID
 
 import typer
 
 from seapost.model.causes import cause_of
+from seapost.model.task_names import task_name
+from seapost.runtime.call_report import CallReport, Relative, describe_call
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, EventArgument, JsonOption
-from seapost.runtime.cli.output import Fields, Output, Table
+from seapost.runtime.cli.output import Block, Fields, Output, Table, inert
 from seapost.runtime.masking import shown_payload
 from seapost.runtime.operator.client import Operator
+from seapost.runtime.operator.results import EventDetails
 from seapost.runtime.settings import load_settings
 from seapost.store.status import EventRecord
 
@@ -29,29 +33,32 @@ def _group() -> None:
 def show(
     event_id: EventArgument,
     payload: Annotated[
-        bool, typer.Option("--payload", help="Also show the payload, masking the fields in display.masked_fields.")
+        bool, typer.Option("--payload", help="Also show the payload and a task's value, masking display.masked_fields.")
     ] = False,
     dsn: DsnOption = None,
     config: ConfigOption = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Show an event, its routing version (delivery set) and its deliveries."""
+    """Show an event, its routing version (delivery set) and its deliveries, and what has become of a task."""
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
-    found = asyncio.run(Operator(settings=settings).event(event_id))
+    found, call = asyncio.run(_read(Operator(settings=settings), event_id, may_read=payload))
     event, deliveries = found.event, found.deliveries
     archive: dict[str, object] = {} if found.archive is None else {"archive": found.archive}
     document = _document(event) | archive
     if payload:
         document["payload"] = shown_payload(event.event_envelope, settings.display.masked_fields)
-    blocks = [
-        Fields({**_fields(event), **archive}),
+    blocks: list[Block] = []
+    if call:
+        document["call"], blocks = _call_document(call), [Fields(_call_fields(call)), *map(inert, call.notes), ""]
+    blocks += [
+        Fields({**_fields(event, is_call=call is not None), **archive}),
         "",
         Table(
             ("destination", "status", "attempts", "available", "delivered", "last error"),
             [
                 (
                     one.destination,
-                    one.status,
+                    call.state if call and call.state != "failed" else one.status,
                     one.attempt_count,
                     one.available_at,
                     one.delivered_at,
@@ -63,6 +70,8 @@ def show(
     ]
     if payload:
         blocks += ["", json.dumps(document["payload"], indent=2, ensure_ascii=True)]
+    if call and call.value:
+        blocks += ["", "value:", json.dumps(json.loads(call.value), indent=2, ensure_ascii=True)]
     document["deliveries"] = [
         {
             "destination": one.destination,
@@ -77,6 +86,46 @@ def show(
     ]
     Output(as_json=as_json).emit(document, *blocks)
     return ExitCode.DONE
+
+
+async def _read(operator: Operator, event_id: UUID, *, may_read: bool) -> tuple[EventDetails, CallReport | None]:
+    async with operator.session() as session:
+        found = await session.event(event_id)
+        if task_name(found.event.event_type, found.event.aggregate_kind) is None:
+            return found, None
+        deliveries = [await session.delivery(event_id, one.destination) for one in found.deliveries]
+        return found, await describe_call(session, found.event, deliveries, may_read=may_read)
+
+
+def _call_document(call: CallReport) -> dict[str, object]:
+    retired, value = call.retirement, {"value": json.loads(call.value)} if call.value else {}
+    return {
+        "task": call.task,
+        "state": call.state,
+        "notes": call.notes,
+        "attempts": [{"attemptNumber": number, "outcome": word} for number, word in call.outcomes.items()],
+        "retired": retired and {"by": retired.actor, "case": retired.case, "at": retired.at},
+        "hooks": [one.event_id for one in call.hooks],
+        "hookOf": call.hook_of and call.hook_of.event_id,
+        "hasValue": call.has_value,
+        **value,
+    }
+
+
+def _call_fields(call: CallReport) -> dict[str, object]:
+    fields = {
+        "task": call.task,
+        "state": call.state,
+        "retired": call.retirement and call.retirement.at,
+        "hook": "; ".join(map(_relative, call.hooks)),
+        "hook of": call.hook_of and _relative(call.hook_of),
+        "value": call.has_value and not call.value and "kept; --payload shows it",
+    }
+    return {name: value for name, value in fields.items() if value}
+
+
+def _relative(call: Relative) -> str:
+    return f"{call.event_id} ({call.task}, {call.state})"
 
 
 def _document(event: EventRecord) -> dict[str, object]:
@@ -113,7 +162,7 @@ def _document(event: EventRecord) -> dict[str, object]:
     }
 
 
-def _fields(event: EventRecord) -> dict[str, object]:
+def _fields(event: EventRecord, *, is_call: bool) -> dict[str, object]:
     return {
         "event": event.event_id,
         "type": event.event_type,
@@ -128,7 +177,7 @@ def _fields(event: EventRecord) -> dict[str, object]:
         "trace": event.traceparent,
         "occurred": event.occurred_at,
         "stored": event.created_at,
-        "published": event.published_at,
+        **({} if is_call else {"published": event.published_at}),
         "name": event.name,
         "cancelled": event.cancelled_at,
         "replaced by": event.replaced_by,

@@ -9,7 +9,8 @@ from seapost.console.visit import Visit
 from seapost.model.deliveries import ALL_STATES
 from seapost.model.errors import InvalidSetting
 from seapost.runtime import EventFilter, Operator
-from seapost.runtime.call_search import read_calls
+from seapost.runtime.call_report import call_states, describe_call
+from seapost.runtime.call_search import find_events, unsearched_note
 from seapost.runtime.masking import shown_payload
 from seapost.runtime.operator.present import unmatched_types
 from seapost.telemetry.catalog import LogEvent
@@ -40,20 +41,30 @@ async def _results(visit: Visit, operator: Operator) -> Response:
         since=visit.time("since"),
         until=visit.time("until"),
     )
-    page = await operator.events(wanted, cursor=visit.get("cursor"))
-    shown = previews(visit, await read_calls(operator, page.items) if visit.user.payloads else {})
+    if text := (visit.get("q") or "").strip():
+        visit.require("payloads")  # a match would confirm a guessed value
+    page = await find_events(operator, wanted, text, visit.get("cursor"), may_read=visit.user.payloads)
     hint = None
-    if wanted.event_type and not (page.items or page.next or visit.get("cursor")):
+    if wanted.event_type and not (page.items or page.next or text or visit.get("cursor")):
         hint = await unmatched_types(operator.readers, [wanted.event_type], None, ALL_STATES)
-    return visit.render("outbox/events.html", page=page, previews=shown, hint=hint, filtered=wanted != EventFilter())
+    return visit.render(
+        "outbox/events.html",
+        page=page,
+        previews=previews(visit, page.calls),
+        states=await call_states(operator, (one.event_id for one in page.items)),
+        hint=hint,
+        unsearched=page.unsearched and unsearched_note(page.unsearched),
+        filtered=bool(text) or wanted != EventFilter(),
+    )
 
 
 async def show(visit: Visit, operator: Operator) -> Response:
-    """Failures, deliveries and receipts. The payload is shown only on request, and each such read is logged."""
+    """Failures, deliveries and receipts. The payload and a task's value are shown on request, which is logged."""
     history = await operator.event_history(visit.uuid("id"), messages=True)
     payload = None
     if visit.get("payload"):
         visit.require("payloads")
         payload = shown_payload(history.event.event_envelope, operator.settings.display.masked_fields)
         _log.info(LogEvent.PAYLOAD_VIEWED, actor=visit.user.name, event_id=history.event.event_id)
-    return visit.render("outbox/event.html", history=history, event=history.event, payload=payload)
+    call = await describe_call(operator, history.event, history.deliveries, may_read=payload is not None)
+    return visit.render("outbox/event.html", history=history, event=history.event, payload=payload, call=call)

@@ -55,7 +55,12 @@ async def search_events(
         return EventPage(items, str(found[limit - 1]))
     if before is None:
         return EventPage(items, None)
-    return EventPage(items, str(before), _EPOCH + min(before.int >> _TIME_SHIFT, _LAST_MILLISECOND) * _MILLISECOND)
+    return EventPage(items, str(before), time_of(before))
+
+
+def time_of(event_id: UUID) -> datetime:
+    """The time in an event's ID."""
+    return _EPOCH + min(event_id.int >> _TIME_SHIFT, _LAST_MILLISECOND) * _MILLISECOND
 
 
 def _id_range(where: EventFilter, cursor: str | None) -> tuple[UUID, UUID]:

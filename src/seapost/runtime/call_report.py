@@ -1,0 +1,170 @@
+"""What has become of one call of a task, as the console, Django's admin and `event show` tell it (TSK-08)."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Final, NamedTuple
+from uuid import UUID
+
+from seapost.model.causes import cause_of, has_failed
+from seapost.model.failure import Blame, Failure
+from seapost.model.marks import NO_RESULTS
+from seapost.model.outcome import ErrorCode
+from seapost.model.task_names import QUEUE_TYPE_PREFIX, task_name
+from seapost.runtime.masking import shown_value
+from seapost.store import call_facts
+from seapost.store.call_facts import CallState, Retirement
+from seapost.store.inspection import summaries
+from seapost.tasks.packing import unpacked
+
+if TYPE_CHECKING:
+    from seapost.runtime import Operator
+    from seapost.runtime.databases import Session
+    from seapost.runtime.operator.results import DeliveryDetails
+    from seapost.store.status import AttemptRecord, EventRecord
+
+_SINGLE_START: Final = Failure(Blame.EVENT, may_have_applied=True)  # an earlier attempt has left its mark
+_ARCHIVED: Final = {"acknowledged": "succeeded", "cancelled": "cancelled"}
+_CELERYS: Final = {
+    "relayed": "It was published to Celery's broker. Celery has the outcome.",
+    "finished": "Celery has the outcome. A run that asked for a retry, or had expired, also ends in this way.",
+}
+_WORKERS_CASES: Final = {
+    "seapost.Retire": "The task retired itself.",
+    "retire_after_seconds": "A worker retired it, because it was older than its queue's retire_after_seconds.",
+    "periodic": "A worker retired it, because the next tick of its schedule replaced it.",
+}
+
+
+class Relative(NamedTuple):
+    """A call's hook, or a hook's call."""
+
+    event_id: UUID
+    task: str | None
+    state: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CallReport:
+    """One call. Only `value` is the application's data.
+
+    Attributes:
+        state: that of a `TaskResult`; for Celery's tasks, `finished` or `relayed` in place of `succeeded`.
+        notes: plain sentences on how it came to that state.
+        outcomes: a word or two for each attempt, by its number.
+        last_run: the outcome of the last attempt that started the task and has ended.
+        value: the kept value as masked JSON, if the reader may see payloads.
+    """
+
+    task: str
+    state: str
+    notes: Sequence[str]
+    outcomes: Mapping[int, str]
+    last_run: str | None
+    retirement: Retirement | None
+    hooks: Sequence[Relative]
+    hook_of: Relative | None
+    has_value: bool
+    value: str | None = None
+
+    @property
+    def is_retrying(self) -> bool:
+        """Whether it waits because an attempt went wrong."""
+        return self.state == "waiting" and self.last_run in {"failed", "interrupted"}
+
+
+async def describe_call(
+    operator: Operator, event: EventRecord, deliveries: Sequence[DeliveryDetails], *, may_read: bool
+) -> CallReport | None:
+    """None if the event is no call, or had no route. `may_read`: the reader may see payloads."""
+    if (task := task_name(event.event_type, event.aggregate_kind)) is None or not deliveries:
+        return None
+    delivery, attempts = deliveries[0].delivery, deliveries[0].attempts
+    async with operator.readers.connection() as connection:
+        stored = (await call_facts.states(connection, [event.event_id])).get(event.event_id)
+        state = stored.state if stored else _ARCHIVED.get(delivery.status, "failed")
+        facts = await call_facts.inspect(connection, event.event_id)
+        is_retired = (state, delivery.status) == ("failed", "retired")
+        retirement = await call_facts.retirement(connection, delivery) if is_retired else None
+        hooks, hook_of = await _relatives(connection, facts.hooks), await _call_of(connection, event)
+    outcomes = {one.attempt_number: _outcome(one, state) for one in attempts}
+    runs = [(number, word) for number, word in outcomes.items() if word not in {"running", "waiting", "not started"}]
+    notes = [_interruption(*runs[-1]) if runs else None, _CELERYS.get(state), retirement and _retired(retirement)]
+    if state == "succeeded" and facts.problem:
+        notes.append(f"Its value was not kept, because {facts.problem}.")
+    report = CallReport(
+        task=task,
+        state=state,
+        notes=[one for one in notes if one],
+        outcomes=outcomes,
+        last_run=runs[-1][1] if runs else None,
+        retirement=retirement,
+        hooks=hooks,
+        hook_of=hook_of,
+        has_value=state == "succeeded" and facts.value is not None,
+    )
+    if not (may_read and report.has_value):
+        return report
+    value = json.loads(facts.value or "null")
+    if event.event_type.startswith(QUEUE_TYPE_PREFIX):  # it is stored as an argument is
+        value = dict(unpacked(value))["value"]  # pyright: ignore[reportArgumentType, reportCallIssue]
+    shown = shown_value(value, operator.settings.display.masked_fields)
+    return replace(report, value=json.dumps(shown, indent=2, ensure_ascii=False))
+
+
+async def call_states(operator: Operator, event_ids: Iterable[UUID]) -> dict[UUID, CallState]:
+    """For a list: the states of those events that are calls."""
+    async with operator.readers.connection() as connection:
+        return await call_facts.states(connection, [*event_ids])
+
+
+async def _relatives(connection: Session, event_ids: list[UUID]) -> list[Relative]:
+    if not event_ids:
+        return []
+    states = await call_facts.states(connection, event_ids)
+    return [
+        Relative(one.event_id, task_name(one.event_type, one.aggregate_kind), states[one.event_id].state)
+        for one in await summaries(connection, [*states])
+    ]
+
+
+async def _call_of(connection: Session, event: EventRecord) -> Relative | None:
+    """An application may give any event a causation, so the call must also have this hook."""
+    cause = None
+    with suppress(ValueError):
+        cause = UUID(event.causation_id or "")
+    if cause is None or event.event_id not in (await call_facts.inspect(connection, cause)).hooks:
+        return None
+    return next(iter(await _relatives(connection, [cause])), None)
+
+
+def _outcome(attempt: AttemptRecord, state: str) -> str:
+    code, reference = attempt.normalized_error_code, attempt.sanitized_error_ref
+    if code is None:
+        return "running" if attempt.outcome is None else state if state in _CELERYS else "succeeded"
+    failure = Failure.parse(attempt.failure)
+    is_spent = reference is None or (reference, failure) == (NO_RESULTS, _SINGLE_START)
+    if code == ErrorCode.POLICY_MAX_ATTEMPTS and is_spent:  # the claim only found the attempts used up
+        return "not started"
+    label = (cause_of(code, reference) or "").partition("-")[0]
+    if label in {NO_RESULTS, ErrorCode.LEASE_EXPIRED} and code != ErrorCode.DEFERRED:
+        return "interrupted"
+    return "failed" if has_failed(code, reference, failure) else "waiting"
+
+
+def _interruption(number: int, outcome: str) -> str | None:
+    if outcome != "interrupted":
+        return None
+    return (
+        f"Attempt {number} was interrupted: its worker was killed or stopped, or lost its connection. "
+        "The task may have done some or all of its work."
+    )
+
+
+def _retired(retirement: Retirement) -> str:
+    if retirement.is_by_worker and retirement.case in _WORKERS_CASES:
+        return _WORKERS_CASES[retirement.case]
+    return f"Retired by {retirement.actor}: {retirement.case}"
