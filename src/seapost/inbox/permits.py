@@ -6,7 +6,6 @@ from threading import Condition
 from typing import Final
 from weakref import WeakSet
 
-from seapost.inbox.caller import CALLER as CALLER  # noqa: PLC0414
 from seapost.inbox.caller import LOOK_SECONDS, Caller
 
 OVERDUE_MAX: Final = 16

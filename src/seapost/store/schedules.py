@@ -19,7 +19,7 @@ Identity = tuple[str, str]
 
 _DECLARE: Final = "select * from seapost.schedule_declare_v1(%s, %s, %s, %s, %s, %s)"
 _REMOVE: Final = "select seapost.schedule_remove_v1(%s, %s::text[], %s, %s)"
-_TICK: Final = "select seapost.schedule_tick_v4(%s, %s, %s, %s, %s, %s, %s::int, %s, %s, %s)"
+_TICK: Final = "select seapost.schedule_tick_v5(%s, %s, %s, %s, %s, %s, %s::int, %s, %s, %s::uuid[], %s::bytea[])"
 
 
 class Stored(NamedTuple):
@@ -73,12 +73,22 @@ async def tick(
     generated: int,
     overlap: bool,
     replaces: bool,
-    replaces_failed: bool,
+    hooks: dict[UUID, bytes] | None,
 ) -> bool:
-    """Append a tick and move the schedule on; False if another process has."""
-    arguments = (*identity, due_at, tick_at, next_at, envelope, generated, overlap, replaces, replaces_failed)
+    """Append a tick and move the schedule on; False if another process has.
+
+    `hooks` has an envelope, or no bytes, for each failed tick to retire. It is None unless the ticks repeat one call.
+    """
+    ended = (None, None) if hooks is None else ([*hooks], [*hooks.values()])
+    arguments = (*identity, due_at, tick_at, next_at, envelope, generated, overlap, replaces, *ended)
     [(is_own,)] = await call_async(connection, _TICK, arguments)
     return is_own
+
+
+async def failed(connection: Connection, seed: UUID) -> dict[UUID, bytes]:
+    """The envelopes of a task's ticks that have failed and wait for a retry."""
+    rows = await call_async(connection, "select event_id, envelope from seapost.schedule_failed_v1(%s)", (seed,))
+    return {event_id: bytes(envelope) for event_id, envelope in rows}
 
 
 async def fail(connection: Connection, identity: Identity, *, due_at: datetime, why: str) -> None:

@@ -72,3 +72,8 @@ def package_of(task: Task) -> Package:
     """The package that has declared the task."""
     other = in_use()[-1]
     return other if isinstance(task, other.base.Task) else DEFAULT
+
+
+def path_of(task: Task) -> str:
+    """The name by which a worker finds the task."""
+    return f"{task.func.__module__}:{task.func.__qualname__}"

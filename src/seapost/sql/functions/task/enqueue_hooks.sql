@@ -21,7 +21,7 @@ begin
         from unnest(p_event_ids, p_hooks) as g (id, hook)
         where g.hook <> '' and g.id = any (p_ended) and seapost.task_state(g.id, p_destination) = 'failed'
     loop
-        if v_type not like 'seapost.tasks.%'
+        if v_type !~ '^(seapost|django)[.]tasks[.]'
            or convert_from(v_hook, 'UTF8')::jsonb ->> 'eventType' is distinct from v_type then
             raise exception using errcode = 'SP013', message = 'a hook must be a task of the queue of its call';
         end if;

@@ -1,16 +1,17 @@
 -- Purpose: appends the event of the tick `p_tick_at` and moves the schedule from `p_due_at` to `p_next_at`. A tick
 -- later than `p_due_at` skips those before it. Returns false if another process has moved the schedule (PER-01).
 -- With `p_overlap`, an attempt holds the schedule's other ticks for one period at most. `p_replaces` retires the
--- previous tick where it waits and has not failed. `p_replaces_failed` retires those of the last 1,000 ticks that have
--- failed and wait for a retry; the limit bounds the cost of a long history or backlog. Together, they retire all of
--- those ticks that wait. The new tick takes the queue position of one that has not failed, or a backlog that is longer
--- than the period would keep every tick from the front (PER-01).
+-- previous tick where it waits and has not failed; unless `p_failed` is null, all such ticks of the last 1,000. The
+-- limit bounds the cost of a long history or backlog. The new tick takes their queue position, or a backlog that is
+-- longer than the period would keep every tick from the front (PER-01). The ticks in `p_failed`, which
+-- schedule_failed_v1 lists, are retired if they still wait, and get their hooks from `p_hooks` (TSK-06).
 -- Locks: the schedule row; those of outbox_ingest_v2; the advisory lock "destination", shared; for a route's first
--- tick, the destination_setting row; earlier ticks' queue rows, SKIP LOCKED; those of delivery_give_up.
--- Errors: SP013 the tick is not due, or the times are out of order; those of outbox_ingest_v2.
-create or replace function seapost.schedule_tick_v4(
+-- tick, the destination_setting row; earlier ticks' queue rows, SKIP LOCKED; those of delivery_give_up and
+-- task_enqueue_hooks.
+-- Errors: SP013 the tick is not due, or the times are out of order; those of outbox_ingest_v2 and task_enqueue_hooks.
+create or replace function seapost.schedule_tick_v5(
     p_application text, p_name text, p_due_at timestamptz, p_tick_at timestamptz, p_next_at timestamptz,
-    p_envelope bytea, p_generated int, p_overlap boolean, p_replaces boolean, p_replaces_failed boolean
+    p_envelope bytea, p_generated int, p_overlap boolean, p_replaces boolean, p_failed uuid[], p_hooks bytea[]
 )
 returns boolean
 language plpgsql
@@ -45,20 +46,21 @@ begin
             values (v_one.destination, 1, 1, seapost.clock_now(), array[v_one.member_id])
             on conflict (destination) do update set tick_members = s.tick_members || excluded.tick_members;
         end if;
-        continue when not (p_replaces or p_replaces_failed);
+        continue when not p_replaces and p_failed is null;
         select array_agg(r.event_id), bool_or(r.has_failed), min(r.available_at) filter (where not r.has_failed)
         into v_ended, v_has_failed, v_position
         from (select k.event_id from seapost.schedule_tick as k where k.seed = v_seed
-              order by 1 desc limit case when p_replaces_failed then 1000 else 1 end) as k
+              order by 1 desc limit case when p_failed is null then 1 else 1000 end) as k
         cross join lateral (
             select r.event_id, r.available_at, r.failure_count + r.lost_count > 0 as has_failed
             from seapost.delivery_ready as r
             where r.event_id = k.event_id and r.destination = v_one.destination
-              and case when r.failure_count + r.lost_count > 0 then p_replaces_failed else p_replaces end
+              and case when r.failure_count + r.lost_count > 0 then r.event_id = any (p_failed) else p_replaces end
             for update skip locked) as r;
         continue when v_ended is null;
         v_ended := array(select seapost.redelivery_dequeue(v_one.destination, v_ended));
         perform seapost.delivery_give_up(v_one.destination, v_ended, '{}', 'periodic');
+        perform seapost.task_enqueue_hooks(v_one.destination, v_ended, p_failed, p_hooks) where '' <> any (p_hooks);
         update seapost.delivery_ready as r set available_at = v_position
         where r.event_id = v_event_id and r.destination = v_one.destination and r.available_at > v_position;
         update seapost.schedule as s set replacing_id = v_event_id  -- a failing schedule stays reported

@@ -1,0 +1,87 @@
+"""Unique keys for Django's tasks (TSK-07)."""
+# pyright: basic
+# Django has no types of its own.
+
+from __future__ import annotations
+
+from contextvars import ContextVar
+from dataclasses import dataclass
+from typing import Any, Final, ParamSpec, Protocol, TypeVar, cast
+
+from django.db import transaction
+
+from seapost.adapters._django.routing import project_alias
+from seapost.adapters.django import _append_anywhere
+from seapost.contracts.envelope import PreparedEvent
+from seapost.django._queues.stored import one_row
+from seapost.django._tasks.options import warn_if_ignored
+from seapost.django._tasks.packages import Task, TaskResult
+from seapost.outbox.append import Key
+from seapost.tasks.unique import UniqueKey, checked_key
+
+Given = ParamSpec("Given")
+ResultT_co = TypeVar("ResultT_co", covariant=True)
+
+_IGNORED: Final = "never gets AlreadyEnqueued"
+
+
+class Enqueuer(Protocol[Given, ResultT_co]):
+    """What `unique` keeps of a task."""
+
+    def enqueue(self, /, *args: Given.args, **kwargs: Given.kwargs) -> ResultT_co:
+        """As the task's. Raises `AlreadyEnqueued` while a call with the key waits or runs."""
+        ...
+
+    async def aenqueue(self, /, *args: Given.args, **kwargs: Given.kwargs) -> ResultT_co:
+        """The same as `enqueue`, in a coroutine."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class Keyed:
+    """An `Enqueuer` that goes through the task itself, so that mocks, tracers and other backends see a usual call."""
+
+    task: Task
+    key: str
+
+    def enqueue(self, /, *args: object, **kwargs: object) -> TaskResult:
+        """See `Enqueuer`."""
+        token = KEYED.set(self)
+        try:
+            result = self.task.enqueue(*args, **kwargs)
+        finally:
+            KEYED.reset(token)
+        warn_if_ignored(result, _IGNORED)
+        return result
+
+    async def aenqueue(self, /, *args: object, **kwargs: object) -> TaskResult:
+        """See `Enqueuer`."""
+        token = KEYED.set(self)
+        try:
+            result = await self.task.aenqueue(*args, **kwargs)
+        finally:
+            KEYED.reset(token)
+        warn_if_ignored(result, _IGNORED)
+        return result
+
+
+KEYED: Final[ContextVar[Keyed | None]] = ContextVar("seapost_unique", default=None)
+"""Carries the key to the backend, because Django's `enqueue` passes on only the task's arguments."""
+
+
+def unique(task: Enqueuer[Given, ResultT_co], key: Key | None) -> Enqueuer[Given, ResultT_co]:
+    """As `using(unique=key)` of a `Queue`'s task: `unique(export, user.pk).enqueue(...)`. Other backends ignore it.
+
+    Raises:
+        InvalidSetting: the key is not a string, an integer, a UUID or None, which is no key.
+    """
+    return task if key is None else cast("Any", Keyed(task, checked_key(key)))
+
+
+def append_unique(event: PreparedEvent, key: UniqueKey) -> None:
+    """The key's lock needs a transaction. `AlreadyEnqueued` comes after the block, or the caller's would roll back."""
+    with transaction.atomic(project_alias(), savepoint=False):  # pyright: ignore[reportGeneralTypeIssues]
+        query, arguments = key.locking()
+        if (holder := (one_row(query, *arguments) or [None])[0]) is None:
+            _append_anywhere([event], project_alias())
+    key.require_free(holder)

@@ -1,0 +1,171 @@
+"""The options of one task (DJG-07). They belong to its function, so the `Task` and other backends stay as they are."""
+# pyright: basic
+# Django has no types of its own.
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Callable
+from contextvars import ContextVar
+from dataclasses import dataclass
+from inspect import Parameter, Signature, iscoroutinefunction, unwrap
+from typing import Any, Final, TypeVar
+
+from django.core.exceptions import ImproperlyConfigured
+from django.utils.module_loading import import_string
+
+from seapost.django._tasks.packages import Task, TaskResult, package_of, path_of
+from seapost.django._tasks.stored_options import StoredHook, StoredOptions
+from seapost.inbox.inbox import check_attempts, check_limits
+from seapost.inbox.signatures import signature_of
+from seapost.model.errors import InvalidSetting
+from seapost.tasks.hooks import require_among
+from seapost.tasks.options import checked_backoff, unstoppable
+
+TaskT = TypeVar("TaskT")
+
+_VARIADIC: Final = frozenset({Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD})
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """What `options` has declared.
+
+    Attributes:
+        stored: what each call keeps.
+        timeout_seconds: matters only while the task runs, so the worker's code decides.
+    """
+
+    stored: StoredOptions
+    timeout_seconds: float | None
+
+
+OPTIONS_OF: Final[dict[Callable[..., object], Options]] = {}
+"""By function, because `using` copies a task."""
+
+
+def options(
+    *,
+    max_attempts: int | None = None,
+    backoff_seconds: float | None = None,
+    timeout_seconds: float | None = None,
+    on_failure: Task | None = None,
+) -> Callable[[TaskT], TaskT]:
+    """Decorator, above `@task`: the options of `Queue.task` with these names. Other backends ignore them.
+
+    A call keeps the attempts, backoff and hook that it was enqueued with. The timeout is that of the running code.
+
+    Raises:
+        InvalidSetting: an option is out of range or does not fit the function, or the function already has others.
+    """
+    check_attempts(max_attempts)
+    check_limits("", timeout_seconds, None)
+    limits: StoredOptions = {"attempts": max_attempts} if max_attempts else {}
+    if backoff := checked_backoff(backoff_seconds):
+        limits["backoff"] = backoff
+
+    def declare(task: Task) -> Task:
+        if not _is_task(task):
+            raise InvalidSetting("options: must stand above Django's @task. Celery's tasks have options of their own.")
+        stored = limits.copy()
+        if on_failure is not None:
+            stored["hook"] = _stored_hook(on_failure, task)
+        own = Options(stored, timeout_seconds)
+        _require_stoppable(task, own)
+        if OPTIONS_OF.setdefault(task.func, own) != own:
+            raise InvalidSetting(f"options: {task.name} already has others. They apply to all calls of its function.")
+        package_of(task).signals.task_finished.connect(_warn_of_failure)
+        return task
+
+    return declare
+
+
+def stored_for(task: Task, args: list[Any], kwargs: dict[str, Any]) -> StoredOptions | None:
+    """What this call keeps of its task's options. Raises `InvalidSetting` or `TypeError` if they could not apply."""
+    if (own := OPTIONS_OF.get(task.func)) is None:
+        return None
+    _require_stoppable(task, own)
+    if args and "hook" in own.stored:
+        try:  # otherwise a decorator adds arguments, and the hook could get one under the name of another
+            _signature(task).bind(*args, **kwargs)
+        except TypeError as error:
+            raise TypeError(f"{task.name}: {error}. If a decorator adds one, pass the others by name.") from None
+    return own.stored
+
+
+def request_variable(alias: str, path: str | None) -> ContextVar[Any] | None:
+    """What the option `CORRELATION_ID` names. Raises `ImproperlyConfigured`."""
+    if path is None:
+        return None
+    rule = f"TASKS[{alias!r}]['OPTIONS']['CORRELATION_ID']: must be the dotted path of a ContextVar"
+    try:
+        found = import_string(path)
+    except ImportError as error:
+        raise ImproperlyConfigured(f"{rule}. {error}") from error
+    if not isinstance(found, ContextVar):
+        raise ImproperlyConfigured(f"{rule}, not of a {type(found).__name__}.")
+    return found
+
+
+def warn_if_ignored(result: object, what: str) -> None:
+    """With another backend, a test could pass although production differs. A mock's result is no such case."""
+    if _is_task(task := getattr(result, "task", None)) and not _has_seapost(task):
+        backend = type(task.get_backend()).__name__  # pyright: ignore[reportOptionalMemberAccess]
+        message = f"{path_of(task)} {what} from {backend}. Test it with SeapostBackend and run_until_idle."
+        warnings.warn(message, RuntimeWarning, stacklevel=3)
+
+
+def _warn_of_failure(task_result: TaskResult, **_: object) -> None:
+    if task_result.status == "FAILED" and task_result.task.func in OPTIONS_OF:
+        warn_if_ignored(task_result, "has failed, and gets no retry or on_failure")
+
+
+def _is_task(given: object) -> bool:
+    return isinstance(given, package_of(given).base.Task)
+
+
+def _has_seapost(task: Task) -> bool:
+    return getattr(task.get_backend(), "applies_options", False)
+
+
+def _require_stoppable(task: Task, own: Options) -> None:
+    if own.timeout_seconds and not iscoroutinefunction(task.func) and _has_seapost(task):
+        atomic = task.get_backend().options.get("ATOMIC_QUEUES", ())
+        if task.queue_name not in atomic:
+            raise unstoppable(task.name)
+
+
+def _signature(task: Task) -> Signature:
+    """As a call sees it. A decorator's wrapper without `*args` or `**kwargs` has parameters of its own."""
+
+    def own(function: Callable[..., object]) -> list[Parameter]:
+        return [*signature_of(function, follow_wrapped=False).parameters.values()]
+
+    given = own(unwrap(task.func, stop=lambda wrapper: _VARIADIC.isdisjoint(one.kind for one in own(wrapper))))
+    has_context = task.takes_context and given and given[0].kind not in _VARIADIC
+    return Signature(given[1:] if has_context else given)
+
+
+def _named(task: Task) -> dict[str, Parameter]:
+    return {name: one for name, one in _signature(task).parameters.items() if one.kind not in _VARIADIC}
+
+
+def _stored_hook(hook: Task, failing: Task) -> StoredHook:
+    if not _is_task(hook):
+        raise InvalidSetting("on_failure: must be a task, made by Django's @task. Define or import it first.")
+    if other := [name for name in ("backend", "queue_name") if getattr(hook, name) != getattr(failing, name)]:
+        moved = ", ".join(f"{name}={getattr(failing, name)!r}" for name in other)
+        raise InvalidSetting(f"on_failure: must be a task of the same queue. Pass {hook.name}.using({moved}).")
+    kinds = {one.kind for one in _signature(hook).parameters.values()}
+    takes_all = Parameter.VAR_KEYWORD in kinds
+    if Parameter.POSITIONAL_ONLY in kinds or (Parameter.VAR_POSITIONAL in kinds and not takes_all):
+        raise InvalidSetting(f"on_failure: {hook.name} gets its arguments by name. Name them, or take **kwargs.")
+    taken, given = _named(hook), _named(failing)
+    require_among(hook.name, taken, failing.name, given)
+    return {
+        "path": path_of(hook),
+        "priority": int(hook.priority),
+        "options": stored_for(hook, [], {}) or {},
+        "positional": [name for name, one in given.items() if one.kind != Parameter.KEYWORD_ONLY],
+        "takes": None if takes_all else [*taken],
+    }

@@ -1,0 +1,69 @@
+"""A call keeps its attempts, backoff and hook, so that a worker can end it without importing its task (DJG-07)."""
+
+from __future__ import annotations
+
+import json
+from functools import partial
+from typing import Any, Final, TypedDict, cast
+
+from typing_extensions import override
+
+from seapost.contracts.envelope import Envelope
+from seapost.model.task_names import NO_POLICY, OPTIONS, TYPE_PREFIX, Policies, TaskPolicy
+from seapost.tasks.calls import TaskCall, call_fields, fitted, queue_event, task_event
+from seapost.tasks.hooks import hook_from
+from seapost.tasks.packing import unpacked
+
+_START: Final = f'","{OPTIONS}":'.encode()
+
+
+class StoredOptions(TypedDict, total=False):
+    """No key at any depth may be `task`, which `StoredPolicies` looks for."""
+
+    attempts: int
+    backoff: float
+    hook: StoredHook
+
+
+class StoredHook(TypedDict):
+    """All that a worker needs to make the hook's call.
+
+    Attributes:
+        priority: 0 if the hook has none, which Django does not tell apart.
+        positional: the names of the failing task's positional parameters.
+        takes: the names of the hook's parameters, or None if it has `**kwargs`.
+    """
+
+    path: str
+    priority: int
+    options: StoredOptions
+    positional: list[str]
+    takes: list[str] | None
+
+
+class StoredPolicies(Policies):
+    """Those of a queue of Django's. It knows the ones that it has read, by their text."""
+
+    @override
+    def of(self, envelope: bytes) -> TaskPolicy:
+        """The options follow the task's name and end the payload, so no argument is read or mistaken for them."""
+        if (start := envelope.find(_START, envelope.rfind(b',"task":"'))) < 0:
+            return NO_POLICY
+        try:
+            text = envelope[start + len(_START) : envelope.rindex(b'},"producer":"')].decode()
+            return self.known.get(text) or self.known.setdefault(text, _policy(json.loads(text)))
+        except (ValueError, TypeError, LookupError, AttributeError):  # a damaged call must still reach the quarantine
+            return NO_POLICY
+
+
+def _policy(stored: StoredOptions) -> TaskPolicy:
+    hook = hook_from(partial(_hook_call, one), one["priority"] or None) if (one := stored.get("hook")) else None
+    return TaskPolicy(int(stored.get("attempts", 0)) or None, float(stored.get("backoff", 0)), hook)
+
+
+def _hook_call(hook: StoredHook, failed: Envelope, priority: int) -> TaskCall:
+    args, kwargs = (cast("Any", unpacked(cast("Any", failed.payload[name]))) for name in ("args", "kwargs"))
+    given: dict[str, Any] = dict(zip(hook["positional"], args, strict=False)) | kwargs
+    taken = {name: one for name, one in given.items() if hook["takes"] is None or name in hook["takes"]}
+    path, queue = hook["path"], failed.event_type.removeprefix(TYPE_PREFIX).removesuffix("@1")  # `using` may change it
+    return task_event(queue_event(queue), path)(**call_fields(path, [], fitted(path, taken), priority, hook["options"]))
