@@ -29,6 +29,7 @@ from seapost.database.logins import follow_login
 from seapost.django._queues.entries import is_testing, task_entries
 from seapost.inbox.inbox import Inbox
 from seapost.outbox.application import Application
+from seapost.runtime.user_code import is_projection
 
 if TYPE_CHECKING:
     from seapost.runtime.settings import Settings
@@ -99,18 +100,13 @@ def discover() -> Discovered:
                     # isinstance() would evaluate Django's lazy objects.
                     if issubclass(type(member), Application | Inbox):
                         found[id(member)] = member
-                    elif _is_projection(member):
+                    elif is_projection(member):
                         found[id(member.inbox)] = member.inbox
     found |= {id(one): one for one in _task_queues()}
     return Discovered(
         tuple(one for one in found.values() if isinstance(one, Application)),
         tuple(one for one in found.values() if isinstance(one, Inbox)),
     )
-
-
-def _is_projection(member: object) -> bool:
-    module = sys.modules.get("seapost.projections.projection")
-    return module is not None and issubclass(type(member), module.Projection)
 
 
 def _task_queues() -> Iterator[Application | Inbox]:

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import KW_ONLY, dataclass
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from seapost.inbox.drivers import AsyncTransactions, Transactions
 from seapost.inbox.handler import count_arguments, is_async
 from seapost.inbox.signatures import signature_of
 from seapost.model.errors import InvalidSetting
-from seapost.transport.webhook_endpoint import WebhookEndpoint
+
+if TYPE_CHECKING:
+    from seapost.transport.webhook_endpoint import WebhookEndpoint
 
 TIMEOUT_SECONDS_MAX: Final = 3_600
 

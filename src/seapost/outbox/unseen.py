@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Protocol, runtime_checkable
 from seapost.contracts.delivery_set import DeliverySetMember, projection_versions
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import ContractError
-from seapost.projections.changes import describe
 from seapost.store import projection_changes, projection_routes
 
 if TYPE_CHECKING:
@@ -72,6 +71,8 @@ async def judge(
     members, notes = list(declared), list[str]()
     for target in (ProjectionTarget(name, one) for name in sorted(wanted.keys() - moved) for one in wanted[name]):
         if passed := await _passed(connection, readers, target, set(declared) - set(active)):
+            from seapost.projections.changes import describe  # noqa: PLC0415 - most workers have no projection
+
             types = sorted({one.event_type for one in passed})
             notes.append(f"{describe(target, {'passed': types})} This version does not get that route.")
             if not keep:

@@ -15,7 +15,7 @@ from seapost.database.urls import Dsn
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving, keeping_events
-from seapost.inbox.versions import by_place
+from seapost.inbox.versions import answer_read, by_place
 from seapost.model.causes import is_in_doubt
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.failure import Blame, Failure
@@ -34,7 +34,7 @@ from seapost.runtime.route_watch import Code, route_watch
 from seapost.runtime.settings import AddressSettings, Settings, resolve_settings
 from seapost.runtime.signals import stop_signals
 from seapost.runtime.sockets import base_url
-from seapost.runtime.transports import Endpoint, factories_of, read_receipt
+from seapost.runtime.transports import Endpoint, factories_of
 from seapost.runtime.user_code import classify
 from seapost.runtime.waiting import PROBE_SECONDS, despite_outage
 from seapost.runtime.web_process import refuse_green_thread
@@ -240,7 +240,7 @@ class _Destination:
         return await self._probe.failure() is None
 
     async def _read(self, body: bytes) -> bytes:
-        return await read_receipt(self._inboxes, body)
+        return await answer_read(self._inboxes, body)
 
     async def _receive(self, request: DeliveryRequest) -> Sequence[Outcome]:
         inbox = self._inboxes.get((request.destination, request.consumer_name))

@@ -9,13 +9,11 @@ import ssl
 from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from seapost.contracts.events import Event
 from seapost.database.pool import open_pool, open_sync_pool
-from seapost.dispatcher.webhooks.endpoints import IDLE_CONNECTIONS_MAX, EndpointOptions, EndpointsTransport
 from seapost.inbox.drivers import CONCURRENCY, Transactions
-from seapost.inbox.endpoint_finder import Finder
 from seapost.inbox.endpoint_lookup import EndpointLookup
 from seapost.inbox.handler import is_async
 from seapost.inbox.link import open_transaction, open_transaction_async
@@ -26,7 +24,9 @@ from seapost.runtime.databases import dsn_of
 from seapost.runtime.settings import AddressSettings, DestinationEntry, Settings
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
-from seapost.transport.address import AddressPolicy
+
+if TYPE_CHECKING:
+    from seapost.dispatcher.webhooks.endpoints import EndpointsTransport
 
 Lookups = Mapping[type[Event], EndpointLookup]
 
@@ -54,7 +54,10 @@ async def endpoints_of(
     stack: AsyncExitStack, settings: Settings, entry: DestinationEntry, lookups: Lookups, tls: ssl.SSLContext | None
 ) -> EndpointsTransport:
     """The destination's transport. `stack` closes its pools and threads."""
-    from seapost.transport.connection import CheckedClient  # noqa: PLC0415 - loads aiohttp
+    from seapost.dispatcher.webhooks import endpoints  # noqa: PLC0415 - other workers load no webhooks
+    from seapost.inbox.endpoint_finder import Finder  # noqa: PLC0415
+    from seapost.transport.address import AddressPolicy  # noqa: PLC0415
+    from seapost.transport.connection import CheckedClient  # noqa: PLC0415
 
     name, address = entry.worker.name, entry.address
     if entry.worker.retire_after_seconds is None:
@@ -75,12 +78,12 @@ async def endpoints_of(
     policy = AddressPolicy.allowing(*address.allow_networks)
     proxy = None if address.proxy is None else address.proxy.get_secret_value()
     try:
-        client = CheckedClient(None, policy, idle_max=IDLE_CONNECTIONS_MAX, ssl_context=tls, proxy=proxy)
+        client = CheckedClient(None, policy, idle_max=endpoints.IDLE_CONNECTIONS_MAX, ssl_context=tls, proxy=proxy)
     except InvalidSetting as error:
         raise InvalidSetting(f"destinations.{name}.{error.message}") from None
     by_type = {(one.event_type, one.event_schema_version): (one, finders[lookup]) for one, lookup in lookups.items()}
-    options = EndpointOptions(address.webhook_format, address.webhook_concurrency, address.webhook_gone, size)
-    return EndpointsTransport(entry.worker.resolved(), by_type, client, options)
+    options = endpoints.EndpointOptions(address.webhook_format, address.webhook_concurrency, address.webhook_gone, size)
+    return endpoints.EndpointsTransport(entry.worker.resolved(), by_type, client, options)
 
 
 async def _pooled(stack: AsyncExitStack, settings: Settings, *, awaits: bool) -> Open:

@@ -11,7 +11,6 @@ from seapost.dispatcher.session import Pool
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.databases import dsn_of
 from seapost.runtime.settings import AddressSettings, Settings
-from seapost.runtime.transports import open_broker
 
 if TYPE_CHECKING:
     from seapost.streams.publisher import Publisher
@@ -22,6 +21,7 @@ async def publisher_opener(
 ) -> Callable[[], Publisher]:
     """A function that builds the transport of a stream destination. The caller closes that before `stack`."""
     from seapost.runtime.keys import signing_key  # noqa: PLC0415 - a worker without streams needs no cryptography
+    from seapost.runtime.transports import open_broker  # noqa: PLC0415
     from seapost.streams.publisher import Publisher, PublisherOptions  # noqa: PLC0415
 
     stream, section = address.stream or name, f"destinations.{name}"
@@ -43,6 +43,7 @@ async def start_intake(stack: AsyncExitStack, settings: Settings, serves: tuple[
     """Run every subscription until `stack` is closed, in a process that serves these destinations."""
     for stream, given in settings.subscriptions.items():
         from seapost.runtime.keys import trusted_keys  # noqa: PLC0415 - as in publisher_opener
+        from seapost.runtime.transports import open_broker  # noqa: PLC0415
         from seapost.streams.intake import Intake, IntakeOptions  # noqa: PLC0415
 
         section = f"subscriptions.{stream}"

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Generator, Mapping
+from collections.abc import Awaitable, Callable, Generator
 from contextlib import aclosing, contextmanager
 from dataclasses import dataclass, field
 from importlib.metadata import entry_points
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from seapost.inbox.read import CONFLICTING, ReceiptReadRequest
-from seapost.inbox.versions import Versions
 from seapost.model.errors import InvalidSetting
 from seapost.model.extras import require_extras
 from seapost.runtime.settings import AddressSettings, Settings
@@ -72,16 +70,6 @@ class Endpoint:
         verifier = TokenVerifier(trusted, issuer=receiver.issuer, workloads=receiver.workloads or None)
         key = signing_key(self.settings.workload)
         return TokenSigner(key, issuer=CONSUMER_ISSUER, workload=self.destination), verifier
-
-
-async def read_receipt(inboxes: Mapping[tuple[str, str], Versions], body: bytes) -> bytes:
-    """Answer a read request from these inboxes, by destination and consumer name.
-
-    For a consumer that is not among them, the answer is `conflicting`, which does not count as a lost receipt.
-    """
-    request = ReceiptReadRequest.decode(body)
-    inbox = inboxes.get((request.destination, request.consumer_name))
-    return (CONFLICTING if inbox is None else await inbox.read(request)).canonical()
 
 
 TransportFactory = Callable[[Endpoint], Transport]

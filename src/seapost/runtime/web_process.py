@@ -11,7 +11,6 @@ from typing import Final
 
 from seapost.dispatcher.liveness import LoopStatus
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.monitor import monitoring
 from seapost.runtime.sockets import base_url
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -36,6 +35,8 @@ def shared_monitoring(
     host: str, port: int, progress: Callable[[], Sequence[LoopStatus]], obstacles: Callable[[], Sequence[str]]
 ) -> Generator[None]:
     """Like `monitoring`, for processes that have the same settings: one listens, and the others wait for the port."""
+    from seapost.runtime.monitor import monitoring  # noqa: PLC0415 - loads an HTTP server
+
     stopped = threading.Event()
 
     def start() -> None:

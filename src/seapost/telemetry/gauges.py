@@ -8,13 +8,14 @@ from __future__ import annotations
 import math
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable
-from typing import Final
-
-from prometheus_client.core import GaugeMetricFamily
+from typing import TYPE_CHECKING, Final
 
 from seapost.telemetry import catalog
 from seapost.telemetry.catalog import Metric
 from seapost.telemetry.labels import LabelGuard
+
+if TYPE_CHECKING:
+    from prometheus_client.core import GaugeMetricFamily
 
 Series = tuple[Metric, tuple[str, ...]]
 
@@ -130,6 +131,8 @@ class Reading:
 
 def families(direct: Gauges, readings: Iterable[Reading], guard: LabelGuard) -> Iterable[GaugeMetricFamily]:
     """Merge all gauges of a process. Readings take precedence over values that were set directly."""
+    from prometheus_client.core import GaugeMetricFamily  # noqa: PLC0415 - see `series`
+
     scoped: defaultdict[tuple[Hashable, Series], list[float]] = defaultdict(list)
     for reading in readings:
         for series, value in reading.values().items():

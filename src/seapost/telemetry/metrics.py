@@ -10,12 +10,8 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Generator, Hashable, Iterable
 from contextlib import contextmanager
-from functools import cache
-from typing import Any, Final
+from typing import TYPE_CHECKING, Final
 
-from prometheus_client import CollectorRegistry, Counter, Histogram, generate_latest
-from prometheus_client import Metric as Family
-from prometheus_client.metrics import MetricWrapperBase
 from typing_extensions import override
 
 from seapost.model.outcome import NON_RETRYABLE_CODES, RETRYABLE_CODES, ErrorCode
@@ -23,7 +19,11 @@ from seapost.telemetry import catalog
 from seapost.telemetry.catalog import Metric
 from seapost.telemetry.gauges import Gauges, Reading, families
 from seapost.telemetry.labels import DISTINCT_MAX, LabelGuard
+from seapost.telemetry.series import Labelled
 from seapost.telemetry.version import release
+
+if TYPE_CHECKING:
+    from prometheus_client import Metric as Family
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 FULL_ROUTES_MAX: Final = 100
@@ -39,7 +39,7 @@ _COMMON_FAILURES: Final = (
 
 
 class Metrics(Gauges):
-    """One set of counters with its own registry, so that tests and embedded uses never share one.
+    """One set of counters, so that tests and embedded uses never share one.
 
     `distinct_max` bounds the distinct values of each open label (destination, consumer, event type …).
     """
@@ -49,28 +49,22 @@ class Metrics(Gauges):
         self._clock = clock
         self._readings: list[Reading] = []
         self._routes = set[tuple[str, str, str]]()
-        self._registry = CollectorRegistry(auto_describe=True)
+        self._registered: dict[Metric, Labelled] = {}
         self._guard = LabelGuard(distinct_max)
-        self._series: Callable[..., Any] = cache(MetricWrapperBase.labels)  # for what every event updates
         self._claimed = self.counter(catalog.CLAIMED)
         self._settled = self.counter(catalog.SETTLED)
         self._recovered = self.counter(catalog.RECOVERED)
         self._retired = self.counter(catalog.RETIRED)
         self._stale = self.counter(catalog.STALE)
         self._refused = self.counter(catalog.REFUSED)
-        self._delivery_seconds = self._histogram(catalog.DELIVERY_SECONDS)
-        self._apply_seconds = self._histogram(catalog.APPLY_SECONDS)
+        self._delivery_seconds = self.counter(catalog.DELIVERY_SECONDS)
+        self._apply_seconds = self.counter(catalog.APPLY_SECONDS)
         self._received = self.counter(catalog.RECEIVED)
         self._schema_rejects = self.counter(catalog.SCHEMA_REJECTS)
 
-    def counter(self, metric: Metric) -> Counter:
-        """Register a counter. The caller bounds its label values."""
-        return Counter(metric.name, metric.help, metric.labels, registry=self._registry)
-
-    def _histogram(self, metric: Metric) -> Histogram:
-        return Histogram(
-            metric.name, metric.help, metric.labels, buckets=catalog.SECONDS_BUCKETS, registry=self._registry
-        )
+    def counter(self, metric: Metric) -> Labelled:
+        """Register a counter or a histogram. The caller bounds its label values."""
+        return self._registered.setdefault(metric, Labelled(metric))
 
     @override
     def set(self, metric: Metric, value: float, *labels: str) -> None:
@@ -114,7 +108,7 @@ class Metrics(Gauges):
 
     def claimed(self, destination: str, number: int) -> None:
         """Count deliveries claimed (MET-02)."""
-        self._series(self._claimed, self._guard.admit("destination", destination)).inc(number)
+        self._claimed.labels(self._guard.admit("destination", destination)).inc(number)
 
     def settled(
         self,
@@ -127,8 +121,7 @@ class Metrics(Gauges):
     ) -> None:
         """Count attempts finished: `acknowledged`, `retryable` or `non_retryable` with its code (MET-02, MET-03)."""
         guard = self._guard
-        self._series(
-            self._settled,
+        self._settled.labels(
             guard.admit("destination", destination),
             guard.admit("event_type", event_type),
             guard.admit("schema_version", schema_version),
@@ -154,16 +147,16 @@ class Metrics(Gauges):
 
     def delivery_seconds(self, destination: str, seconds: float) -> None:
         """Record how long one call to a consumer took."""
-        self._series(self._delivery_seconds, self._guard.admit("destination", destination)).observe(seconds)
+        self._delivery_seconds.labels(self._guard.admit("destination", destination)).observe(seconds)
 
     def apply_seconds(self, consumer: str, seconds: float) -> None:
         """Record how long one handler call took (MET-04)."""
-        self._series(self._apply_seconds, self._guard.admit("consumer", consumer)).observe(seconds)
+        self._apply_seconds.labels(self._guard.admit("consumer", consumer)).observe(seconds)
 
     def received(self, consumer: str, outcome: str, code: str | None = None, number: int = 1) -> None:
         """Count a consumer's outcomes (MET-04)."""
         labels = self._guard.admit("consumer", consumer), self._guard.outcome(outcome), self._guard.code(code)
-        self._series(self._received, *labels).inc(number)
+        self._received.labels(*labels).inc(number)
 
     def schema_reject(self, consumer: str, event_type: str, schema_version: str, code: str, number: int = 1) -> None:
         """Count an event that this consumer cannot read (MET-04)."""
@@ -182,10 +175,12 @@ class Metrics(Gauges):
     def collect(self) -> Iterable[Family]:
         """The metrics that have samples in this process, as a `prometheus_client` collector."""
         yield from families(self, self._readings.copy(), self._guard)
-        yield from (family for family in self._registry.collect() if family.samples)
+        yield from (family for one in self._registered.copy().values() if (family := one.family()).samples)
 
     def exposition(self) -> bytes:
         """All metrics, in the Prometheus text format."""
+        from prometheus_client import generate_latest  # noqa: PLC0415 - see `series`
+
         return generate_latest(self)
 
 
