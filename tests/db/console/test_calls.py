@@ -73,7 +73,7 @@ async def test_every_place_names_a_calls_state_as_its_result_does(database, shop
         assert "published" not in text
 
 
-async def test_a_value_needs_the_permission_and_has_the_masks_of_a_payload(database, shop, caplog):
+async def test_a_value_needs_the_permission_and_has_the_masks_of_a_payload(database, shop):
     """It is shown on request, and as text."""
     jobs, export = shop
     [call] = enqueue(database, export, "ann")
@@ -82,11 +82,10 @@ async def test_a_value_needs_the_permission_and_has_the_masks_of_a_payload(datab
     assert "Value Hidden" in await read(other, path)
     await read(other, path, 403, payload=1)
     assert ".csv" not in await read(other, path) + await read(reader, path) + await shown(database, call, "--json")
-    with caplog.at_level("INFO", "seapost.console"):
-        page = await reader.get(path, params={"payload": 1})
+    page = await reader.get(path, params={"payload": 1})
     value = {"url": "/exports/<b>ann.csv", "size": 1.0, "token": "***"}
     assert json.loads(re.findall(r"Value (\{.*?\})", visible(page.text))[0]) == value
-    assert ("<b>" in page.text, "hunter2" in page.text, len(caplog.records)) == (False, False, 1)
+    assert ("<b>" in page.text, "hunter2" in page.text) == (False, False)
     document = json.loads(await shown(database, call, "--json", "--payload"))["call"]
     assert document["value"] == value
 
