@@ -5,12 +5,13 @@ from __future__ import annotations
 import json
 import re
 from base64 import b64decode
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import Any, Final, cast
 
+from oceanway.client.calls import causes
 from oceanway.contracts.errors import InvalidValue
 from oceanway.litellm.deployments import Deployment
 from oceanway.litellm.requests import Refusal
@@ -228,7 +229,7 @@ class Request:
 
 def was_not_served(error: BaseException | None, attempt: Attempt) -> bool:
     """Whether an error proves that the provider did no work: it answered with an error, or was never reached."""
-    for cause in _causes(error, attempt.earlier_error):
+    for cause in causes(error, attempt.earlier_error):
         names = {one.__name__ for one in type(cause).__mro__}
         is_mapped = type(cause).__module__ == "litellm.exceptions"  # these have a status even without a response
         if names & _NOT_CONNECTED or (names & {"APIStatusError", "HTTPStatusError"} and not is_mapped):
@@ -253,14 +254,6 @@ def _has_output(event: object) -> bool:
         if any(value for name, value in parts.items() if name not in {"role", "type"}):
             return True
     return False
-
-
-def _causes(error: BaseException | None, last: BaseException | None) -> Iterator[BaseException]:
-    seen = {id(last)}
-    while error is not None and id(error) not in seen:
-        seen.add(id(error))
-        yield error
-        error = error.__cause__ or error.__context__
 
 
 def _providers_id(response_id: str) -> str:

@@ -1,10 +1,14 @@
 """A call of `meter` that was served is billed once, or is in review."""
 
 import asyncio
+import socket
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, ExitStack, nullcontext, suppress
 from decimal import Decimal
+from importlib import import_module
 from uuid import uuid4
 
+import aiohttp
 import httpx2
 import pytest
 
@@ -168,6 +172,62 @@ def test_a_block_that_is_cut_off_is_listed_and_holds_nothing(api, client, books,
         raise TimeoutError
     api.settle()
     assert books() == ({kind.__name__: "unanswered" for kind in cuts}, 0, COST)
+
+
+async def _ask_with_aiohttp(url):
+    async with aiohttp.ClientSession() as session, session.post(url) as response:
+        await response.read()
+
+
+def _ask_with_requests(url):
+    with import_module("requests").Session() as session:
+        session.trust_env = False
+        session.post(url, timeout=60)
+
+
+ASKS = {
+    "httpx": lambda url: httpx2.post(url, trust_env=False, timeout=60),
+    "requests": _ask_with_requests,
+    "aiohttp": lambda url: asyncio.run(_ask_with_aiohttp(url)),
+}
+
+
+def test_a_lost_connection_is_listed_and_a_refused_one_is_not(client, books):
+    """The provider hangs up before or within its answer, and an SDK wraps the library's error in its own."""
+
+    def hang_up(listener, answer):
+        with listener.accept()[0] as connection:
+            connection.recv(65_536)
+            connection.sendall(answer)
+
+    def call(name, ask, listener):
+        with pytest.raises(RuntimeError), meter(client, run_id=name, reserve="0.1"):  # noqa: PT012
+            try:
+                ask(f"http://127.0.0.1:{listener.getsockname()[1]}")
+            except Exception as error:
+                raise RuntimeError from error
+
+    answers = {"before": b"", "within": b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n{"}
+    with socket.create_server(("127.0.0.1", 0)) as provider, socket.socket() as deaf, ThreadPoolExecutor(1) as pool:
+        deaf.bind(("127.0.0.1", 0))
+        provider.settimeout(60)
+        for library, ask in ASKS.items():
+            call(f"{library}-refused", ask, deaf)
+            for when, answer in answers.items():
+                pool.submit(hang_up, provider, answer)
+                call(f"{library}-{when}", ask, provider)
+    assert books() == ({f"{library}-{when}": "unanswered" for library in ASKS for when in answers}, 0, 0)
+
+
+def test_a_fallback_does_not_inherit_the_timeout_that_it_handles(client, books):
+    """Its own error has that timeout as its context."""
+    try:
+        with meter(client, run_id="first"):
+            raise TimeoutError  # noqa: TRY301
+    except TimeoutError:
+        with suppress(ValueError), meter(client, run_id="fallback"):
+            raise ValueError  # noqa: B904
+    assert books() == ({"first": "unanswered"}, 0, 0)
 
 
 @pytest.mark.parametrize("is_inside", [False, True])
