@@ -14,6 +14,7 @@ from oceanway.api.accounts import list_entries
 from oceanway.api.limits import list_limits
 from oceanway.api.store import DEFAULT_TENANT, Session
 from oceanway.console import pages
+from oceanway.console.calls import described
 from oceanway.console.sessions import api_session, reading
 from oceanway.console.spend import exact
 from oceanway.contracts.errors import InvalidArgument, NotFound, OwnerConflict
@@ -38,13 +39,14 @@ def calls(settings: Settings, visit: Visit) -> Response:
         selection = listing.Selection(account, None, None, [tag] if (tag := visit.get("tag")) else [])
         page = listing.list_runs(session, selection, cast("State | None", state), visit.get("cursor"), pages.PAGE_SIZE)
         totals = listing.total_by_tag(session, selection, by, None).totals if by else []
+        rows = described(session, page.runs)
     return visit.render(
         "oceanway/calls.html",
-        page=page,
+        rows=rows,
+        next=page.next,
         totals=totals,
         totals_max=TOTALS_MAX,
         states=get_args(State),
-        prefix=session.stored(""),
         money=exact,
     )
 

@@ -1,4 +1,4 @@
-"""A run's timeline from the read model, by exact identifier and redacted for the audience (REF-58, OPS-17)."""
+"""A call's bill and a run's timeline, by exact identifier and as the audience may see them (REF-58, OPS-17)."""
 
 from __future__ import annotations
 
@@ -8,48 +8,65 @@ from typing import Final
 from starlette.responses import Response
 
 from oceanway.api.runs import read_runs
+from oceanway.api.store import Row
+from oceanway.console import calls, store
 from oceanway.console.sessions import api_session, reading
 from oceanway.console.spend import exact
 from oceanway.contracts.errors import InvalidArgument
 from oceanway.installation.layout import Database, Kind
 from oceanway.installation.settings import Settings
-from oceanway.pipeline.operations.queries import Audience, IdentifierKind, find
-from oceanway.upkeep.store import window_of
-from seapost.console import Visit
+from oceanway.pipeline.operations.queries import Audience, Found, IdentifierKind, find
+from seapost.console import Problem, Visit
 from seapost.errors import InvalidSetting
 
 KINDS: Final = tuple(kind.value for kind in IdentifierKind if kind is not IdentifierKind.ACCOUNT)
 """An account's runs are reached through its charges, which are paged."""
+TENANTS_MAX: Final = 10
 
 
 def timeline(audience: Audience, settings: Settings, visit: Visit) -> Response:
-    """The search form, and the runs that the identifier belongs to. An operator also sees a call's bill."""
-    kind, value = visit.get("kind") or "run", visit.get("id")
+    """The search form, and the calls and runs that the identifier belongs to."""
+    kind, value = visit.get("kind") or "run", (visit.get("id") or "").strip()
     if kind not in KINDS:
         raise InvalidSetting(f"kind: must be one of {', '.join(KINDS)}.")
-    found = call = bill = None
-    prefix = ""
-    if value is not None:
-        # The auditor's login must not read the key of the pseudonyms.
-        login = Kind.DRIVE if audience is Audience.SUPPORT else Kind.AUDIT
-        with reading(settings, Database.CORE, login) as core:
-            try:
-                found = find(core, IdentifierKind(kind), value.strip(), audience)
-            except InvalidArgument as error:
-                raise InvalidSetting(f"id: {error}") from None
-        if kind == "run" and audience is Audience.OPERATOR:
-            with reading(settings, Database.BILLING) as billing:
-                session, name = api_session(billing, value.strip())
-                call, prefix = window_of(billing, value.strip()), session.stored("")
-                bill = next(iter(read_runs(session, [name])), None)
+    found, window, is_searched = list[Row](), None, True
+    if value and kind == "run":
+        try:
+            found, window = _in_billing(settings, value)
+        except (Problem, InvalidSetting):  # settings with only core's login still serve the timelines
+            is_searched = False
+    ids = [value, *(call["id"] for call in found)]
+    if audience is not Audience.OPERATOR:  # a link to the window would name its tenant
+        ids += [call["window"] for call in found if call["window"]]
+    timelines = _timelines(settings, IdentifierKind(kind), ids, audience) if value else []
     return visit.render(
         "oceanway/runs.html",
-        found=found,
-        call=call,
-        bill=bill,
-        prefix=prefix,
+        calls=[calls.visible(call, audience) for call in found],
+        window=window if audience is Audience.OPERATOR else None,
+        runs=[run for some in timelines for run in some.operations],
+        is_truncated=len(found) == TENANTS_MAX or any(some.truncated for some in timelines),
+        is_searched=is_searched,
         kinds=KINDS,
         audience=audience.value,
         money=exact,
         parse_time=datetime.fromisoformat,
     )
+
+
+def _in_billing(settings: Settings, value: str) -> tuple[list[Row], store.Window | None]:
+    """Each tenant's call with this ID, and the spending window that has it."""
+    found: list[Row] = []
+    with reading(settings, Database.BILLING) as billing:
+        for stored in store.call_ids(billing, value, TENANTS_MAX):
+            session, name = api_session(billing, stored)
+            found += calls.described(session, read_runs(session, [name]))
+        return found, store.window(billing, value)
+
+
+def _timelines(settings: Settings, kind: IdentifierKind, ids: list[str], audience: Audience) -> list[Found]:
+    # The auditor's login must not read the key of the pseudonyms.
+    with reading(settings, Database.CORE, Kind.DRIVE if audience is Audience.SUPPORT else Kind.AUDIT) as core:
+        try:
+            return [find(core, kind, one, audience) for one in dict.fromkeys(ids)]
+        except InvalidArgument as error:
+            raise InvalidSetting(f"id: {error}") from None

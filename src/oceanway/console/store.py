@@ -51,6 +51,24 @@ from (
 ) as c (id, kind, billing_reservation_id, amount)
 join billing.reservation as r using (billing_reservation_id)
 order by c.id limit %(limit)s"""
+_CALL_IDS: Final = """
+select i.id from (
+    select %(id)s::text union select 'ow.api/' || t.tenant || '|' || %(id)s
+    from (select distinct tenant from api.price_book) as t) as i (id)
+where exists (select from api.call as c where c.call_id = i.id)
+   or exists (select from api.run as a where a.run_id = i.id and a.charges is null)
+order by i.id <> %(id)s, i.id limit %(limit)s"""
+_ENDINGS: Final = """
+select v.cause, v.detail, v.held, v.decided_by, r.run_id, r.amount, w.state in ('posted', 'purged')
+from unnest(%s::text[]) with ordinality as i (id, place)
+left join api.review as v on v.call_id = i.id
+left join api.record as r on r.record_id = i.id || '/expired'
+left join api.call as c on c.call_id = i.id
+left join api.spending_window as w on w.window_id = c.window_id
+order by i.place"""
+_WINDOW: Final = """
+select w.account, w.state in ('posted', 'purged'), w.calls, w.amount, a.currency
+from api.spending_window as w join billing.account as a on a.billing_account_id = w.account where w.run_id = %s"""
 
 
 class Balance(NamedTuple):
@@ -96,6 +114,28 @@ class Case(NamedTuple):
     admitted_at: datetime
 
 
+class Ending(NamedTuple):
+    """A call's review, the run that has billed it after its expiry, and whether its window is posted."""
+
+    cause: str | None
+    detail: str | None
+    held: Decimal | None
+    decided_by: str | None
+    new_run: str | None
+    amount: Decimal | None
+    is_posted: bool | None
+
+
+class Window(NamedTuple):
+    """A spending window."""
+
+    account: str
+    is_posted: bool
+    calls: int
+    amount: Decimal
+    currency: str
+
+
 def balances(billing: Connection[Any], start: str, limit: int) -> list[Balance]:
     """Accounts by ID, from `start` inclusive."""
     return [Balance(*row) for row in billing.execute(_BALANCES, (start, limit))]
@@ -117,6 +157,21 @@ def charges(billing: Connection[Any], account: str, before: int, limit: int) -> 
 def cases(billing: Connection[Any], after: str, limit: int) -> list[Case]:
     """The open cases of all tenants, by ID."""
     return [Case(*row) for row in billing.execute(_CASES, {"after": after, "limit": limit})]
+
+
+def call_ids(billing: Connection[Any], name: str, limit: int) -> list[str]:
+    """The stored IDs of the calls that have this ID, with or without their tenant's prefix."""
+    return [stored for (stored,) in billing.execute(_CALL_IDS, {"id": name, "limit": limit})]
+
+
+def endings(billing: Connection[Any], calls: list[str]) -> list[Ending]:
+    """One for each stored ID."""
+    return [Ending(*row) for row in billing.execute(_ENDINGS, (calls,))]
+
+
+def window(billing: Connection[Any], run_id: str) -> Window | None:
+    """The spending window with this run ID."""
+    return next((Window(*row) for row in billing.execute(_WINDOW, (run_id,))), None)
 
 
 def now(billing: Connection[Any]) -> datetime:

@@ -12,7 +12,7 @@ import pytest
 from psycopg import Connection
 
 from oceanway.contracts.errors import InvalidArgument
-from oceanway.pipeline.operations.queries import OPERATIONS_MAX, Audience, IdentifierKind, find
+from oceanway.pipeline.operations.queries import OPERATIONS_MAX, Audience, IdentifierKind, find, redact
 from seapost.testing.databases import TestDatabase
 from tests.oceanway.kit.operations import Life, Told
 from tests.oceanway.kit.operations_cases import BillingPeer
@@ -111,7 +111,7 @@ def leaves(value: Any, name: str = "") -> list[tuple[str, str]]:  # noqa: ANN401
 
 @pytest.mark.req("SEC-17")
 def test_each_audience_sees_what_it_may(writer: Direct, session: Connection[Any]) -> None:
-    """Support: no tenant, account or person; auditors: no amount and no identifier either, but digests of them."""
+    """Support: no name, caller's ID or unknown field; auditors: no amount either, but digests of them."""
     life = Life()
     writer.fold(
         [life.run_created(), life.wallet_reserved(), life.finalize(), *life.open_exposure("3"), life.close()[0]]
@@ -127,12 +127,14 @@ def test_each_audience_sees_what_it_may(writer: Direct, session: Connection[Any]
     secrets = [life.subject["tenant_id"], life.subject["workspace_id"], life.account, "worker-1"]
     assert all(secret in full for secret in secrets)
     assert not any(secret in text or secret in digests for secret in secrets)
-    assert support["finalization"] == operator["finalization"]
+    assert [one for one in leaves(support) if one[0].endswith(("Amount", "Delta"))] == [
+        one for one in leaves(operator) if one[0].endswith(("Amount", "Delta"))
+    ]
+    assert "ann" not in json.dumps(redact({"run": {"newField": ["ann"]}}, Audience.SUPPORT, b"key"))
     assert support["tenant"]["tenantId"].startswith("hidden:")
     assert seen(Audience.SUPPORT)[1] == text
     for value in (life.run_id, life.reservation, life.attempt, life.dimension):
-        assert value in text
-        assert value not in digests
+        assert (value in full, value in text, value in digests) == (True, False, False)
     amounts = {value for name, value in leaves(auditor) if name.endswith(("Amount", "Delta"))}
     assert all(value == "None" or value.startswith("sha256:") for value in amounts)
     assert [one["eventType"] for one in auditor["timeline"]] == [one["eventType"] for one in operator["timeline"]]

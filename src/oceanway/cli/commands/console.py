@@ -48,7 +48,7 @@ def console(
     return ExitCode.DONE
 
 
-def in_background(settings: Settings, port: int, output: Output) -> AbstractContextManager[str | None]:
+def in_background(settings: Settings, port: int, output: Output, *, actions: bool) -> AbstractContextManager[str | None]:
     """Serve on loopback during the block, and yield the login link; None if the extra is missing."""
     try:
         internal.require_extra()
@@ -57,4 +57,4 @@ def in_background(settings: Settings, port: int, output: Output) -> AbstractCont
         return nullcontext()
     from oceanway.console import create_console
 
-    return internal.serving_in_background(create_console(settings, access=shell.Access()), port=port)
+    return internal.serving_in_background(create_console(settings, access=shell.Access(actions=actions)), port=port)

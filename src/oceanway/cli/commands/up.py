@@ -17,7 +17,7 @@ from oceanway.cli.commands.console import PORT, in_background
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption, WaitOption, start_logging
 from oceanway.installation.settings import DEFAULT_FILE, FILE_VARIABLE, load_settings
-from seapost.internal import LogLevelOption, Output
+from seapost.internal import ActionsOption, LogLevelOption, Output
 from seapost.runtime.signals import interruptible
 
 HostOption = Annotated[str, typer.Option(help="Address of the API. Put a TLS proxy in front of a public one.")]
@@ -41,6 +41,7 @@ def up(
     console_port: Annotated[
         int, typer.Option(min=0, max=65_535, help="Port of the console; if taken, a free one.")
     ] = PORT,
+    allow_actions: ActionsOption = False,
 ) -> ExitCode:
     """Set up OceanWay, and run the API, the web console and the whole pipeline in one process.
 
@@ -59,7 +60,7 @@ def up(
         interruptible(),
         listen(host, port, setting="--port") as listener,
         local.open_installation(file, dsn, prefix) as (settings, services),
-        in_background(settings, console_port, output) if console else nullcontext() as link,
+        in_background(settings, console_port, output, actions=allow_actions) if console else nullcontext() as link,
     ):
         url = url_of(listener)
         local.save_credentials(

@@ -6,7 +6,7 @@ All data comes from this database: the projection, and the deliveries of its own
 | Audience | Tenant and account | Amounts | Everything else |
 |---|---|---|---|
 | `operator` | plain | plain | plain |
-| `support` | pseudonyms, stable within this database | plain | plain, without names of people |
+| `support` | pseudonyms, stable within this database | plain | what auditors read, units and cases plain; the rest as pseudonyms |
 | `auditor` | digests | digests | event ids, types, revisions, states and times plain; identifiers as digests |
 
 With a digest, an auditor can confirm a value known from elsewhere. A pseudonym cannot be checked without the key.
@@ -66,8 +66,6 @@ class Found:
     truncated: bool
 
 
-_TENANT: Final = frozenset({"tenantId", "workspaceId", "projectId", "billingAccountId"})
-_PEOPLE: Final = frozenset({"actorWorkforcePrincipalId"})
 _OPEN_TO_AUDITORS: Final = frozenset(
     {
         "aggregateKind", "aggregateRevision", "appliedAt", "admittedAt", "attemptCount", "causationId", "deliveredAt",
@@ -79,6 +77,12 @@ _OPEN_TO_AUDITORS: Final = frozenset(
         "tenantKind", "toRevision", "action",
     }
 )  # fmt: skip
+_OPEN_TO_SUPPORT: Final = _OPEN_TO_AUDITORS | {
+    "adjustedAmount", "caseRef", "chargeDimensionKey", "currency", "exposureAmount", "exposureCaseRef",
+    "finalizedAmount", "ledgerDelta", "releasedAmount", "reservedAmount", "settledAmount", "waivedAmount",
+    "waivedDelta",
+}  # fmt: skip
+"""No ID that a caller chooses belongs here, because it can contain a name. A case's reference is a digest."""
 
 
 def find(
@@ -117,7 +121,7 @@ def redact(document: dict[str, Any], audience: Audience, key: bytes = b"") -> di
         case Audience.SUPPORT:
 
             def hide(name: str, value: Any) -> Any:  # noqa: ANN401 - a JSON value
-                return pseudonym(key, name, str(value)) if name in _TENANT | _PEOPLE else value
+                return value if name in _OPEN_TO_SUPPORT else pseudonym(key, name, str(value))
 
         case Audience.AUDITOR:
 
