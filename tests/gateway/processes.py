@@ -82,7 +82,8 @@ class Process:
 def oceanway(directory):
     """`oceanway up` on an embedded server."""
     environment = {"OCEANWAY_STRIPE_SECRETS": STRIPE_SECRET, "OCEANWAY_STRIPE_CLIENT_REFERENCE_ID": "false"}
-    return Process(directory, "up", ["oceanway", "up"], "/v1/accounts", environment)
+    command = ["oceanway", "up", "--allow-actions", "--console-port", "0"]
+    return Process(directory, "up", command, "/v1/accounts", environment)
 
 
 def deployment(provider, public, model, more):

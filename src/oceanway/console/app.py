@@ -11,11 +11,12 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
 from typing import Final
+from uuid import UUID
 
 from starlette.concurrency import run_in_threadpool
 from starlette.responses import Response
 
-from oceanway.console import books, pages, reviews, runs
+from oceanway.console import books, decisions, pages, reviews, runs
 from oceanway.installation.layout import Database, Kind, process_of
 from oceanway.installation.settings import Settings, load_settings
 from oceanway.pipeline.operations.queries import Audience
@@ -24,7 +25,11 @@ from seapost.console import Access, Console, Section, Visit, outbox_sections
 from seapost.errors import InvalidSetting
 
 _Views = Mapping[str, Callable[[Settings, Visit], Response]]
-_DECISIONS: Final = {"/reviews/decide": reviews.decide, "/reviews/bulk": reviews.decide_all}
+_REVIEW_PAGES: Final = {
+    "/reviews": reviews.listed,
+    "/reviews/one": reviews.preview_one,
+    "/reviews/bulk": reviews.preview_all,
+}
 _ACCOUNT_PAGES: Final = {
     "/account/calls": books.calls,
     "/account/statement": books.statement,
@@ -40,7 +45,7 @@ def create_console(
 
     Args:
         settings: by default those that the `oceanway` command reads.
-        audience: `support` and `auditor` get only redacted timelines, because all other pages name accounts.
+        audience: `support` and `auditor` get only a redacted search for runs, because all other pages name accounts.
         prefix: the path under which a reverse proxy publishes it.
     """
     if audience not in tuple(Audience):
@@ -51,7 +56,8 @@ def create_console(
         get, post = (
             {path: partial(_in_thread, some[path], loaded) for path in some} for some in (views, actions or {})
         )
-        return Section(title, get, actions=post, icon=icon, package="oceanway.console")
+        answers = partial(_stored_answer, loaded)
+        return Section(title, get, actions=post, answers=answers, icon=icon, package="oceanway.console")
 
     sections = [section("Runs", "search", {"/runs": partial(runs.timeline, Audience(audience))})]
     if audience == Audience.OPERATOR:
@@ -62,7 +68,7 @@ def create_console(
             section("Prices", "list", {"/prices": books.price_books}),
             section("Imports", "inbox", {"/imports": books.import_list}),
             section("Stuck runs", "clock", {"/stuck": pages.stuck}),
-            section("Review", "inbox", {"/reviews": reviews.listed}, _DECISIONS),
+            section("Review", "inbox", _REVIEW_PAGES, {"/reviews/decide": decisions.confirm}),
             section("Unbooked", "wallet", {"/unbooked": pages.unbooked_payments}),
             section("Cases", "alert", {"/cases": pages.cases}),
         ]
@@ -76,6 +82,10 @@ def create_console(
 
 async def _in_thread(view: Callable[[Settings, Visit], Response], settings: Settings, visit: Visit) -> Response:
     return await run_in_threadpool(view, settings, visit)
+
+
+async def _stored_answer(settings: Settings, form: UUID, text: str | None) -> str | None:
+    return await run_in_threadpool(decisions.stored_answer, settings, form, text)
 
 
 class _Outbox(runtime.Operator):

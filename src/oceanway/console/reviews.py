@@ -1,23 +1,28 @@
-"""Lists every tenant's calls in review, and bills or waives them under the user's name."""
+"""Lists every tenant's calls in review, and previews a decision on one of them or on all that match."""
 
 from __future__ import annotations
 
+import json
+from collections.abc import Sequence
 from decimal import Decimal
-from hashlib import sha256
 from typing import Any, Final, get_args
 
 from psycopg import Connection
-from pydantic import ValidationError
 from starlette.responses import Response
 
 from oceanway.api import reviews
+from oceanway.api.accounts import read_account
+from oceanway.api.prices import read_price_book
 from oceanway.api.problems import REJECTIONS
-from oceanway.api.store import Row, Session
-from oceanway.console import pages
-from oceanway.console.sessions import WRITING, reading
+from oceanway.api.runs import read_run
+from oceanway.api.store import Names, Row, Session
+from oceanway.console import decisions, pages
+from oceanway.console.sessions import api_session, reading, writing
+from oceanway.console.spend import exact
 from oceanway.contracts import money
-from oceanway.installation.layout import Database, Kind
+from oceanway.installation.layout import Database
 from oceanway.installation.settings import Settings
+from oceanway.usage.omissions import omitted
 from oceanway.wire.runs import Decision, ListedCause
 from seapost.console import Visit
 from seapost.errors import InvalidSetting
@@ -31,58 +36,72 @@ def listed(settings: Settings, visit: Visit) -> Response:
     with reading(settings, Database.BILLING) as billing:
         rows, total = _select(billing, visit, pages.offset(visit), pages.PAGE_SIZE)
     following = end if (end := pages.offset(visit) + pages.PAGE_SIZE) < total else None
+    only = decisions.filters(visit)
     return visit.render(
-        "oceanway/reviews.html", rows=rows, total=total, next=following, causes=_CAUSES, only=_only(visit)
+        "oceanway/reviews.html", rows=rows, total=total, next=following, causes=_CAUSES, only=only, money=exact
     )
 
 
-def decide(settings: Settings, visit: Visit) -> Response:
-    """Bill or waive one call."""
-    run = visit.text("id")
-    usage = {one.partition("=")[0]: one.partition("=")[2] for one in (visit.get("usage") or "").split()} or None
-    with reading(settings, Database.BILLING, Kind.DRIVE, WRITING) as billing:
-        done = _decide(Session(billing, visit.text("tenant")), visit, run, usage=usage)
-    return visit.redirect(
-        visit.url("/reviews", **_only(visit)), f"Charged {done['amount']} {done['currency']} for {run}."
-    )
+def preview_one(settings: Settings, visit: Visit) -> Response:
+    """What a decision on one call would charge, and which units the entry omits."""
+    visit.require("actions")
+    stored, decision = visit.text("call"), decisions.entered(visit)
+    with writing(settings) as billing:
+        session, _ = api_session(billing, stored)
+        for row in session.call("review_list_v1", stored, 0, 1):
+            one = _named(session.shown(row, "id", "account", "price_book"))
+            with billing.transaction(force_rollback=True):
+                result = decisions.decide(session, _checked(one, decision), decision)
+                bill, funds = read_run(session, result.run or ""), read_account(session, one["account"])
+            entered = [*(decision.usage or ()), *(line.unit for line in bill.lines)]
+            prices = read_price_book(session, bill.price_book, bill.price_book_version).prices
+            zeros = omitted(entered, prices, one["usage"], one["detail"]) if decision.usage else {}
+            one |= {"amount": result.amount}
+            return _preview(visit, "review_preview", [one], one=one, bill=bill, funds=funds, zeros=zeros)
+    return decisions.answer(visit, decisions.undone(settings, {stored: "it is not in review"}))
 
 
-def decide_all(settings: Settings, visit: Visit) -> Response:
-    """Preview a decision on the calls that match. With the preview's digest, decide exactly those that it showed."""
-    seen = visit.get("digest")
-    if visit.get("price_book") and not (visit.get("cause") or visit.get("waive")):
+def preview_all(settings: Settings, visit: Visit) -> Response:
+    """What a decision on the calls that match would charge."""
+    visit.require("actions")
+    decision = decisions.entered(visit)
+    if decision.usage:
+        raise InvalidSetting("usage: can only be given for one call.")
+    if decision.price_book and not visit.get("cause"):
         raise InvalidSetting("price_book: select a cause first, because these prices apply to every selected call.")
-    with reading(settings, Database.BILLING, Kind.DRIVE, WRITING) as billing:
+    with writing(settings) as billing:
         rows, total = _select(billing, visit, 0, BULK_MAX)
-        if rows and not (visit.get("waive") or visit.get("cause")):  # unanswered calls come last, and have no count
+        if rows and not (decision.waive or visit.get("cause")):  # unanswered calls come last, and have no count
             total = rows[0]["served"]
             rows = rows[:total]
-        digests = [""]  # of each prefix, because later calls keep arriving during an outage
         for one in rows:
-            digests.append(sha256(f"{digests[-1]} {one['tenant']} {one['id']}".encode()).hexdigest())
-        if seen and seen not in digests:
-            raise InvalidSetting("The calls have changed since the preview, so none was decided. Preview them again.")
-        rows = rows[: digests.index(seen)] if seen else rows
-        for one in rows:
-            one.update(amount="0", problem=None)
+            one.update(amount=Decimal(0), problem=None)
             try:
-                if one["cause"] == "other_model" and not (visit.get("waive") or visit.get("price_book")):
-                    one["problem"] = "needs a price book, as another model answered"
-                elif seen or not visit.get("waive"):
-                    one.update(_decide(Session(billing, one["tenant"]), visit, one["id"], dry_run=not seen))
+                if not decision.waive:
+                    with billing.transaction(force_rollback=True):
+                        session = Session(billing, one["tenant"])
+                        one["amount"] = decisions.decide(session, _checked(one, decision), decision).amount
             except InvalidSetting as error:
                 one["problem"] = str(error)
-    done = [(one["currency"], Decimal(one["amount"])) for one in rows if not one["problem"]]
-    summary, only = f"{money.sums(done)} for {len(done)} of {total} calls", _only(visit)
-    if seen:
-        return visit.redirect(visit.url("/reviews", **only), f"Charged {summary}.")
-    return visit.render(
-        "oceanway/reviews_bulk.html", rows=rows, total=total, summary=summary, digest=digests[-1], only=only
-    )
+    ready = [one for one in rows if not one["problem"]]
+    charge = money.sums([(one["currency"], one["amount"]) for one in ready])
+    return _preview(visit, "reviews_preview", ready, rows=rows, count=len(ready), total=total, charge=charge)
 
 
-def _only(visit: Visit) -> dict[str, str | None]:
-    return {name: visit.get(name) for name in ("cause", "account", "start", "end")}
+def _preview(visit: Visit, template: str, ready: Sequence[Row], **context: object) -> Response:
+    """The confirmation carries each call with its amount."""
+    only = decisions.filters(visit)
+    terms = {name: visit.get(name) for name in ("waive", "usage", "price_book")}
+    previewed = json.dumps({one["call"]: money.text(one["amount"]) for one in ready})
+    confirmed = only | terms | {"previewed": previewed}
+    return visit.render(f"oceanway/{template}.html", only=only, confirmed=confirmed, money=exact, **context)
+
+
+def _checked(one: Row, decision: Decision) -> str:
+    """The call's ID, unless the decision would bill it at the wrong prices."""
+    if one["cause"] == "other_model" and not (decision.waive or decision.price_book):
+        raise InvalidSetting("price_book: must be given, because another model answered.")
+    return one["id"]
 
 
 def _select(billing: Connection[Any], visit: Visit, offset: int, limit: int) -> tuple[list[Row], int]:
@@ -91,17 +110,12 @@ def _select(billing: Connection[Any], visit: Visit, offset: int, limit: int) -> 
     account = (visit.get("account") or "").strip() or None
     only = reviews.Filter(None, cause, account, visit.time("start"), visit.time("end"))
     try:
-        return reviews.undecided(billing, offset, limit, only)
+        rows, total = reviews.undecided(billing, offset, limit, only)
     except REJECTIONS as error:
         raise InvalidSetting(str(error)) from None
+    return [_named(one) for one in rows], total
 
 
-def _decide(session: Session, visit: Visit, run: str, *, usage: Row | None = None, dry_run: bool = False) -> Row:
-    terms: Row = {"waive": True} if visit.get("waive") else {"usage": usage, "price_book": visit.get("price_book")}
-    with session.connection.transaction():
-        session.connection.execute("select set_config('oceanway.actor', %s, true)", (visit.user.name,))
-        try:
-            done = reviews.decide(session, run, Decision(dry_run=dry_run, **terms))
-        except (ValidationError, *REJECTIONS) as error:
-            raise InvalidSetting(str(error)) from None
-    return done.model_dump(mode="json", include={"amount", "currency"})
+def _named(one: Row) -> Row:
+    names = Names(one["tenant"])
+    return one | {"call": names.stored(one["id"]), "stored_account": names.stored(one["account"])}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Generator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from typing import Any, Final
 
 import psycopg
@@ -16,7 +16,7 @@ from seapost.console import Problem
 from seapost.internal import RoleTimeouts, SessionOptions, connect, part_dsn
 
 _OPTIONS: Final = SessionOptions(RoleTimeouts(5.0, 3.0, 30.0), read_only=True)
-WRITING: Final = SessionOptions(RoleTimeouts(5.0, 3.0, 30.0))
+_WRITING: Final = SessionOptions(RoleTimeouts(5.0, 3.0, 30.0))
 
 
 @contextmanager
@@ -38,6 +38,11 @@ def reading(
             psycopg.errors.UndefinedTable,
         ) as error:
             raise Problem(503, "A database is not set up for this release", "Run `oceanway init`.") from error
+
+
+def writing(settings: Settings) -> AbstractContextManager[psycopg.Connection[Any]]:
+    """Connect to billing's database with the login that decides calls."""
+    return reading(settings, Database.BILLING, Kind.DRIVE, _WRITING)
 
 
 def api_session(billing: psycopg.Connection[Any], stored: str) -> tuple[Session, str]:

@@ -223,7 +223,7 @@ def test_a_fallback_does_not_inherit_the_timeout_that_it_handles(client, books):
     """Its own error has that timeout as its context."""
     try:
         with meter(client, run_id="first"):
-            raise TimeoutError  # noqa: TRY301
+            raise TimeoutError
     except TimeoutError:
         with suppress(ValueError), meter(client, run_id="fallback"):
             raise ValueError  # noqa: B904

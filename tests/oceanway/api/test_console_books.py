@@ -7,13 +7,13 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from oceanway.client import UsageRecord
-from oceanway.console import books, create_console, pages, reviews, runs
+from oceanway.console import books, create_console, decisions, pages, reviews, runs, sessions
 from oceanway.installation.layout import Database, Kind
 from oceanway.installation.settings import Settings
 from oceanway.upkeep import store
 from oceanway.upkeep.stuck import find_stuck
 from seapost.console import Access
-from tests.kit.html_pages import all_rows, mounted, read, visible
+from tests.kit.html_pages import all_rows, mounted, read
 
 MARKUP = "<b>search</b>"
 USAGE = {"input_tokens": 1200, "output_tokens": 80}
@@ -47,7 +47,7 @@ def console(api, monkeypatch):
                 connection.execute("set role oceanway_auditor; set default_transaction_read_only = on")
             yield connection
 
-    for module in (books, pages, reviews, runs):
+    for module in (books, decisions, pages, reviews, runs, sessions):
         monkeypatch.setattr(module, "reading", reading)
     dsns = {name.value: one.dsn for name, one in api.pipeline.databases.items()}
     settings = Settings.model_validate({"databases": dsns})
@@ -81,30 +81,6 @@ async def test_the_pages_show_what_the_api_does(api, client, tenant, console, mo
     assert "Account not found" in await read(browser, "/account/calls", 404, id="acme")
     for name, path in {"month": "statement", "state": "calls", "tag": "calls", "cursor": "payments"}.items():
         assert f"{name}:" in await read(browser, f"/account/{path}", 400, id=account, **{name: "?"})
-
-
-@pytest.mark.req("SEC-18")
-async def test_an_operator_bills_and_waives_calls_in_review(api, client, http, tenant, console):
-    """Only with the permission, and under the user's name. A cause stays text."""
-    for name in ("a", "b"):
-        client.admit("acme", "mini", reserve="0.1", run_id=name)
-        http.post(f"/v1/runs/{name}/review", json={"cause": "no_count", "detail": MARKUP}).raise_for_status()
-    reader, operator = mounted(console(Access())), mounted(console(Access(actions=True, actor="ana")))
-    assert f"Cause {MARKUP}" in await read(reader, "/reviews")
-    assert "Calls in review 2" in await read(operator, "/")
-
-    async def send(browser, **fields):
-        form = {"csrf": browser.cookies["seapost_csrf"], "tenant": tenant} | fields
-        return visible((await browser.post("/reviews/decide", data=form)).text)
-
-    assert "You need the actions permission" in await send(reader, id="a", waive="1")
-    assert "usage: must be given" in await send(operator, id="a")
-    assert "usage.images: has no price" in await send(operator, id="a", usage="images=1")
-    assert "Charged 0.000228 USD for a" in await send(operator, id="a", usage="input_tokens=1200 output_tokens=80")
-    assert "No calls in review" in await send(operator, id="b", waive="1")
-    with api.pipeline.connect(Database.BILLING) as billing:
-        assert billing.execute("select decided_by from api.review").fetchall() == [("ana",), ("ana",)]
-    await asyncio.to_thread(api.settle)
 
 
 async def test_an_account_with_an_unposted_call_does_not_say_no_charges(client, tenant, console):

@@ -54,7 +54,7 @@ async def test_bulk_billing_leaves_them_out_unless_selected(oceanway, console):
     browser = mounted(console(Access(actions=True)))
     assert "Preview billing 1 served" in await read(browser, "/reviews")
     for form, summary in (({}, "1 of 1"), ({"waive": "1"}, "4 of 4")):
-        page = await browser.post("/reviews/bulk", data={"csrf": browser.cookies["seapost_csrf"]} | form)
+        page = await browser.get("/reviews/bulk", params=form)
         assert summary in visible(page.text)
     closing = oceanway("period", "close", "2025-01")[1]
     assert ("unpriced" in closing, "unanswered" in closing) == (True, False)

@@ -1,17 +1,14 @@
 """OceanWay's console over HTTP, mounted under a path, with the installation's real logins."""
 
 import re
-import secrets
 from decimal import Decimal
 from hashlib import sha256
 
 import pytest
-from psycopg import sql
 from psycopg.conninfo import make_conninfo
 
 from oceanway.console import create_console, pages, spend, store
 from oceanway.installation.layout import Database
-from oceanway.installation.logins import ensure_logins, processes_of
 from oceanway.installation.schemas import api_tree
 from oceanway.installation.settings import Settings
 from seapost.console import Access
@@ -19,6 +16,7 @@ from seapost.database.installer import migrate
 from seapost.errors import InvalidSetting
 from tests.kit.html_pages import all_rows, mounted, read
 from tests.oceanway.kit.billing_finalization import running_billing
+from tests.oceanway.kit.consoles import with_logins
 from tests.oceanway.kit.lives import Life
 from tests.oceanway.kit.pipeline import Pipeline
 
@@ -44,16 +42,8 @@ def settings(database_server, tmp_path_factory):
     for name in ("idle", "a/b|c"):
         Life(pipeline, name).admit()
     pipeline.settle()
-    folder, prefix = tmp_path_factory.mktemp("trust"), f"console_{secrets.token_hex(4)}"
-    dsns = {name.value: one.dsn for name, one in pipeline.databases.items()}
-    for name in Database:
-        ensure_logins(dsns[name], name, folder, prefix)
-    trust = {"folder": folder, "login_prefix": prefix}
-    yield Settings.model_validate({"databases": dsns, "trust": trust, "policy": {"stuck_after_seconds": 0}})
-    for name in Database:
-        logins = sql.SQL(", ").join(sql.Identifier(one.login_under(prefix)) for one in processes_of(name))
-        with pipeline.connect(name) as connection:
-            connection.execute(sql.SQL("drop owned by {0}; drop role {0}").format(logins))
+    with with_logins(pipeline, tmp_path_factory.mktemp("trust"), policy={"stuck_after_seconds": 0}) as settings:
+        yield settings
     pipeline.close()
 
 

@@ -48,7 +48,9 @@ def console(
     return ExitCode.DONE
 
 
-def in_background(settings: Settings, port: int, output: Output, *, actions: bool) -> AbstractContextManager[str | None]:
+def in_background(
+    settings: Settings, port: int, output: Output, *, actions: bool
+) -> AbstractContextManager[str | None]:
     """Serve on loopback during the block, and yield the login link; None if the extra is missing."""
     try:
         internal.require_extra()

@@ -6,9 +6,10 @@ All data comes from this database: the projection, and the deliveries of its own
 | Audience | Tenant and account | Amounts | Everything else |
 |---|---|---|---|
 | `operator` | plain | plain | plain |
-| `support` | pseudonyms, stable within this database | plain | what auditors read, units and cases plain; the rest as pseudonyms |
+| `support` | pseudonyms, stable within this database | plain | as for auditors, with pseudonyms for digests |
 | `auditor` | digests | digests | event ids, types, revisions, states and times plain; identifiers as digests |
 
+Support also reads units and the references of cases.
 With a digest, an auditor can confirm a value known from elsewhere. A pseudonym cannot be checked without the key.
 """
 
