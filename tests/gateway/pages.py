@@ -44,7 +44,7 @@ async def unbooked(check, browser):
 
 async def review(check, browser, client):
     """The provider breaks a stream that it has begun to count. An operator first omits the input, then bills both."""
-    await check.call(client, calls.Kind("messages", "claude", "cut"), ACCOUNT)
+    await check.call(client, calls.Kind("messages", "claude", "cut", stream=True), ACCOUNT)
     await check.reported()
     [call] = await check.runs(account=ACCOUNT)
     listed = await browser.get("/reviews", params={"account": ACCOUNT})
