@@ -44,7 +44,7 @@ class Breaker:
             do not probe at the same time.
         batch_size: full batch.
         clock: monotonic seconds.
-        probes_early: whether it allows early probes.
+        probes_early: says, when it opens, whether it still allows early probes.
         on_answer: called when a probe ends while a lane is waiting for it.
     """
 
@@ -56,7 +56,7 @@ class Breaker:
         batch_size: int,
         clock: Callable[[], float],
         rng: random.Random,
-        probes_early: bool = False,
+        probes_early: Callable[[], bool] = bool,
         on_answer: Callable[[], None] = lambda: None,
     ) -> None:
         self._failures_max = failures_max
@@ -72,7 +72,7 @@ class Breaker:
         self._awaited = False
         self._epoch: int = 0
         self._held_until = self._succeeded_at = -math.inf
-        self._early_at = -math.inf if probes_early else math.inf
+        self._probes_early, self._early_at = probes_early, -math.inf
         self.last_call_failed = False
 
     @property
@@ -155,6 +155,8 @@ class Breaker:
             self._epoch += 1
             self._failures = 0
             self._open_until = self._clock() + self._open_seconds * self._rng.uniform(1.0, 1.0 + OPEN_JITTER)
+            if not self._probes_early():
+                self._early_at = math.inf
             self._answered()
 
     def abandoned(self, epoch: int) -> None:

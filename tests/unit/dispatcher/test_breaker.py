@@ -157,7 +157,7 @@ def test_who_waits_for_the_probe_hears_of_its_answer(answer: str) -> None:
     ]
 
 
-def _shipped(clock: ManualClock) -> Breaker:
+def _shipped(clock: ManualClock, probes_early=lambda: True) -> Breaker:
     settings = DestinationSettings(name="billing").resolved()
     return Breaker(
         failures_max=settings.breaker_failures,
@@ -165,7 +165,7 @@ def _shipped(clock: ManualClock) -> Breaker:
         batch_size=settings.batch_size,
         clock=clock,
         rng=random.Random(1),
-        probes_early=True,
+        probes_early=probes_early,
     )
 
 
@@ -183,6 +183,15 @@ def test_a_delivery_that_has_not_failed_waits_two_seconds_at_most() -> None:
         clock.advance(1)
     assert [second for second, early in probes if early] == list(range(0, 30, 2))
     assert [10 <= second <= 15 for second, early in probes if not early] == [True]
+
+
+def test_early_probes_end_once_a_call_with_one_attempt_is_known() -> None:
+    """A queue of Django's learns that from its claims, after its breaker was made."""
+    single: list[str] = []
+    breaker = _shipped(ManualClock(), lambda: not single)
+    single.append("payment")
+    _fail(breaker, 5)
+    assert (breaker.state, breaker.allowance()) == (BreakerState.OPEN, 0)
 
 
 def test_healthy_events_among_failing_ones_follow_each_other_at_once() -> None:
