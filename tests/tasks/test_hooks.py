@@ -208,3 +208,24 @@ def test_a_hook_is_as_urgent_as_its_call_unless_it_has_a_priority(database, own,
         export.using(priority=10).enqueue(connection)
     run_until_idle(database, jobs)
     assert runs == order
+
+
+@pytest.mark.req("PER-01")
+def test_a_failed_tick_that_the_next_one_retires_gets_its_hook(database):
+    """Once, and the hook can read its error."""
+    jobs, hooks = seapost.Queue(), []
+
+    @jobs.task
+    def alert():
+        hooks.append(jobs.received().correlation.causation_id)
+
+    @jobs.task(cron="@hourly", on_failure=alert)
+    def poll():
+        raise ConnectionError
+
+    database.route(jobs)
+    for _ in range(3):
+        assert run_until_idle(database, jobs, advance="tick", attempts_max=1).waiting == 1
+    with database.connect() as connection:
+        results = [poll.result(connection, one) for one in {*hooks}]
+    assert (len(hooks), [(one.state, one.error) for one in results]) == (2, [("failed", "ConnectionError")] * 2)

@@ -9,6 +9,8 @@ import pytest
 PROGRAM = """
 from typing import assert_type
 import seapost
+from django_tasks import task
+from seapost.django.tasks import options, unique
 from seapost.runtime import Worker
 from sqlalchemy.orm import Session
 
@@ -23,6 +25,10 @@ def grant(session: Session, user_id: int) -> None: ...
 @jobs.task(name="other", keep_result=True, timeout_seconds=60, on_failure=send)
 async def fetch(url: str) -> str: return url
 
+@options(max_attempts=3)
+@task()
+def export(user_id: int) -> str: return ""
+
 def for_user(task: seapost.Task[[int]]) -> None: task.enqueue(session, 1)
 
 tasks: list[seapost.Task] = [send, grant, fetch]
@@ -32,6 +38,7 @@ grant.using(priority=2).enqueue(session, user_id=1)
 grant(session, 1)
 for_user(grant)
 Worker(jobs)
+assert_type(unique(export.using(priority=1), 7).enqueue(7).id, str)
 assert_type(send.result(session, "id"), seapost.TaskResult[int] | None)
 assert_type(fetch.result(session, send.using(unique=1).enqueue(session, 1)), seapost.TaskResult[str] | None)
 """
@@ -45,6 +52,9 @@ WRONG = [
     "grant(1)",
     "_ = fetch.enqueue_async(session, 1)",
     "for_user(fetch)",
+    "export.enqueue('7')",
+    "unique(export, 7).enqueue('7')",
+    "_ = unique(export, 7).aenqueue('7')",
     "text: str = send(1)",
     "send.using(unique=[1])",
     "print(send.result(session, 'id').state)",
