@@ -10,6 +10,7 @@ from seapost.dispatcher.demand import Demand
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.model.delivery import Fence
 from seapost.model.outcome import Acknowledged, ErrorCode, Retryable
+from seapost.tasks.queue import Queue, parts_of
 from seapost.transport.deadline import BUSY
 from seapost.transport.occupancy import Occupancy
 from tests.kit import contracts
@@ -26,12 +27,12 @@ SILENT = Retryable(ErrorCode.TIMEOUT, answered=False)
 class Backlog:
     """An endless backlog of one type, at the shipped settings."""
 
-    def __init__(self, batch_size=None, *, reports=True, occupancy=None):
+    def __init__(self, batch_size=None, *, reports=True, occupancy=None, policies=None):
         self.clock, self.woken = ManualClock(), []
         sizes = {CLAIM.member.event_type: batch_size} if batch_size else {}
         self.occupancy, key = occupancy, (CLAIM.member.event_type, CLAIM.member.schema_version)
         known = {key: lambda: self.occupancy} if occupancy else {}
-        settings = DestinationSettings(name="billing").resolved()
+        settings = DestinationSettings(name="billing").resolved(policies=policies)
         self.demand = Demand(settings, sizes, known, self.clock, lambda: self.woken.append(1), reports=reports)
 
     @property
@@ -40,10 +41,12 @@ class Backlog:
         quota = self.demand.quota()
         return quota.members.get(CLAIM.member.member_id, quota.others)
 
-    def claim(self, most=500, *, suspects=False):
+    def claim(self, most=500, *, suspects=False, lane=0, seconds=0):
         """Claim all that is allowed."""
-        claims = [replace(CLAIM, fence=Fence(uuid4(), 1, CLAIM.fence.token)) for _ in range(min(most, self.free))]
+        fences = [Fence(uuid4(), 1, CLAIM.fence.token) for _ in range(min(most, self.free))]
+        claims = [replace(CLAIM, fence=one, lane=lane) for one in fences]
         batch = Batch(claims, self.clock(), 60, 20, suspects)
+        self.clock.advance(seconds)
         self.demand.claimed(batch)
         return batch
 
@@ -243,3 +246,25 @@ def test_a_claim_doubles_only_if_twice_as_many_would_end_within_a_second(seconds
         batch = backlog.claim()
         backlog.end(batch, batch.claims, DONE, took)
     assert (len(batch.claims), backlog.free) == (204, free)
+
+
+@pytest.mark.req("CLM-02")
+@pytest.mark.parametrize(
+    ("is_declared", "lane", "call_seconds", "claim_seconds", "sizes"),
+    [
+        pytest.param(False, 0, 2**-10, 0, range(500, 501), id="no priorities"),
+        pytest.param(True, 0, 2**-10, 0, range(102, 103), id="declared"),
+        pytest.param(False, 346, 2**-10, 0, range(102, 103), id="seen"),
+        pytest.param(True, 0, 2**-3, 0, range(4, 5), id="a claim fills the places"),
+        pytest.param(True, 0, 2**-10, 2**-6, range(255, 257), id="distant database"),
+    ],
+)
+def test_a_queue_with_priorities_claims_25_ms_of_work(is_declared, lane, call_seconds, claim_seconds, sizes):
+    """An urgent task is claimed when the next batch ends. One call with a priority is remembered."""
+    queue = Queue()
+    queue.task(name="job", priority=10 if is_declared else 0)(lambda: None)
+    backlog = Backlog(occupancy=Occupancy(4, 0, call_seconds), policies=parts_of(queue)[1].policies)
+    for number in range(6):
+        batch = backlog.claim(lane=0 if number else lane, seconds=claim_seconds)
+        backlog.end(batch, batch.claims, DONE, after=0.01)
+    assert len(batch.claims) in sizes
