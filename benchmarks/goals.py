@@ -9,7 +9,7 @@ from benchmarks.decay import HELD
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, ASYNCPG, DRAIN, LATENCY, SEAPOST
 from benchmarks.formatting import paired, quantity, table
 from benchmarks.handlers import against_redis, peers
-from benchmarks.handlers.queue_tasks import BACKLOG, RANKED
+from benchmarks.handlers.queue_tasks import BACKLOG, RANKED, WAIT
 from benchmarks.handlers.workloads import ATOMIC, LONE, PLAIN, PRIORITIES, STORAGE
 from benchmarks.results import ORBIT_SNAPSHOT, SEAPOST_SNAPSHOT, Results
 
@@ -29,7 +29,7 @@ class Goal:
 
     def row(self, results: Results) -> tuple[str, ...]:
         """Goal, target, measurement and verdict."""
-        rounds, is_ceiling = results.rounds(self.workload), self.workload in {LATENCY, LONE.name}
+        rounds, is_ceiling = results.rounds(self.workload), self.workload in {LATENCY, LONE.name, WAIT}
         if (ratio := rounds.ratio(self.contestant)) is None:
             verdict = next(iter(filter(None, map(rounds.failures.get, (self.contestant, rounds.reference)))), None)
         else:
@@ -56,9 +56,10 @@ GOALS: Final = (
     Goal("Drain, plain tasks, against Procrastinate", 3, BACKLOG, PLAIN.name),
     Goal("Drain, atomic tasks, against Procrastinate", 2.5, BACKLOG, ATOMIC.name),
     Goal("Drain, empty `async def` tasks, against the fastest on Redis", 2.2, against_redis.EMPTY, peers.ASYNC.name),
-    Goal("Drain, empty `def` tasks, against the fastest on Redis", 1.5, against_redis.EMPTY, peers.PLAIN.name),
+    Goal("Drain, empty `def` tasks, against the fastest on Redis", 2, against_redis.EMPTY, peers.PLAIN.name),
     Goal("Rate kept with `keep_result`", 0.7, against_redis.RESULTS, peers.KEEPING.name),
     Goal("Rate kept with three priorities", 0.9, RANKED, PRIORITIES.name),
+    Goal("An urgent task's wait, against Procrastinate", 15, WAIT, SEAPOST.name),
     Goal("Rate kept under an old snapshot, Seapost", 0.9, SEAPOST_SNAPSHOT, HELD),
     Goal("Rate kept under an old snapshot, Orbit", 0.9, ORBIT_SNAPSHOT, HELD),
 )

@@ -53,9 +53,10 @@ def declare(workload: Workload) -> tuple[Any, dict[int, Any]]:
     """A queue at its defaults, and its task of each priority."""
     jobs = import_module("seapost").Queue()  # the rivals' environment has no Seapost
     function = write_atomic if workload.is_atomic else write
+    priorities = (*workload.priorities, URGENT_PRIORITY) if workload.is_overtaken else workload.priorities
     return jobs, {
         priority: jobs.task(atomic=workload.is_atomic, name=f"write{index}", priority=priority)(function)
-        for index, priority in enumerate((*workload.priorities, URGENT_PRIORITY))
+        for index, priority in enumerate(priorities)
     }
 
 

@@ -7,6 +7,7 @@ import time
 import types
 
 import seapost
+from seapost.inbox.drivers import Transactions
 from tests.workloads.rows import CEILING
 
 FAILURE_SECONDS = 0.05
@@ -37,6 +38,30 @@ class Service:
         self._calls -= 1
         self._note("end", events)
 
+    def hold(self, event, *, computes=False):
+        """Keep the thread for the job's time."""
+        self._note("start", [event])
+        until = time.monotonic() + self._jobs[event.number].seconds
+        while (left := until - time.monotonic()) > 0:
+            sum(range(100)) if computes else time.sleep(left)
+        self._note("end", [event])
+
+
+class SlowIdle(Transactions):
+    """An adapter for tasks that open no transaction."""
+
+    threads, open = 1, None
+
+    def __init__(self, seconds) -> None:
+        self._seconds = seconds
+
+    def idle(self):
+        """As a connection that is slow to close."""
+        time.sleep(self._seconds)
+
+    def close(self):
+        """It has no connection."""
+
 
 def _register(inbox, kind, work, service) -> None:
     async def effect(event, received):
@@ -63,12 +88,26 @@ def _register(inbox, kind, work, service) -> None:
 
 
 def _queue(row, service):
-    queue = seapost.Queue("jobs", concurrency=row.works[0].concurrency)
+    adapter = SlowIdle(row.idle_seconds) if row.idle_seconds else None
+    queue = seapost.Queue("jobs", concurrency=row.works[0].concurrency, transactions=adapter)
 
     async def run(number: int, zero_ms: int):
         await service.call([types.SimpleNamespace(number=number, zero_ms=zero_ms)])
 
-    tasks = [queue.task(name=f"work{number}", priority=work.priority)(run) for number, work in enumerate(row.works)]
+    def sleep(number: int, zero_ms: int):
+        service.hold(types.SimpleNamespace(number=number, zero_ms=zero_ms))
+
+    def compute(number: int, zero_ms: int):
+        service.hold(types.SimpleNamespace(number=number, zero_ms=zero_ms), computes=True)
+
+    async def block(number: int, zero_ms: int):
+        sleep(number, zero_ms)
+
+    bodies = {"await": run, "sleep": sleep, "compute": compute, "block": block}
+    tasks = [
+        queue.task(name=f"work{number}", priority=work.priority)(bodies[work.body])
+        for number, work in enumerate(row.works)
+    ]
     return queue, queue, [task.event for task in tasks]
 
 

@@ -46,6 +46,7 @@ class Work:
         outage: from when to when every call fails.
         is_quick: its longest wait is reported, instead of its time.
         priority: of a task.
+        body: a task awaits its time, sleeps or computes in a thread, or blocks the event loop.
         tenant: of its events, which then share their type with the row's first work.
     """
 
@@ -63,6 +64,7 @@ class Work:
     outage: tuple[float, float] = (0.0, 0.0)
     is_quick: bool = False
     priority: int = 0
+    body: str = "await"
     tenant: str | None = None
 
     @property
@@ -90,12 +92,13 @@ class Row:
 
     At `kill_at`, a worker is killed and another starts. Leases then last `LEASE_SECONDS`. At each time in `deploy_at`,
     the worker, or with `http` the consumer, gets SIGTERM and `DRAIN_SECONDS`, and another starts once it has ended.
-    `route` has the options of the destination.
+    `route` has the options of the destination. With `idle_seconds`, a queue has an adapter whose `idle` takes so long.
     """
 
     def __init__(
         self, *works, workers=1, connections=16, http=False, latency=0.0, kill_at=None, deploy_at=(), **route
     ) -> None:
+        self.idle_seconds = route.pop("idle_seconds", 0.0)
         self.kill_at, self.deploy_at, self.route = kill_at, deploy_at, route
         self.works, self.workers, self.connections, self.http, self.latency = works, workers, connections, http, latency
 
@@ -147,6 +150,11 @@ def backlog(kind, places=16, **options):
     return Work(kind, 10 * places, log_normal(2, 0.2), concurrency=places, **options)
 
 
+def sleeping(events, seconds, **options):
+    """Tasks that are a plain `def`, 16 at once."""
+    return Work("task", events, constant(seconds), concurrency=16, body="sleep", **options)
+
+
 REPORTS = Work("handler", 24, log_normal(5, 0.2))
 EXPORT = Work("task", 1, constant(8), concurrency=4)
 ROWS = {
@@ -184,6 +192,18 @@ ROWS = {
         Work("effect", 84, constant(3), concurrency=4),
         Work("batch", 20, constant(0), batch_size=256, per_second=1, is_quick=True),
         workers=3,
+    ),
+    "threads-computing": Row(
+        Work("task", 3, constant(HANG_SECONDS), concurrency=19, body="compute"), sleeping(1_500, 0.05, at=1)
+    ),
+    "threads-blocked-loop": Row(sleeping(2_400, 0.1), Work("task", 15, constant(0.3), per_second=1, body="block")),
+    "threads-slow-idle": Row(
+        *(sleeping(1, 0.1, at=at) for at in (0, 5, 10, 15)),
+        *(sleeping(8, 0.1, at=at + 0.7, is_quick=True) for at in (0, 5, 10)),
+        idle_seconds=2,
+    ),
+    "tasks-urgent-distant": Row(
+        Work("task", 6_000, constant(0.01), concurrency=4), behind("task", 6, priority=100), latency=0.02
     ),
     "killed-tasks": Row(backlog("task"), kill_at=1),
     "killed-tasks-urgent": Row(backlog("task"), behind("task", 6, priority=100), kill_at=1),
