@@ -1,9 +1,7 @@
 """`seapost doctor` tries what a publisher or subscriber will do, and changes nothing."""
 
 import json
-from concurrent.futures import Future
 from functools import partial
-from types import SimpleNamespace
 
 import nats
 import pytest
@@ -13,7 +11,7 @@ from seapost.runtime import load_settings
 from seapost.runtime.transports import check_brokers
 from seapost.transport.brokers.interface import BrokerUnavailable
 from tests.brokers.conformance import Stream, numbered, read
-from tests.brokers.servers import MockKafka, rabbitmq, rabbitmqctl
+from tests.brokers.servers import rabbitmq, rabbitmqctl
 from tests.brokers.test_conformance import connect
 from tests.kit.broker import servers
 from tests.kit.eventually import eventually_async
@@ -134,39 +132,3 @@ async def test_rabbitmq(tmp_path):
             await eventually_async(partial(says, "!the server has a memory or disk alarm", url), deadline_seconds=60)
             (result,) = await stream.publisher.publish(numbered([2]), timeout_seconds=3)
             assert (result.kind, "alarm" in result.reason, result.is_sent) == ("full", True, True)
-
-
-async def test_kafka_names_a_missing_permission(monkeypatch):
-    """The mock has no controller or access control, so their answers are simulated."""
-    cluster = MockKafka()
-    cluster.create("seapost.orders")
-    from seapost.transport.brokers import kafka  # noqa: PLC0415 - needs the extra
-
-    def answer(key, value):
-        done = Future()
-        done.set_result(value)
-        return {key: done}
-
-    class Admin(kafka.AdminClient):
-        def list_topics(self, *arguments, **options):
-            found = super().list_topics(*arguments, **options)
-            found.controller_id = min(found.brokers)
-            return found
-
-        def describe_configs(self, resources, **_):
-            return answer(resources[0], {})
-
-        def describe_topics(self, topics, **_):
-            return answer(*topics.topic_names, SimpleNamespace(authorized_operations=[kafka.AclOperation.READ]))
-
-        def describe_consumer_groups(self, groups, **_):
-            allowed = kafka.AclOperation.READ if groups == ["seapost.orders:billing"] else kafka.AclOperation.DESCRIBE
-            return answer(*groups, SimpleNamespace(authorized_operations=[allowed]))
-
-    monkeypatch.setattr(kafka, "AdminClient", Admin)
-    assert [await verdict(f"kafka://127.0.0.1:{cluster.port}", role) for role in (None, "billing", "mail")] == [
-        "!the login may not write the topic seapost.orders",
-        "Kafka; the topic seapost.orders has 4 partitions",
-        "!the login may not read the group seapost.orders:mail",
-    ]
-    cluster.stop()

@@ -1,7 +1,6 @@
 """Wrong settings, the options of the Kafka client, and the check of `seapost doctor`."""
 
 from concurrent.futures import Future
-from types import SimpleNamespace
 
 import pytest
 
@@ -75,6 +74,7 @@ async def test_only_a_publisher_creates_the_kafka_topic(monkeypatch):
         def create_topics(self, topics, **_):
             (topic,), created = topics, Future()
             requests.append((topic.num_partitions, topic.replication_factor, topic.config["min.insync.replicas"]))
+            assert topic.config["cleanup.policy"] == "delete"
             created.set_result(cluster.create(topic.topic))
             return {topic.topic: created}
 
@@ -91,34 +91,6 @@ async def test_only_a_publisher_creates_the_kafka_topic(monkeypatch):
     async with Stream(lambda name: connect(name, f"kafka://127.0.0.1:{cluster.port}", kafka_replicas=2)) as stream:
         await stream.publish(numbered([1]))
     assert requests == [(12, 3, "2"), (12, 2, "1")]
-    cluster.stop()
-
-
-async def test_a_compacted_kafka_topic_is_refused(monkeypatch):
-    """By `doctor` and by publishers. The mock has no controller or configurations, so their answers are simulated."""
-    cluster = MockKafka()
-    cluster.create("seapost.orders")
-
-    class Admin(kafka.AdminClient):
-        def list_topics(self, *arguments, **options):
-            found = super().list_topics(*arguments, **options)
-            found.controller_id = min(found.brokers)
-            return found
-
-        def describe_configs(self, resources, **_):
-            answer = Future()
-            answer.set_result({"cleanup.policy": SimpleNamespace(value=policy)})
-            return {resources[0]: answer}
-
-    monkeypatch.setattr(kafka, "AdminClient", Admin)
-    monkeypatch.setattr(kafka, "_check_permissions", lambda *_: None)
-    broker, policy = connect("orders", f"kafka://127.0.0.1:{cluster.port}"), "delete"
-    assert "4 partitions" in await broker.check()
-    policy = "compact,delete"
-    with pytest.raises(BrokerUnavailable, match="is compacted"):
-        await broker.check()
-    (result,) = await broker.publish(numbered([1]), timeout_seconds=30)
-    assert "is compacted" in result.reason
     cluster.stop()
 
 

@@ -120,6 +120,9 @@ class MemorySubscription:
         """The messages that are not acknowledged."""
         return len(await self._waiting(is_joining=False))
 
+    def partitions(self) -> None:
+        """There is one order."""
+
     async def acknowledged(self) -> dict[str, int]:
         """The last acknowledged position, unless `keeps_history` is off."""
         await self._waiting()

@@ -153,8 +153,10 @@ async def resume(
     return rows[0] if rows else None
 
 
-async def take(connection: Connection, stream: str, batch: Batch, *, lag: int | None, backlog_max: int) -> Progress:
-    """Store a batch, and append the releasable events to the outbox."""
+async def take(
+    connection: Connection, stream: str, batch: Batch, *, lag: int | None, behind: timedelta | None, backlog_max: int
+) -> Progress:
+    """Store a batch, and append the releasable events to the outbox. All that the broker had `behind` ago is read."""
     arguments = (
         stream,
         *(None if one is None else json.dumps(one) for one in (batch.offsets, batch.anchor)),
@@ -169,10 +171,11 @@ async def take(connection: Connection, stream: str, batch: Batch, *, lag: int | 
         lag,
         backlog_max,
         UuidArray(batch.offered),
+        behind,
     )
     query = """
         select case when seapost.stream_advance_v1(%s, %s::jsonb, %s::jsonb)
-            then seapost.stream_take_v2(%s, %b, %b, %b, %b, %b, %b, %b, %s, %s, %b) else 'moved' end"""
+            then seapost.stream_take_v3(%s, %b, %b, %b, %b, %b, %b, %b, %s, %s, %b, %s) else 'moved' end"""
     [(progress,)] = await call_async(connection, query, arguments)
     return progress
 

@@ -163,7 +163,8 @@ class Publisher(BaseTransport):
         self._recorded.set()
 
     def _failure(self, result: Unconfirmed) -> Retryable:
-        reference = self._reference(f"broker_{result.kind}{SENT * result.is_sent}", result.reason)
+        label = f"broker_denied-{result.right}" if result.right else f"broker_{result.kind}{SENT * result.is_sent}"
+        reference = self._reference(label, result.reason)
         if result.kind == "too_large":
             return Retryable(ErrorCode.EVENT_TOO_LARGE, reference, failure=Failure(Blame.EVENT, result.is_sent))
         return Retryable(ErrorCode.DEFERRED, reference, reached=False, failure=Failure(Blame.NETWORK, result.is_sent))

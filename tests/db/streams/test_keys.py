@@ -319,7 +319,7 @@ async def _rows_per_event(stream, count):
     shop.append("a", *range(1, count + 1))
     events = shop.rows("select event_id, schema_version, envelope from seapost.event order by aggregate_revision")
     [(start,)] = books.rows("select now() from seapost.stream_subscribe_v1('orders', 's', 'beginning', '1 h', true)")
-    take = "select seapost.stream_take_v2('orders', %s::uuid[], %s::text[], %s::bytea[], %s::bytea[], '{}', '{}', '{}', 0, 99999, '{}')"  # noqa: E501
+    take = "select seapost.stream_take_v3('orders', %s::uuid[], %s::text[], %s::bytea[], %s::bytea[], '{}', '{}', '{}', 0, 99999, '{}', '0')"  # noqa: E501
     manifest = {"chain": str(uuid4()), "id": None, "at": None, "ordered": True}
     for at, (event_id, version, _) in enumerate(events):
         manifest |= {"previous": manifest["id"], "previousAt": manifest["at"], "id": str(uuid4())}

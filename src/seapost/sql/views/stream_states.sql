@@ -3,7 +3,8 @@ create view seapost.stream_states as
 select s.stream, s.subscriber,
        case when z.state in ('start_unknown', 'forked', 'late', 'blocked', 'missed', 'upstream', 'restored', 'unserved')
             then 'gap' else z.state end as state,
-       nullif(s.start_at, '-infinity') as start_at, s.checked_at, s.lag, p.producers, p.silent as silent_producers,
+       nullif(s.start_at, '-infinity') as start_at, greatest(s.checked_at, s.fetched_at) as checked_at, s.lag,
+       p.producers, p.silent as silent_producers,
        e.missing as missing_events, m.missing as missing_manifests, e.awaited + m.awaited as awaited, e.held,
        e.unlisted, e.unrouted as unrouted_versions, r.rejected,
        nullif(least(e.since, m.since), '-infinity') as republish_since, e.late, f.keys as forked_keys,
@@ -18,7 +19,8 @@ select s.stream, s.subscriber,
              from seapost.stream_subscribers as w where w.stream = s.stream and w.is_disputed order by 1) as disputed
 from seapost.stream_subscription as s
 cross join lateral (
-    select t.overdue, s.checked_at - s.grace as late, greatest(s.checked_at, s.paused_at) < t.overdue as is_stopped
+    select t.overdue, s.checked_at - s.grace as late,
+           greatest(s.checked_at, s.fetched_at, s.paused_at) < t.overdue as is_stopped
     from (select seapost.clock_now() - 2 * s.grace as overdue offset 0) as t offset 0) as n
 cross join lateral (
     select count(*) filter (where e.envelope is null and e.noticed_at <= n.late) as missing,

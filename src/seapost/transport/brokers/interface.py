@@ -23,6 +23,14 @@ class BrokerUnavailable(Exception):
     """The broker cannot be reached or refuses a call, which may be repeated. The message holds no secret."""
 
 
+class BrokerDenied(BrokerUnavailable):
+    """The login lacks a right, which has the broker's name for it."""
+
+    def __init__(self, right: str, resource: str) -> None:
+        super().__init__(f"the login is not authorized: it needs {right} on the {resource}")
+        self.right = right
+
+
 @dataclass(frozen=True, slots=True)
 class Message:
     """One message of a stream.
@@ -62,11 +70,13 @@ class Unconfirmed:
     """The broker may or may not have stored the message. `reason` holds no secret.
 
     Only `too_large` is the message's own fault. `is_sent` means that it has left, and the broker has not refused it.
+    `right` is what the login lacks, if that is the cause.
     """
 
     kind: Literal["unavailable", "full", "too_large"]
     reason: str
     is_sent: bool = False
+    right: str = ""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -81,11 +91,24 @@ class Received:
     offset: tuple[str, int] | None = None
 
 
+@dataclass(frozen=True, slots=True)
+class Backlog:
+    """What a subscription had left to read.
+
+    Attributes:
+        at: when the measurement began, on the monotonic clock.
+        spans: for each partition, the first offset that is not acknowledged, and its end. That is infinite if unknown.
+    """
+
+    at: float
+    spans: Mapping[int, tuple[int, float]]
+
+
 class Subscription(Protocol):
     """One process's share of a durable subscription, for one task at a time.
 
     Processes that share it may each hold messages of one key, and a redelivery may come after later messages.
-    Every method but `close` raises `BrokerUnavailable`, and can be called again afterwards.
+    Every coroutine but `close` raises `BrokerUnavailable`, and can be called again afterwards.
     """
 
     async def fetch(self, limit: int, wait_seconds: float) -> Sequence[Received]:
@@ -101,6 +124,10 @@ class Subscription(Protocol):
 
     async def lag(self) -> int:
         """About how many messages wait for the whole subscription. Zero is no proof that nothing is missing."""
+        ...
+
+    def partitions(self) -> Backlog | None:
+        """The latest measurement of `lag` by partition. None if the broker delivers all messages in one order."""
         ...
 
     async def acknowledged(self) -> dict[str, int]:

@@ -194,6 +194,9 @@ class _Subscription:
             info = await self._connection.jetstream.consumer_info(*self._names)
             return (info.num_pending or 0) + (info.num_ack_pending or 0)
 
+    def partitions(self) -> None:
+        return None
+
     async def acknowledged(self) -> dict[str, int]:
         async with self._connection.calling():
             if not await self.verify():

@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -20,8 +21,11 @@ from confluent_kafka import KafkaError, KafkaException, Producer, TopicCollectio
 from confluent_kafka.admin import AclOperation, AdminClient, ConfigResource  # pyright: ignore[reportPrivateImportUsage]
 from confluent_kafka.cimpl import NewTopic
 
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
 from seapost.transport.brokers.interface import (
     Broker,
+    BrokerDenied,
     BrokerUnavailable,
     Confirmed,
     Message,
@@ -30,7 +34,7 @@ from seapost.transport.brokers.interface import (
     Unconfirmed,
     start_time,
 )
-from seapost.transport.brokers.kafka_calls import CALL_SECONDS, Problems, partitions_of
+from seapost.transport.brokers.kafka_calls import CALL_SECONDS, Problems, needing, partitions_of
 from seapost.transport.brokers.kafka_options import client_options, describe
 from seapost.transport.brokers.kafka_subscription import KafkaSubscription
 from seapost.transport.brokers.settings import BrokerSettings
@@ -47,6 +51,8 @@ _PRODUCER: Final = {
     "topic.metadata.propagation.max.ms": 3_000,
 }
 _TOO_LARGE: Final = (KafkaError.MSG_SIZE_TOO_LARGE, KafkaError.RECORD_LIST_TOO_LARGE)
+_LIMITS: Final = "the limits are the topic's max.message.bytes and the setting kafka_message_bytes_max"
+_log = get_logger("seapost.transport.kafka")
 
 Results = list[Confirmed | Unconfirmed | None]
 
@@ -121,32 +127,27 @@ class KafkaBroker:
             self._ensure_topic()
             return Producer({**_PRODUCER, **self._options, "message.max.bytes": limit})
         except BrokerUnavailable as error:
-            return Unconfirmed("unavailable", str(error))
+            return _unsent(error)
         except KafkaException as error:
             return Unconfirmed("unavailable", describe(error.args[0]))
 
     def _ensure_topic(self, *, is_trial: bool = False, subscriber: str | None = None) -> int:
         """The number of partitions that the topic had before. A trial creates nothing."""
-        settings, admin = self._settings, None
+        admin = None
         try:
             admin = AdminClient(self._options)
-            partitions, cluster = partitions_of(admin, self._topic)
+            with needing("Write" if subscriber is None else "Read", f"topic {self._topic}"):
+                partitions, cluster = partitions_of(admin, self._topic)
             has_controller = cluster.controller_id in cluster.brokers
-            if partitions and has_controller and is_trial:
+            if has_controller and is_trial:
                 _check_permissions(admin, self._topic, subscriber)
-            if partitions and has_controller and _is_compacted(admin, self._topic):
-                raise BrokerUnavailable(
-                    f"the topic {self._topic} is compacted, which would drop events; set its cleanup.policy to delete"
-                )
-            if not partitions and not settings.kafka_provision:
+            if has_controller:  # also for a missing topic, or a publisher would work only until its first restart
+                with suppress(*[BrokerDenied] * (subscriber is not None)):
+                    _refuse_compaction(admin, self._topic)
+            if not partitions and not self._settings.kafka_provision:
                 raise BrokerUnavailable(f"the topic {self._topic} is missing, and kafka_provision is off")
             if not partitions and subscriber is None and (has_controller or not is_trial):
-                replicas = settings.kafka_replicas or min(REPLICAS, len(cluster.brokers))
-                in_sync = 1 if replicas == 2 else replicas // 2 + 1  # noqa: PLR2004 - one of two may restart
-                config = {"min.insync.replicas": in_sync, "max.message.bytes": _topic_limit(settings)}
-                texts = {name: str(value) for name, value in config.items()}
-                topic = NewTopic(self._topic, settings.kafka_partitions, replicas, config=texts)
-                admin.create_topics([topic], request_timeout=CALL_SECONDS, validate_only=is_trial)[self._topic].result()
+                self._create_topic(admin, len(cluster.brokers), is_trial=is_trial)
             return len(partitions)
         except KafkaException as error:
             if error.args[0].code() == KafkaError.TOPIC_ALREADY_EXISTS:
@@ -155,18 +156,36 @@ class KafkaBroker:
                 admin.poll(0)
             raise BrokerUnavailable(self._problems.explain(error.args[0])) from None
 
+    def _create_topic(self, admin: AdminClient, brokers: int, *, is_trial: bool) -> None:
+        """Kafka lists only the brokers that are up, so a small cluster looks like one with a broker down."""
+        settings = self._settings
+        replicas = settings.kafka_replicas or min(REPLICAS, brokers)
+        in_sync = 1 if replicas == 2 else replicas // 2 + 1  # noqa: PLR2004 - one of two may restart
+        config = {"min.insync.replicas": in_sync, "max.message.bytes": _topic_limit(settings)}
+        texts = {name: str(value) for name, value in config.items()} | {"cleanup.policy": "delete"}
+        topic = NewTopic(self._topic, settings.kafka_partitions, replicas, config=texts)
+        with needing("Create", f"topic {self._topic}"):
+            admin.create_topics([topic], request_timeout=CALL_SECONDS, validate_only=is_trial)[self._topic].result()
+        if settings.kafka_replicas is None and replicas < REPLICAS and not is_trial:
+            reason = (
+                f"the new topic {self._topic} has only {replicas} of {REPLICAS} replicas, because no more brokers are "
+                "up. If one is down, add replicas with kafka-reassign-partitions once it is back, and set the topic's "
+                "min.insync.replicas to 2. For a cluster of this size, set kafka_replicas"
+            )
+            _log.warning(LogEvent.TRANSPORT_FAILED, destination=self._topic, reason=reason)
+
     async def _send(
         self, producer: Producer, messages: Sequence[Message], deadline: float
     ) -> list[Confirmed | Unconfirmed]:
         results: Results = [None] * len(messages)
         for index, message in enumerate(messages):
             headers = [(_spelled(name), value.encode()) for name, value in message.all_headers().items()]
-            report = partial(_report, results, index)
+            report = partial(_report, self._topic, results, index)
             try:
                 key = message.key.encode() or None
                 producer.produce(self._topic, message.body, key, headers=list(headers), on_delivery=report)
             except KafkaException as error:
-                results[index] = _failure(error.args[0])
+                results[index] = _failure(error.args[0], self._topic)
             except BufferError:
                 results[index] = Unconfirmed("unavailable", "too many messages are waiting for the broker")
         try:
@@ -181,7 +200,7 @@ class KafkaBroker:
 
 
 def _check_permissions(admin: AdminClient, topic: str, subscriber: str | None) -> None:
-    """A cluster that does not list the authorized operations passes."""
+    """A cluster that does not list the authorized operations passes, and so does a missing topic."""
     options: dict[str, Any] = {"include_authorized_operations": True, "request_timeout": CALL_SECONDS}
     answers = {f"topic {topic}": admin.describe_topics(TopicCollection([topic]), **options)[topic]}
     if subscriber is not None:
@@ -189,25 +208,27 @@ def _check_permissions(admin: AdminClient, topic: str, subscriber: str | None) -
         answers[f"group {group}"] = admin.describe_consumer_groups([group], **options)[group]
     needed = AclOperation.WRITE if subscriber is None else AclOperation.READ
     for name, answer in answers.items():
-        try:
+        with suppress(KafkaException), needing(needed.name.title(), name):
             allowed = answer.result().authorized_operations
-        except KafkaException as error:
-            if "AUTHORIZATION" in error.args[0].name():
-                raise
-            continue
-        if allowed and needed not in allowed and AclOperation.ALL not in allowed:
-            raise BrokerUnavailable(f"the login may not {needed.name.lower()} the {name}")
+            if allowed and needed not in allowed and AclOperation.ALL not in allowed:
+                raise BrokerDenied(needed.name.title(), name)
 
 
-def _is_compacted(admin: AdminClient, topic: str) -> bool:
-    """False if the login may not read the topic's configuration."""
+def _refuse_compaction(admin: AdminClient, topic: str) -> None:
+    """Manifests share one key, so compaction would delete them. A topic that cannot be inspected is refused too."""
     resource = ConfigResource(ConfigResource.Type.TOPIC, topic)
     try:
-        found = admin.describe_configs([resource], request_timeout=CALL_SECONDS)[resource].result()
-    except KafkaException:
-        return False
-    policy = found.get("cleanup.policy")
-    return policy is not None and "compact" in (policy.value or "")
+        with needing("DescribeConfigs", f"topic {topic}, to check that it is not compacted"):
+            found = admin.describe_configs([resource], request_timeout=CALL_SECONDS)[resource].result()
+    except KafkaException as error:
+        if error.args[0].code() == KafkaError.UNKNOWN_TOPIC_OR_PART:
+            return
+        reason = f"cannot check that the topic {topic} is not compacted: {describe(error.args[0])}"
+        raise BrokerUnavailable(reason) from None
+    if (policy := found.get("cleanup.policy")) is not None and "compact" in (policy.value or ""):
+        raise BrokerUnavailable(
+            f"the topic {topic} is compacted, which would drop events; set its cleanup.policy to delete"
+        )
 
 
 def _spelled(name: str) -> str:
@@ -224,10 +245,20 @@ def _kind(result: Confirmed | Unconfirmed) -> str | None:
     return result.kind if isinstance(result, Unconfirmed) else None
 
 
-def _report(results: Results, index: int, error: KafkaError | None, record: confluent_kafka.Message) -> None:
-    results[index] = Confirmed(f"{record.partition()}-{record.offset() or 0}") if error is None else _failure(error)
+def _report(
+    topic: str, results: Results, index: int, error: KafkaError | None, record: confluent_kafka.Message
+) -> None:
+    position = f"{record.partition()}-{record.offset() or 0}"
+    results[index] = Confirmed(position) if error is None else _failure(error, topic)
 
 
-def _failure(error: KafkaError) -> Unconfirmed:
-    is_refused = error.code() in _TOO_LARGE
-    return Unconfirmed("too_large" if is_refused else "unavailable", describe(error), is_sent=not is_refused)
+def _failure(error: KafkaError, topic: str) -> Unconfirmed:
+    if error.code() in _TOO_LARGE:
+        return Unconfirmed("too_large", f"{describe(error)}; {_LIMITS}")
+    if error.code() == KafkaError.TOPIC_AUTHORIZATION_FAILED:
+        return _unsent(BrokerDenied("Write", f"topic {topic}"))
+    return Unconfirmed("unavailable", describe(error), is_sent=True)
+
+
+def _unsent(error: BrokerUnavailable) -> Unconfirmed:
+    return Unconfirmed("unavailable", str(error), right=error.right if isinstance(error, BrokerDenied) else "")

@@ -5,12 +5,14 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable
+from collections.abc import Generator, Iterable
+from contextlib import contextmanager, suppress
 from typing import Final
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, ClusterMetadata  # pyright: ignore[reportPrivateImportUsage]
 
+from seapost.transport.brokers.interface import BrokerDenied, BrokerUnavailable
 from seapost.transport.brokers.kafka_options import describe
 
 CALL_SECONDS: Final = 5.0
@@ -37,6 +39,36 @@ class Problems:
         if is_vague and time.monotonic() < self._until:
             return self._latest
         return "the brokers did not answer in time" if error is None else describe(error)
+
+    def of_reading(self, error: KafkaError, topic: str, group: str) -> BrokerUnavailable:
+        """What to raise for an error of a subscriber's client."""
+        if _is_denied(error):
+            return BrokerDenied("Read", f"group {group}" if error.name().startswith("GROUP") else f"topic {topic}")
+        return BrokerUnavailable(self.explain(error))
+
+
+def _is_denied(error: KafkaError) -> bool:
+    """Whether the login lacks an ACL."""
+    return "AUTHORIZATION" in error.name()
+
+
+@contextmanager
+def needing(right: str, resource: str) -> Generator[None]:
+    """Kafka's refusals do not name the ACL, so the caller does."""
+    try:
+        yield
+    except KafkaException as error:
+        if _is_denied(error.args[0]):
+            raise BrokerDenied(right, resource) from None
+        raise
+
+
+def cause_of(error: KafkaError, outsider: Consumer | None) -> KafkaError:
+    """A call for a refused group times out, and only a poll tells why. In a member, that poll could take a message."""
+    if outsider is not None and error.name() == "_TIMED_OUT":
+        with suppress(KafkaException):
+            return ((record := outsider.poll(0)) is not None and record.error()) or error
+    return error
 
 
 def partitions_of(client: AdminClient | Consumer, topic: str) -> tuple[dict[int, int], ClusterMetadata]:

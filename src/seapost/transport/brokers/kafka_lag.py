@@ -8,15 +8,18 @@ Kafka answers one request at a time on a connection, so a member's own requests 
 from __future__ import annotations
 
 import asyncio
+import math
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
-from typing import Any
+from typing import Any, Final
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
-from seapost.transport.brokers.interface import BrokerUnavailable
-from seapost.transport.brokers.kafka_calls import CALL_SECONDS, Problems, committed_offsets, partitions_of
+from seapost.transport.brokers.interface import Backlog
+from seapost.transport.brokers.kafka_calls import CALL_SECONDS, Problems, cause_of, committed_offsets, partitions_of
+
+_NO_ANSWER: Final = (0, math.inf)
 
 
 class LagMeter:
@@ -28,6 +31,7 @@ class LagMeter:
         self._client: Consumer | None = None
         self._measuring: Future[int] | None = None
         self._lag: int | None = None
+        self.backlog: Backlog | None = None
 
     async def read(self) -> int:
         """Start a measurement and return the previous one. Wait only if there is none, or it has failed."""
@@ -42,16 +46,21 @@ class LagMeter:
             self._thread.shutdown(wait=False)
 
     def _measure(self) -> int:
+        """A partition that does not answer adds nothing to the lag."""
+        began_at = time.monotonic()
         try:
             client = self._client = self._client or Consumer({**self._options, "error_cb": self._problems.add})
             client.poll(0)
-            led = [number for number, leader in partitions_of(client, self._topic)[0].items() if leader >= 0]
+            leaders = partitions_of(client, self._topic)[0]
+            led = [number for number, leader in leaders.items() if leader >= 0]
             offsets, deadline = committed_offsets(client, self._topic, led), time.monotonic() + CALL_SECONDS
-            self._lag = sum(_behind(client, one, deadline) for one in offsets)
+            spans = {one.partition: span for one in offsets if (span := _unread(client, one, deadline))}
+            self.backlog = Backlog(began_at, {number: spans.get(number, _NO_ANSWER) for number in leaders})
+            self._lag = sum(end - place for place, end in spans.values())
         except KafkaException as error:
-            self._lag = None
+            self._lag, cause = None, cause_of(error.args[0], self._client)
             self._disconnect()
-            raise BrokerUnavailable(self._problems.explain(error.args[0])) from None
+            raise self._problems.of_reading(cause, self._topic, self._options["group.id"]) from None
         return self._lag
 
     def _disconnect(self) -> None:
@@ -62,11 +71,11 @@ class LagMeter:
                 client.close()
 
 
-def _behind(client: Consumer, committed: TopicPartition, deadline: float) -> int:
-    """A partition that does not answer counts as 0; its missing events show as a gap."""
+def _unread(client: Consumer, committed: TopicPartition, deadline: float) -> tuple[int, int] | None:
+    """The group's next offset and the end, if the partition answers."""
     with suppress(KafkaException):
         asked, seconds = TopicPartition(committed.topic, committed.partition), deadline - time.monotonic()
         if seconds > 0 and (marks := client.get_watermark_offsets(asked, timeout=seconds)):
             low, high = marks
-            return high - (committed.offset if low <= committed.offset <= high else low)
-    return 0
+            return (committed.offset if low <= committed.offset <= high else low), high
+    return None

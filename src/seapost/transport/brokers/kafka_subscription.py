@@ -17,11 +17,12 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
-from seapost.transport.brokers.interface import KEY, BrokerUnavailable, Message, Received
+from seapost.transport.brokers.interface import KEY, Backlog, Message, Received
 from seapost.transport.brokers.kafka_calls import (
     CALL_SECONDS,
     REPORT_SECONDS,
     Problems,
+    cause_of,
     checked,
     committed_offsets,
     partitions_of,
@@ -108,6 +109,10 @@ class KafkaSubscription:
         """The distance between the committed offsets and the ends of the partitions, as last measured."""
         return await self._meter.read()
 
+    def partitions(self) -> Backlog | None:
+        """They are read at different paces, so a manifest can come long before or after its events."""
+        return self._meter.backlog
+
     async def acknowledged(self) -> dict[str, int]:
         """The committed offsets, except those that only record the start."""
         async with self._aside() as call:
@@ -173,9 +178,10 @@ class KafkaSubscription:
                     self._consumer = Consumer({**self._options, "error_cb": self._problems.add})
                 return work(self._consumer)
             except KafkaException as error:
-                if not self._is_joined or error.args[0].name() not in _PASSING:
+                cause = cause_of(error.args[0], None if self._is_joined else self._consumer)
+                if not self._is_joined or cause.name() not in _PASSING:
                     self._leave()
-                raise BrokerUnavailable(self._problems.explain(error.args[0])) from None
+                raise self._problems.of_reading(cause, self._topic, str(self._options["group.id"])) from None
 
         return await asyncio.wrap_future(self._thread.submit(run))
 

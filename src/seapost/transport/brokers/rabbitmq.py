@@ -317,6 +317,9 @@ class _Subscription:
             ready = (await self._declare()).declaration_result.message_count or 0
             return ready + (self._arrived.qsize() + len(self._held) if await self._is_consuming() else 0)
 
+    def partitions(self) -> None:
+        return None
+
     async def acknowledged(self) -> dict[str, int]:
         return {}
 

@@ -1,4 +1,4 @@
--- Purpose: records where in the broker a batch ends; call stream_take_v2 in the same transaction. Returns false instead
+-- Purpose: records where in the broker a batch ends; call stream_take_v3 in the same transaction. Returns false instead
 -- if stream_resume_v1 has to come first. `p_offsets` is null for a batch that is read again. It also ends the wait
 -- after a restore, once every producer has been heard and nothing is awaited that was known by then.
 -- Locks: the advisory lock "intake"; the stream_position row.

@@ -2,13 +2,16 @@
 -- acknowledge the batch to the broker after the commit. The caller has checked signatures and formats. `p_manifests`
 -- includes heartbeats. `p_lag` is null if the broker cannot be read. Returns `full` if the caller must fetch nothing
 -- until a later call returns otherwise, `more` if it should call again at once, and otherwise `idle`.
--- `p_offered` are the events that were republished for all subscribers.
+-- `p_offered` are the events that were republished for all subscribers. Intake has read all that the broker had
+-- `p_behind` ago; null if it cannot tell. A message is overdue once `checked_at` is a grace past its announcement, so
+-- that time stays within half a grace of what intake has read. The other half lets a manifest follow its events.
 -- Locks: the advisory lock "intake", because streams can share keys; the stream_subscription row; the advisory lock
 -- "delivery set", shared; those of stream_release.
 -- Errors: SP001 no active delivery set, SP012 wrong isolation level, SP013 invalid argument.
-create or replace function seapost.stream_take_v2(
+create or replace function seapost.stream_take_v3(
     p_stream text, p_event_ids uuid[], p_kinds text[], p_envelopes bytea[], p_manifests bytea[],
-    p_rejected bytea[], p_reasons text[], p_headers text[], p_lag bigint, p_backlog_max int, p_offered uuid[]
+    p_rejected bytea[], p_reasons text[], p_headers text[], p_lag bigint, p_backlog_max int, p_offered uuid[],
+    p_behind interval
 )
 returns text
 language plpgsql
@@ -28,6 +31,7 @@ declare
     v_links int := 0;
     v_result text;
     v_now timestamptz;
+    v_fetched_at timestamptz;
 begin
     if current_setting('transaction_isolation') <> 'read committed' then
         raise exception using errcode = 'SP012', message = 'intake must run in a READ COMMITTED transaction';
@@ -106,9 +110,11 @@ begin
         v_result := 'more';
     end if;
     v_now := seapost.clock_now();
+    v_fetched_at := case when v_result <> 'full' and p_lag is not null then v_now end;
     update seapost.stream_subscription as s
     set lag = p_lag, routes_digest = v_routes, paused_at = case when v_result = 'full' then v_now end,
-        checked_at = case when v_result <> 'full' and p_lag is not null then v_now else s.checked_at end
+        fetched_at = coalesce(v_fetched_at, s.fetched_at),
+        checked_at = least(v_now, greatest(s.checked_at, v_fetched_at - p_behind + s.grace / 2))
     where s.stream = p_stream;
     return v_result;
 end $$;
