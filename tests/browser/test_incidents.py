@@ -166,10 +166,10 @@ async def test_quarantine_and_redelivery(database, link, page):
     await page.get_by_role("link", name="Cancel").click()
     await page.get_by_label(f"Select {event_id}").check()
     await page.get_by_role("button", name="Retry…").click()
-    await shows(page, re.compile(r"1\s+order.placed@1\s+quarantined"))
+    await shows(page, re.compile(r"order.placed@1\s+1\s+quarantined"))
     await page.get_by_label("Reason").fill("INC-7")
     await page.get_by_role("button", name="Retry 1 delivery").click()
-    await shows(page, re.compile(r"Deliveries queued: 1 of 1\..*No matching deliveries.*INC-7\s+operator", re.DOTALL))
+    await shows(page, re.compile(r"1 of 1 queued for another attempt\..*No matching deliveries.*INC-7\s+operator", re.DOTALL))
     async with Worker(billing(), dsn=database.dsn):
         await attempted(database, event_id, "acknowledged")
     await page.get_by_role("link", name="Audit log").click()

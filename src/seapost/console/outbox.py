@@ -10,7 +10,7 @@ from starlette.responses import Response
 from seapost.console.access import VARIABLE, Access, User
 from seapost.console.app import Console, Section, View
 from seapost.console.glances import unused_features
-from seapost.console.pages import deliveries, destinations, events, records
+from seapost.console.pages import changes, deliveries, destinations, events, records
 from seapost.console.visit import Visit
 from seapost.database.urls import Dsn
 from seapost.model.errors import InvalidSetting
@@ -67,18 +67,18 @@ def outbox_sections(operator: Operator, *, base: str = "", group: str = "", read
             "Overview",
             "activity",
             {"/": destinations.overview, "/destinations/{destination:path}": destinations.show},
-            {"/pause": destinations.pause, "/resume": destinations.resume, "/retry": destinations.retry},
+            {"/pause": destinations.pause, "/resume": destinations.resume},
         ),
         section(
             "Deliveries",
             "inbox",
             {
                 "/deliveries": deliveries.search,
-                "/deliveries/preview": deliveries.preview,
+                "/deliveries/preview": changes.preview,
                 "/quarantine": deliveries.quarantine,
                 "/quarantine/group": deliveries.quarantine,
             },
-            {"/deliveries/action": deliveries.act, "/quarantine/redeliver": deliveries.redeliver_group},
+            {"/deliveries/action": changes.act},
         ),
         section("Events", "search", {"/events": events.search, "/events/{id}": events.show}),
         section("Routes", "route", {"/routes": records.routes}),

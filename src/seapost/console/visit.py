@@ -117,8 +117,12 @@ class Visit:
         return self.root_url(self.path, **{**self.request.query_params, **changes})
 
     def returned(self, mistake: str) -> Visit | None:
-        """A visit to the page whose form this request submitted, with the user's mistake and entries."""
-        path, _, query = dict(self.fields).get("_page", "").partition("?")
+        """A visit to the page whose form this request submitted, with the user's mistake and entries.
+
+        A filter does not name its page, and returns to the first of its section.
+        """
+        filtered = self.section if self.request.method == "GET" and self.request.query_params else None
+        path, _, query = (dict(self.fields).get("_page") or quote(filtered or "")).partition("?")
         if not path:
             return None
         request = Request({**self.request.scope, "method": "GET", "query_string": query.encode()})
@@ -129,11 +133,12 @@ class Visit:
     def open_form(self, name: str) -> dict[str, str]:
         """For `ui.form`: the hidden fields that identify a form and its page."""
         self._form = name
-        return {"_form": name, "_page": f"{quote(self.path)}?{self.request.query_params}"}
+        query = [one for one in self.request.query_params.multi_items() if one[0] not in ("_form", "_page")]
+        return {"_form": name, "_page": f"{quote(self.path)}?{urlencode(query)}"}
 
     def entered(self, name: str) -> list[str]:
         """For a template: a field's values in the open form if that was refused, and otherwise in the query."""
-        was_refused = ("_form", self._form) in self._refused
+        was_refused = self._refused and dict(self._refused).get("_form", "") == self._form
         return [value for key, value in (self._refused if was_refused else self.fields) if key == name]
 
     def render(self, template: str, /, **context: object) -> Response:

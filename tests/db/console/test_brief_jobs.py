@@ -24,7 +24,7 @@ async def test_the_console_stops_in_time_and_says_how_many_are_left(database, le
     for key in ("admin-died", "by-hand"):
         await jobs.run(waits, key=key, case="C-0", options=RedeliveryOptions(wait_seconds=0))
     clock.advance(11 * 60)
-    monkeypatch.setattr("seapost.console.pages.deliveries.WORK_SECONDS", 0)
+    monkeypatch.setattr("seapost.runtime.operator.changes.WORK_SECONDS", 0)
     monkeypatch.setattr(brief_jobs, "_OPTIONS", RedeliveryOptions(batch_size=2))
     browser = client(create_console(database.dsn, access=Access(token=TOKEN, actor="ada", actions=True)))
 
@@ -34,9 +34,9 @@ async def test_the_console_stops_in_time_and_says_how_many_are_left(database, le
         return (await browser.post("/deliveries/action", data=form, follow_redirects=True)).text
 
     first = await submit()
-    assert f"{done}: 2 of 3" in first
+    assert f"2 of 3 {done}" in first
     assert "Repeat the action for the 1 left" in first
     clock.advance(1)
-    assert f"{done}: 1 of 1" in await submit()
+    assert f"1 of 1 {done}" in await submit()
     states = sorted((one.idempotency_key.partition("-")[0], one.state) for one in await jobs.jobs())
     assert states == [("admin", "cancelled"), ("by", "running"), ("console", "cancelled"), ("console", "finished")]

@@ -142,17 +142,17 @@ async def test_an_action_changes_only_what_was_previewed(database, lean_kernel):
     async def submit(form):
         return (await browser.post("/deliveries/action", data=form, follow_redirects=True)).text
 
-    assert "made due now: 2 of 2" in await submit(await preview("retry", cause="http-401"))
+    assert "2 of 2 queued" in await submit(await preview("retry", cause="http-401"))
     ticked = [str(one) for one in (staged["quarantined"][1], *staged["blocked"])]
-    assert "queued: 1 of 1" in await submit(await preview("redeliver", event=ticked))
+    assert "1 of 1 queued" in await submit(await preview("retry", event=ticked))
     form = await preview("retire", state="retrying", error="timeout")
     claims = lean_kernel.claim("billing")
     assert {one.fence.event_id for one in claims} == {*staged["retrying"][:2], *staged["pending"], UUID(ticked[0])}
     lean_kernel.retry(*claims, delay=HOUR)
-    assert "retired: 1 of 1" in await submit(form)
+    assert "1 of 1 retired" in await submit(form)
     retired = lean_kernel.rows("select event_id, destination from seapost.outbox_deliveries where status = 'retired'")
     assert retired == [(staged["retrying"][2], "billing")]
-    assert "events" not in await preview("redeliver", state="scheduled")
+    assert "events" not in await preview("retry", state="scheduled")
     assert (await browser.post("/deliveries/action", data=form | {"events": ""})).status_code == 400
     actions = [one.action for one in (await operator.audit_log()).items if one.actor == "ada"]
     assert (actions.count("destination.retry_now"), actions.count("redelivery.start")) == (1, 2)

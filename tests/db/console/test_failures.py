@@ -43,7 +43,7 @@ async def test_messages_group_and_select_deliveries_only_with_the_permission(dat
     url = shown[ids[0], ids[2], ids[3]]
     for key, expected in (("", [ids[0], ids[2], ids[3]]), ("order/2", [ids[2]])):
         form = fields(await browser.get(f"{url}&key={key}"))
-        query = {name: form[name] for name in ("target", "message")} | {"key": key, "action": "redeliver"}
+        query = {name: form[name] for name in ("target", "message")} | {"key": key, "action": "retry"}
         assert fields(await browser.get("/deliveries/preview", params=query))["events"].split() == expected
     event = (await browser.get(f"/events/{ids[0]}")).text
     assert event.index(html.escape(ADDRESS)) < event.index("Correlation")
@@ -67,8 +67,8 @@ async def test_the_event_page_acts_on_its_delivery_and_the_audit_log_links_the_d
     query = {name: fields(page)[name] for name in ("destination", "event", "back")} | {"action": "retry"}
     form = fields(await browser.get("/deliveries/preview", params=query)) | {"case": "C-1"}
     done = await browser.post("/deliveries/action", data=form, follow_redirects=True)
-    assert (form["quarantined"], done.url.path) == (ids[2], f"/events/{ids[2]}")
-    assert "queued: 1 of 1" in done.text
+    assert (form["events"], done.url.path) == (ids[2], f"/events/{ids[2]}")
+    assert "1 of 1 queued" in done.text
     await operator.redelivery.run(await operator.redelivery.preview("redeliver", Selection()), key="all", case="C-2")
     jobs = [
         one for one in (await operator.audit_log()).items if one.action in ("redelivery.start", "redelivery.finish")

@@ -156,7 +156,7 @@ async def test_one_retry_serves_waiting_and_quarantined_rows(database):
     assert "Retry 2 deliveries" in preview.text
     assert not re.search('name="authorization"|required', preview.text)
     done = await browser.post("/deliveries/action", data=fields(preview), follow_redirects=True)
-    assert re.search("queued: 1 of 1.*due now: 1 of 1", done.text)
+    assert "2 of 2 queued for another attempt.<" in done.text
     assert [one.due for one in (await operator.status()).destinations] == [len(ids)]
     assert {"destination.retry_now", "redelivery.start", "redelivery.finish"} <= {*await audited()}
     assert [(one.started_by, one.case_id) for one in await operator.redelivery.jobs()] == [("ada", "console retry")]

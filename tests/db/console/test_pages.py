@@ -4,7 +4,6 @@ import html
 import json
 import signal
 import socket
-from datetime import UTC, datetime
 from uuid import uuid4
 
 import httpx
@@ -19,7 +18,7 @@ from tests.kit.console import TOKEN, billing, client, fields, links, place, rout
 from tests.kit.eventually import eventually_async
 
 MARKUP = "<b>'\"&/?#{{7*7}}"
-GROUP = "/deliveries/preview?destination=billing&error=handler_rejected&action=redeliver"
+GROUP = "/deliveries/preview?destination=billing&error=handler_rejected&action=retry"
 VIEWS = """
 import seapost
 
@@ -115,9 +114,7 @@ async def test_actions_are_audited_and_redelivery_follows_its_preview(database):
     assert [one.event_id for one in (await operator.quarantine()).items] == [later]
     listed = await browser.get("/quarantine/group?destination=billing&reason=handler_rejected", follow_redirects=True)
     assert str(later) in listed.text
-    group = {"reason": "handler_rejected", "as_of": datetime.now(UTC).isoformat(), "key": "group", "case": "INC-2"}
-    assert "queued: 1." in (await browser.post("/quarantine/redeliver", data=form | group, follow_redirects=True)).text
-    for path, text in (("/pause", ">Resume<"), ("/resume", ">Pause<"), ("/retry", "made due now: 0")):
+    for path, text in (("/pause", ">Resume<"), ("/resume", ">Pause<")):
         assert text in (await browser.post(path, data=form, follow_redirects=True)).text
     assert [one.actor for one in (await operator.audit_log()).items if "pause" in one.action] == [MARKUP]
 
@@ -184,7 +181,7 @@ async def test_error_pages(database, empty_database):
     browser = opened(database)
     lists = ("/events?", "/audit?", "/archives?", "/retention?", "/routes?", "/deliveries?")
     for url, status, text in (
-        *((f"{path}cursor=bad", 400, "First page") for path in lists),
+        *((f"{path}cursor=bad", 400, "cursor: ") for path in lists),
         ("/events?id=17", 400, "id: must be a UUID"),
         ("/events?since=yesterday", 400, "since: must be a timestamp"),
         ("/events?key=%00", 400, "key: must have"),

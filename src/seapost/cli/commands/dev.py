@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from seapost import console as web
-from seapost.console.command import PORT, ActionsOption, PayloadsOption, require_extra
+from seapost.console.command import PORT, PayloadsOption, require_extra
 from seapost.model.extras import require_extras
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption
@@ -29,7 +29,9 @@ def dev(
     console_port: Annotated[
         int, typer.Option("--console-port", min=0, max=65_535, help="The console's port; if it is taken, a free one.")
     ] = PORT,
-    actions: ActionsOption = False,
+    actions: Annotated[
+        bool, typer.Option("--allow-actions/--no-allow-actions", help="Allow changes from the console.")
+    ] = True,
     payloads: PayloadsOption = False,
 ) -> ExitCode:
     """Run an application for development: migrate, apply its routes and deliver to its inboxes.

@@ -69,12 +69,6 @@ async def resume(visit: Visit, operator: Operator) -> Response:
     return _back(visit, "Resumed." if changed else "It was not paused.")
 
 
-async def retry(visit: Visit, operator: Operator) -> Response:
-    """End the backoff of failed deliveries."""
-    count = await operator.retry_now(visit.text("destination"))
-    return _back(visit, f"Deliveries made due now: {count:,}.")
-
-
 def _back(visit: Visit, notice: str) -> Response:
     return visit.redirect(visit.url(f"/destinations/{visit.text('destination')}"), notice)
 

@@ -1,111 +1,128 @@
-"""Retries or retires deliveries for a few seconds, and reports the result."""
+"""Retry and Retire: which of them a request asks for, its preview, and its answer."""
 # pyright: basic
 # Django has no types of its own.
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from collections.abc import Generator, Iterator
-from contextlib import contextmanager
-from dataclasses import replace
-from time import monotonic
-from typing import Final
-from uuid import UUID, uuid4
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from functools import partial
+from uuid import UUID
 
-from asgiref.sync import async_to_sync
+from asgiref.sync import async_to_sync, sync_to_async
 from django.contrib import messages
-from django.http import HttpRequest
+from django.core.exceptions import PermissionDenied
+from django.http import HttpResponse, HttpResponseRedirect
+from django.utils.dateparse import parse_datetime
 
-from seapost import runtime
-from seapost.model.deliveries import DeliveryFilter, DeliverySummary
-from seapost.model.redelivery import LEFT_OUT_BY_RULE, Selection, left_out_lines
+from seapost.django.admin._access import Request, may
+from seapost.model.deliveries import DeliveryFilter
+from seapost.model.errors import InvalidSetting
+from seapost.runtime import Operator
+from seapost.runtime.operator.arguments import check_uuid
+from seapost.runtime.operator.changes import Change, EventIds, Preview
+from seapost.runtime.submissions import once, outbox_answers
 
-FAILED: Final = frozenset({"quarantined", "retrying"})
-PAGE_SIZE: Final = 1_000
-SECONDS: Final = 8.0
-"""A request works for about this long, and then counts the rest for half as long."""
-
-
-class Failed:
-    """The failed deliveries that match, as far as time allows. The cursor only advances, so none is met twice.
-
-    Attributes:
-        cursor: where to go on; None at the start and at the end.
-    """
-
-    def __init__(
-        self, operator: runtime.Operator, where: DeliveryFilter, cursor: str | None, newest: str | None
-    ) -> None:
-        self.cursor = cursor
-        self._operator, self._newest = operator, newest
-        self._where = replace(where, states=FAILED & {*where.states})
-
-    def pages(self, share: float = 1.0) -> Iterator[list[DeliverySummary]]:
-        """At least one. Each further page is as large as the caller, at its last pace, can finish in time."""
-        deadline, size = monotonic() + SECONDS * share, PAGE_SIZE
-        while True:
-            started, search = monotonic(), async_to_sync(self._operator.deliveries)
-            page = search(self._where, limit=size, cursor=self.cursor, search_seconds=1)
-            self.cursor = page.next
-            yield [one for one in page.items if self._newest is None or str(one.event_id) <= self._newest]
-            if self.cursor is None or (now := monotonic()) >= deadline:
-                return
-            size = min(max(int(len(page.items) * (deadline - now) / (now - started)), PAGE_SIZE), 10 * PAGE_SIZE)
-
-    def read(self) -> list[DeliverySummary]:
-        """For counting."""
-        return [one for page in self.pages(share=0.5) for one in page]
+_BUTTONS = ("retire_all", "retry_all", "retire", "retry")
 
 
-class Changes:
-    """Applies one action, and sums up its results for each destination. `is_single`: one row was ticked."""
+class Action:
+    """A press of one of the list's buttons, the confirmation of its preview, or the link to the next preview."""
 
-    def __init__(self, operator: runtime.Operator, action: str, case: str, *, is_single: bool = False) -> None:
-        self._searched = action == "retry" and not is_single
-        self._operator, self._is_retry, self._case = operator, action == "retry", case
-        self.counts = defaultdict[str, Counter[str]](Counter)
+    def __init__(self, request: Request, operator: Operator, where: DeliveryFilter) -> None:
+        self._request, self._operator, self._where = request, operator, where
+        named = (one for one in _BUTTONS if one in request.POST or one == request.GET.get("continue"))
+        self._button = next(named, "retry")
+        self._action, _, self._all = self._button.partition("_")
+        if not may(request, f"{self._action}_delivery"):
+            raise PermissionDenied
+        if self._all and request.GET.get("q", "").strip():
+            raise InvalidSetting(f"During a search, select the rows to {self._action}.")
+        self._ticked = _event_ids(request.POST.getlist("delivery"))
+        self._change = partial(
+            Change,
+            action=self._action,
+            is_single=not self._all and len(request.POST.getlist("delivery")) == 1,
+            may_read=may(request, "view_payload"),
+            in_thread=lambda read: sync_to_async(read)(),  # masking may import the project's tasks
+        )
 
-    def apply(self, destination: str, ids: list[UUID]) -> None:
-        """The job comes first, so that nothing has changed if it is refused."""
-        async_to_sync(self._apply)(destination, ids)
+    def respond(self, render: Callable[..., HttpResponse]) -> HttpResponse:
+        """Only a retry of ticked rows needs no preview."""
+        form, mistake = self._request.POST, ""
+        if not (self._all or self._ticked):
+            return self._answer([(messages.WARNING, "Select at least one delivery.")], self._link())
+        if "events" in form or self._button == "retry" or (self._button == "retire" and "reason" in form):
+            try:
+                said = async_to_sync(self._apply_once)()
+            except InvalidSetting as error:
+                mistake = str(error)
+            else:
+                return self._answer(said, self._link(form.get("after")))
+        found = async_to_sync(self._preview)()
+        if self._all and self._ticked:
+            found.warnings.insert(0, "This covers all that match, and not only the rows that you ticked.")
+        kept = [("as_of", found.as_of.isoformat()), ("after", found.next or "")]
+        kept += [("events", f"{name}/{' '.join(map(str, ids))}") for name, ids in found.event_ids.items()]
+        kept += [("delivery", one) for one in form.getlist("delivery") if not self._all]
+        return render(
+            "preview",
+            status=400 if mistake else 200,
+            title=f"{self._action.title()} {'all that match' if self._all else 'deliveries'}",
+            action=self._action,
+            button=self._button,
+            found=found,
+            kept=kept,
+            mistake=mistake,
+            reason=form.get("reason", ""),
+            back=self._link(),
+            following=self._link(found.next),
+        )
 
-    async def _apply(self, destination: str, ids: list[UUID]) -> None:
-        from seapost.runtime.operator.brief_jobs import run_briefly  # noqa: PLC0415 - it loads much of a worker
+    async def _preview(self) -> Preview:
+        async with self._operator.session() as session:
+            if self._all:
+                return await self._change(session).of_matches(self._where, cursor=self._request.GET.get("after"))
+            return await self._change(session).of_ticked(self._ticked)
 
-        jobs, done, counts = self._operator.redelivery, 0, Counter(selected=len(ids))
-        selection = Selection(destination=destination, event_ids=ids, searched=self._searched)
-        if (preview := await jobs.preview("redeliver" if self._is_retry else "retire", selection)).total:
-            job = await run_briefly(jobs, preview, key=f"admin-{uuid4()}", case=self._case, seconds=SECONDS + 5)
-            done, doubtful = job.processed, await jobs.unanswered(job)
-            counts.update(
-                held=(preview.total - done) * (job.state != "finished"), doubtful=doubtful.count if doubtful else 0
-            )
-        counts.update({rule: preview.skipped.get(rule, 0) for rule in LEFT_OUT_BY_RULE})
-        if self._is_retry and done < len(ids):
-            done += await self._operator.retry_now(destination, ids)
-        self.counts[destination].update(counts, done=done)
+    async def _apply_once(self) -> list[tuple[int, str]]:
+        """Django masks the CSRF token anew for each page, so it tells the renderings of a form apart."""
+        if "csrfmiddlewaretoken" not in (form := self._request.POST):
+            return await self._apply()
+        answers = partial(outbox_answers, self._operator.settings)
+        return await once(answers, (self._operator.actor, list(form.lists())), self._apply)
 
-    @contextmanager
-    def reported(self, request: HttpRequest) -> Generator[None]:
-        """Add the messages, also if a later change fails."""
-        try:
-            yield
-        finally:
-            for level, text in self._messages():
-                messages.add_message(request, level, text)
+    async def _apply(self) -> list[tuple[int, str]]:
+        form, said = self._request.POST, []
+        case = "admin retry" if self._action == "retry" else form.get("reason", "").strip()
+        as_of = parse_datetime(form.get("as_of", ""))
+        async with self._operator.session() as session:
+            for name, ids in (_event_ids(form.getlist("events")) or self._ticked).items():
+                text, is_whole = await self._change(session).apply(name, ids, as_of=as_of, case=case, origin="admin")
+                said.append((messages.SUCCESS if is_whole else messages.WARNING, f"In {name}: {text}"))
+        return said
 
-    def _messages(self) -> Iterator[tuple[int, str]]:
-        verb = "queued for another attempt" if self._is_retry else "retired"
-        for destination, counts in self.counts.items():
-            done, selected, held, doubtful = (counts[name] for name in ("done", "selected", "held", "doubtful"))
-            text = f"In {destination}: {done:,} of {selected:,} {verb}."
-            if held:
-                obstacle = "A backpressure limit" if self._is_retry else "A running attempt"
-                text += f" {obstacle} holds up {held:,}; repeat the action later."
-            left_out = {rule: counts[rule] for rule in LEFT_OUT_BY_RULE if counts[rule]}
-            text = " ".join([text, *left_out_lines(left_out)])
-            if done + held + sum(left_out.values()) < selected:
-                text += f" The others are {'scheduled, already due, ' * self._is_retry}running or finished."
-            if doubtful:
-                text += f" An earlier attempt at {doubtful:,} of them may have taken effect."
-            yield messages.WARNING if doubtful or done < selected else messages.SUCCESS, text
+    def _answer(self, said: list[tuple[int, str]], link: str) -> HttpResponse:
+        """The first of two submissions may have left the same messages, which the browser never showed."""
+        storage = messages.get_messages(self._request)
+        pending = {str(one) for one in storage}
+        storage.used = False  # pyright: ignore[reportAttributeAccessIssue]
+        for level, text in said:
+            if text not in pending:
+                messages.add_message(self._request, level, text)
+        return HttpResponseRedirect(link)
+
+    def _link(self, after: str | None = None) -> str:
+        """To the list, or to the preview of the matches after a cursor."""
+        query = self._request.GET.copy()
+        for name, value in {"continue": self._button, "after": after}.items():
+            query.setlist(name, [value] if after else [])
+        return f"{self._request.path}?{query.urlencode()}".removesuffix("?")
+
+
+def _event_ids(values: Iterable[str]) -> EventIds:
+    """Each value is a destination, a slash, and event IDs with spaces between them."""
+    found = defaultdict[str, list[UUID]](list)
+    for destination, _, texts in (one.partition("/") for one in values):
+        found[destination] += map(check_uuid, texts.split(" "))
+    return dict(found)

@@ -2,7 +2,8 @@
 -- nothing if the cursor has moved. The job's selection is applied to `p_event_ids` again, so the caller can only narrow
 -- it. `p_envelopes` are the purged events among them, in any order. A null `p_last` finishes the job, except that the
 -- retirement of a whole destination starts another pass if deliveries are left. That of a selection keeps its cursor
--- until the batch's leases have ended. A reconciliation waits for the leases of a held destination.
+-- until the batch's leases have ended, or with `lastAttempt` are marked. A reconciliation waits for the leases of a
+-- held destination.
 -- Locks: the advisory locks "retention hold", shared, and "redelivery"; the job's row; its authorization's row, shared;
 -- for a retirement the advisory lock "delivery set", shared, and the queue rows; those of reconcile_finish.
 -- Errors: SP012 wrong isolation level, SP013 invalid argument, SP070 not authorized, SP071 the routes do not allow the
@@ -20,6 +21,7 @@ declare
     v_destination text;
     v_count bigint;
     v_is_whole boolean;
+    v_marked uuid[] := '{}';
 begin
     if current_setting('transaction_isolation') <> 'read committed' then
         raise exception using errcode = 'SP012', message = 'redelivery must run in a READ COMMITTED transaction';
@@ -44,9 +46,14 @@ begin
     if p_last is not null then
         v_count := case v_job.kind when 'retire' then seapost.redelivery_retire(v_job, p_event_ids)
             else seapost.redelivery_open(v_job, p_event_ids, p_envelopes) end;
+        if v_job.selection ? 'lastAttempt' then
+            v_marked := seapost.redelivery_mark_running(v_job, p_event_ids);
+            perform seapost.delivery_recover_v2(10000, '0', null) where v_marked <> '{}';  -- its worker may be gone
+        end if;
         if v_job.kind = 'retire' and not v_is_whole and v_count < cardinality(p_event_ids)
            and exists (
-               select from seapost.redelivery_candidates_v1(v_job.kind, v_job.selection, v_job.as_of, p_event_ids)) then
+               select from seapost.redelivery_candidates_v1(v_job.kind, v_job.selection, v_job.as_of, p_event_ids) as c
+               where c.event_id <> all (v_marked)) then
             perform seapost.delivery_recover_v2(10000, '0', null);
             p_last := p_after;
         end if;

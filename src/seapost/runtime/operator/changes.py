@@ -1,0 +1,242 @@
+"""Retry and Retire, as the console and Django's admin offer them: a preview, the change, and what to say about it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from typing import Final, NamedTuple
+from uuid import UUID, uuid4
+
+from seapost.model.causes import in_words
+from seapost.model.deliveries import STATES, WAITING, DeliveryFilter, DeliverySummary
+from seapost.model.errors import InvalidSetting
+from seapost.model.redelivery import LEFT_OUT_BY_RULE, JobKind, Selection, left_out_lines
+from seapost.model.task_names import task_name
+from seapost.runtime.call_search import InThread, find, read_calls, unsearched_note
+from seapost.runtime.calls import shortened
+from seapost.runtime.operator.brief_jobs import run_briefly
+from seapost.runtime.operator.client import Operator
+from seapost.runtime.operator.deliveries import SELECTION_MAX, cursor_before
+from seapost.store import redelivery as store
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
+
+ACTIONS: Final = {"retry": ("retrying", "quarantined"), "retire": STATES}
+SELECT_SECONDS: Final = 10.0
+WORK_SECONDS: Final = 8.0
+TICKED_MAX: Final = 1_000
+EXAMPLES_MAX: Final = 3
+REASON_LENGTH_MAX: Final = 200
+_UNCHANGED: Final = {
+    "retired": "already retired",
+    "cancelled": "already cancelled",
+    "acknowledged": "already succeeded",
+    "queued": "already queued or running",
+    "quarantined": "quarantined since the preview",
+}
+_log = get_logger("seapost.console")
+
+EventIds = Mapping[str, Sequence[UUID]]
+"""By destination."""
+
+
+class Group(NamedTuple):
+    """A row of a preview. `examples` are the arguments of its first calls."""
+
+    name: str | None
+    state: str
+    cause: str | None
+    count: int
+    examples: list[str]
+
+
+@dataclass(slots=True)
+class Preview:
+    """What an action would change.
+
+    Attributes:
+        total: `event_ids`, less those that a rule leaves out.
+        has_job: a redelivery job is needed, which may need an approval.
+        next: the cursor of further matches.
+    """
+
+    as_of: datetime
+    event_ids: EventIds
+    groups: list[Group]
+    total: int
+    next: str | None = None
+    has_job: bool = False
+    warnings: list[str] = field(default_factory=list[str])
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """One action of one user.
+
+    Attributes:
+        is_single: one row was ticked, so it is retried even if a later call has taken its unique key.
+        may_read: the user may see arguments.
+    """
+
+    operator: Operator
+    action: str
+    is_single: bool = False
+    may_read: bool = False
+    in_thread: InThread = asyncio.to_thread
+
+    def __post_init__(self) -> None:
+        if self.action not in ACTIONS:
+            raise InvalidSetting(f"action: must be one of {', '.join(ACTIONS)}.")
+
+    async def of_matches(self, where: DeliveryFilter, text: str = "", cursor: str | None = None) -> Preview:
+        """Preview up to 10,000 matches. A retrying delivery is retired even if it is running at this moment."""
+        states = [one for one in where.states if one in ACTIONS[self.action]]
+        extra = ["running"] if self.action == "retire" and "retrying" in states and "running" not in states else []
+        where = replace(where, states=states + extra)
+        found = await find(
+            self.operator, where, text, cursor, may_read=bool(text), limit=SELECTION_MAX, seconds=SELECT_SECONDS
+        )
+        items = [one for one in found.items if one.state not in extra or one.cause]
+        preview = await self._preview(items)
+        preview.next = found.next
+        if self.action == "retire" and (healthy := sum(one.state in WAITING and not one.cause for one in items)):
+            preview.warnings.append(f"This also gives up {healthy:,} that are only waiting, and have not failed.")
+        preview.warnings += [unsearched_note(found.unsearched)] if found.unsearched else []
+        return preview
+
+    async def of_ticked(self, ticked: EventIds) -> Preview:
+        """Preview these deliveries, whatever list they were ticked in."""
+        if sum(map(len, ticked.values())) > TICKED_MAX:
+            raise InvalidSetting(f"Tick at most {TICKED_MAX:,} rows.")
+        items, left_out = list[DeliverySummary](), Counter[str]()
+        for destination, event_ids in ticked.items():
+            where, missing = DeliveryFilter(destination=destination, states=ACTIONS[self.action]), list[UUID]()
+            for event_id in dict.fromkeys(event_ids):
+                cursor = cursor_before(event_id, destination)
+                page = await self.operator.deliveries(where, limit=1, cursor=cursor, search_seconds=0)
+                found = [one for one in page.items if one.event_id == event_id]
+                items += found
+                missing += [] if found else [event_id]
+            left_out += await self._states(destination, missing)
+        preview = await self._preview(items)
+        preview.warnings += [f"Left out: {line}" for line in _unchanged(left_out)]
+        return preview
+
+    async def _preview(self, items: Sequence[DeliverySummary]) -> Preview:
+        async with self.operator.readers.connection() as connection:
+            preview = Preview(
+                await store.now(connection), _by_destination(items), await self._groups(items), len(items)
+            )
+        for_job = [one for one in items if self.action == "retire" or one.state == "quarantined"]
+        for destination, event_ids in _by_destination(for_job).items():
+            job = await self.operator.redelivery.preview(self._kind, self._selection(destination, event_ids, None))
+            preview.total -= len(event_ids) - job.total
+            preview.has_job = True
+            preview.warnings += left_out_lines(job.skipped)
+            preview.warnings += [
+                f"{one.count:,} left out: {why.replace('_', ' ')}." for why, one in job.problems.items()
+            ]
+            if job.unanswered:
+                preview.warnings.append(_in_doubt(job.unanswered.count))
+        return preview
+
+    async def _groups(self, items: Sequence[DeliverySummary]) -> list[Group]:
+        alike = defaultdict[tuple[str | None, str, str | None], list[DeliverySummary]](list)
+        for one in items:
+            name = task_name(one.event_type, one.key) or one.event_type
+            alike[name, one.state, in_words(one.cause, one.error_code)].append(one)
+        examples = [one for group in alike.values() for one in group[:EXAMPLES_MAX]] if self.may_read else []
+        if calls := await read_calls(self.operator, examples, self.in_thread):
+            _log.info(LogEvent.PAYLOAD_VIEWED, actor=self.operator.actor, event_ids=sorted(calls))
+        texts = {event_id: text for event_id, call in calls.items() if (text := shortened(call.arguments))}
+        groups = [
+            Group(*key, len(group), [texts[one.event_id] for one in group[:EXAMPLES_MAX] if one.event_id in texts])
+            for key, group in alike.items()
+        ]
+        return sorted(groups, key=lambda one: -one.count)
+
+    async def apply(
+        self,
+        destination: str,
+        event_ids: Sequence[UUID],
+        *,
+        as_of: datetime | None,
+        case: str,
+        origin: str,
+        authorization: UUID | None = None,
+    ) -> tuple[str, bool]:
+        """Change these deliveries for a few seconds. Return what became of each, and whether all is as the user asked.
+
+        Args:
+            as_of: the time of the preview, if there was one.
+            origin: `admin` or `console`.
+        """
+        if not 1 <= len(case.strip()) <= REASON_LENGTH_MAX:
+            raise InvalidSetting(f"reason: must be 1 to {REASON_LENGTH_MAX} characters and not blank.")
+        jobs, is_retry, event_ids = self.operator.redelivery, self.action == "retry", [*dict.fromkeys(event_ids)]
+        selection, key = self._selection(destination, event_ids, as_of), f"{origin}-{uuid4()}"
+        preview = await jobs.preview(self._kind, selection)
+        scope = store.Scope(self._kind, selection.to_json(), as_of or preview.as_of)
+        done, is_cut_short, lines = 0, False, left_out_lines(preview.skipped)
+        if preview.total:  # the job comes first, so that nothing has changed if it is refused
+            preview = replace(preview, as_of=scope.as_of)
+            job = await run_briefly(
+                jobs, preview, key=key, case=case, authorization=authorization, seconds=WORK_SECONDS
+            )
+            done, is_cut_short = job.processed, job.state != "finished"
+            lines += [_in_doubt(doubtful.count)] if (doubtful := await jobs.unanswered(job)) else []
+        async with self.operator.readers.connection() as connection:
+            left = await store.candidates(connection, scope, event_ids)
+        states = await self._states(destination, [*{*event_ids} - {one.event_id for one in left}])
+        if preview.total and not is_retry:  # with the running attempts that have failed by now
+            done = min((await jobs.outcomes(key)).get("retired", 0), states["retired"])
+        if is_retry and done < len(event_ids):
+            done += await self.operator.retry_now(destination, event_ids)
+        lines = _unchanged(states - Counter({"queued" if is_retry else "retired": done})) + lines
+        if count := sum(one.state not in LEFT_OUT_BY_RULE for one in left):
+            lines.insert(0, _left(count, is_cut_short=is_cut_short, is_retry=is_retry))
+        verb = "queued for another attempt" if is_retry else "retired"
+        return " ".join([f"{done:,} of {len(event_ids):,} {verb}.", *lines]), not lines
+
+    @property
+    def _kind(self) -> JobKind:
+        return "retire" if self.action == "retire" else "redeliver"
+
+    def _selection(self, destination: str, event_ids: Sequence[UUID], as_of: datetime | None) -> Selection:
+        if self.action == "retire":
+            return Selection(destination=destination, event_ids=event_ids, last_attempt=True)
+        return Selection(destination=destination, event_ids=event_ids, until=as_of, searched=not self.is_single)
+
+    async def _states(self, destination: str, event_ids: list[UUID]) -> Counter[str]:
+        """Only a reconciliation's candidates include every state."""
+        async with self.operator.readers.connection() as connection:
+            scope = store.Scope("reconcile", {"destination": destination}, await store.now(connection))
+            found = {one.event_id: one.state for one in await store.candidates(connection, scope, event_ids)}
+        return Counter(found.get(event_id, "") for event_id in event_ids)
+
+
+def _by_destination(items: Sequence[DeliverySummary]) -> EventIds:
+    found = defaultdict[str, list[UUID]](list)
+    for one in items:
+        found[one.destination].append(one.event_id)
+    return dict(found)
+
+
+def _unchanged(states: Counter[str]) -> list[str]:
+    return [f"{count:,} {_UNCHANGED.get(state, 'no longer stored')}." for state, count in states.items()]
+
+
+def _in_doubt(count: int) -> str:
+    return f"An earlier attempt at {count:,} of them may have taken effect."
+
+
+def _left(count: int, *, is_cut_short: bool, is_retry: bool) -> str:
+    if is_cut_short:
+        reasons = ", and a backpressure limit can hold it up" if is_retry else ""
+        return f"A request works for only a few seconds{reasons}. Repeat the action for the {count:,} left."
+    if is_retry:
+        return f"{count:,} cannot be sent again."
+    return f"{count:,} still running: each is retired unless this attempt succeeds, and none starts again."
