@@ -169,7 +169,9 @@ async def test_quarantine_and_redelivery(database, link, page):
     await shows(page, re.compile(r"order.placed@1\s+1\s+quarantined"))
     await page.get_by_label("Reason").fill("INC-7")
     await page.get_by_role("button", name="Retry 1 delivery").click()
-    await shows(page, re.compile(r"1 of 1 queued for another attempt\..*No matching deliveries.*INC-7\s+operator", re.DOTALL))
+    await shows(
+        page, re.compile(r"1 of 1 queued for another attempt\..*No matching deliveries.*INC-7\s+operator", re.DOTALL)
+    )
     async with Worker(billing(), dsn=database.dsn):
         await attempted(database, event_id, "acknowledged")
     await page.get_by_role("link", name="Audit log").click()

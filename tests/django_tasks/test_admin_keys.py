@@ -31,10 +31,10 @@ class Admin(TransactionTestCase):
             with connect(project.dsn()) as own:
                 rows.append(f"queue-default/{load.using(unique=17).enqueue(own)}")
                 run_until_idle(own, jobs)
-        for form, counted in (({"retry": "1", "delivery": rows}, "1 of 2"), ({"retry_all": "1"}, "0 of 1")):
-            page = self.client.post(LIST, form, follow=True)
-            self.assertContains(page, f"{counted} queued for another attempt. 1 left out: a later call")
-            self.assertNotContains(page, "The others")
+        page = self.client.post(LIST, {"retry": "1", "delivery": rows}, follow=True)
+        self.assertContains(page, "1 of 2 queued for another attempt. 1 left out: a later call")
+        self.assertContains(page := self.client.post(LIST, {"retry_all": "1"}), "1 left out: a later call")
+        self.assertContains(page, "There is nothing to retry.")
         self.assertContains(self.client.post(LIST, {"retry": "1", "delivery": rows[0]}, follow=True), "1 of 1 queued")
 """
 

@@ -23,7 +23,6 @@ class Outage(TransactionTestCase):
         rows = [strip_tags(row.replace("><", "> <")).split() for row in table.split("<tr>")[2:]]
         return {row[0].rpartition(".")[2]: " ".join(row[-5:]) for row in rows}
 
-    @patch.multiple("seapost.django.admin._changes", PAGE_SIZE=2, SECONDS=600)
     def test_outage(self):
         refused = {refuse.enqueue("Reject").id for _ in range(5)}
         flaky.using(queue_name="Once").enqueue(9)
@@ -37,30 +36,35 @@ class Outage(TransactionTestCase):
         self.assertEqual(self.counts(), before)
         self.assertEqual({*re.findall(r'href="tasks-\w+/(.*?)/', self.client.get(page).content.decode())}, refused)
         user.user_permissions.add(Permission.objects.get(codename="retry_delivery"))
-        self.assertContains(self.client.post(page + "&state=waiting", {"retry_all": ""}, follow=True), "No retrying")
-        self.client.post(page, {"retry_all": ""})
+        self.assertContains(self.client.post(page + "&state=waiting", {"retry_all": ""}), "nothing to retry")
+        asked = self.client.post(page, {"retry_all": "", "delivery": f"tasks-default/{min(refused)}"})
+        self.assertContains(asked, "Run 5 failed deliveries again now?")
+        self.assertContains(asked, "not only the rows that you ticked")
+        self.assertNotContains(asked, "&quot;Reject&quot;")
+        self.assertEqual(self.counts(), before)
+        self.client.post(page, form_of(asked))
         self.assertEqual(self.counts(), before | {"Total": "7 1 0 0 6", "refuse": "5 0 0 0 5"})
 
         run_until_idle()
         self.assertEqual(self.client.post(page, {"retire_all": ""}).status_code, 403)
         user.user_permissions.add(Permission.objects.get(codename="retire_delivery"))
-        refuse.enqueue("Reject")  # it fails after the count
-        self.assertContains(asked := self.client.post(page, {"retire_all": ""}), "Give up 5 retrying or quarantined")
-        self.assertContains(asked, "jobs.tasks.refuse: 5")
+        user.user_permissions.add(Permission.objects.get(codename="view_payload"))
+        self.assertContains(asked := self.client.post(page, {"retire_all": ""}), "Give up 5 deliveries?")
+        self.assertContains(asked, "&quot;Reject&quot;", 3)
+        refuse.enqueue("Reject")  # after the preview
         run_until_idle()
         self.assertEqual(self.counts()["refuse"], "6 6 0 0 0")
-        form = dict(re.findall(r'name="(newest|retire_all)" value="(.*?)"', asked.content.decode()))
-        self.client.post(page, form | {"reason": "old"})
+        self.assertContains(self.client.post(page, form_of(asked) | {"reason": " "}), "reason: must", status_code=400)
+        self.client.post(page, form_of(asked) | {"reason": "old"})
         self.assertEqual(self.counts(), {"Total": "2 2 0 0 0", "refuse": "1 1 0 0 0", "flaky": "1 1 0 0 0"})
 
-    def follow(self, form):
-        # Presses the button of each page, and returns what the pages said.
-        said = []
-        while form:
-            page = self.client.post(LIST, form, follow=True).content.decode()
-            said += re.findall(r"\d+ of \d+ [^<]*|(?:At least )?\d+ (?:is|are) left|Give up [\w ]*\d", page)
-            form = dict(re.findall(r'name="(after|newest|reason|retry_all|retire_all)" value="(.*?)"', page))
-            form = {"reason": "old"} | form if {"after", "newest"} & {*form} else None
+    def follow(self, button):
+        # Confirms each preview, and returns what the pages said.
+        said, url, page = [], LIST, self.client.post(LIST, {button: ""})
+        while "as_of" in (form := form_of(page)):
+            page = self.client.post(url, form | {"reason": "old"}, follow=True)
+            said += re.findall(r"\d+ of \d+ [^<]*", page.content.decode())
+            url = page.redirect_chain[-1][0]
         return said
 
     def jobs(self):
@@ -73,17 +77,13 @@ class Outage(TransactionTestCase):
             refuse.enqueue("Reject")
         run_until_idle()
 
-    @patch.multiple("seapost.django.admin._changes", PAGE_SIZE=1, SECONDS=0)
+    @patch("seapost.runtime.operator.changes.SELECTION_MAX", 1)
     def test_a_request_stops_and_the_next_goes_on(self):
         self.fail_tasks(3)
-        said = self.follow({"retry_all": ""})
-        queued = "1 of 1 queued for another attempt."
-        self.assertEqual(said, [queued, "At least 1 is left", queued, "1 is left", queued])
+        self.assertEqual(self.follow("retry_all"), ["1 of 1 queued for another attempt."] * 3)
         self.assertEqual(self.counts()["refuse"], "3 0 0 0 3")
         run_until_idle()
-        said = self.follow({"retire_all": ""})
-        retired = "1 of 1 retired."
-        self.assertEqual(said, ["Give up at least 1", retired, "At least 1 is left", retired, "1 is left", retired])
+        self.assertEqual(self.follow("retire_all"), ["1 of 1 retired."] * 3)
         self.assertEqual((self.counts(), self.jobs()), ({"Total": "0 0 0 0 0"}, ["finished"] * 6))
 
     def test_the_list_names_the_command_that_ends_a_hold(self):
@@ -98,8 +98,9 @@ class Outage(TransactionTestCase):
         self.fail_tasks(5)
         with connection.cursor() as cursor:
             cursor.execute("select seapost.backpressure_set_v1('tasks-default', 6, 'refuse', 0, 'ada')")
-        [said] = self.follow({"retry_all": ""})
-        self.assertIn("3 of 5 queued for another attempt. A backpressure limit holds up 2; repeat", said)
+        [said] = self.follow("retry_all")
+        self.assertIn("3 of 5 queued for another attempt.", said)
+        self.assertIn("a backpressure limit can hold it up. Repeat the action for the 2 left.", said)
         self.assertEqual((self.counts()["refuse"], self.jobs()), ("5 2 0 0 3", ["cancelled"]))
 """
 
@@ -107,5 +108,5 @@ class Outage(TransactionTestCase):
 @pytest.mark.scenario
 def test_staff_count_filter_and_retry_all_that_match(site):
     """They retire them too. Over several selections and requests, and without touching another task."""
-    site.write(admin.SETTINGS + SETTINGS, urls=admin.URLS, tasks=TASKS, tests=TESTS)
+    site.write(admin.SETTINGS + SETTINGS, urls=admin.URLS, tasks=TASKS, tests=admin.CONFIRM + TESTS)
     assert "Ran 4 tests" in site.manage("test", "jobs")

@@ -17,6 +17,18 @@ TEMPLATES = [{"BACKEND": "django.template.backends.django.DjangoTemplates", "APP
 }}]
 ROOT_URLCONF, STATIC_URL = "jobs.urls", "/static/"
 """
+CONFIRM = r"""
+import html, re
+
+def form_of(preview):
+    form = {}
+    for name, value in re.findall(r'type="(?:hidden|submit)" name="(\w+)" value="(.*?)"', preview.content.decode()):
+        form.setdefault(name, []).append(html.unescape(value))
+    return form
+
+def confirm(client, page, button, **fields):
+    return client.post(page, form_of(client.post(page, {button: ""})) | fields, follow=True)
+"""
 URLS = """
 from django.contrib import admin
 from django.urls import path
@@ -110,7 +122,7 @@ class Admin(TransactionTestCase):
         self.assertContains(retired := self.post("retire", reason="Not needed, says José"), "3 of 3 retired")
         self.assertContains(retired, "No deliveries match")
         self.assertGreater(len(audited()), len(before))
-        self.assertContains(self.post("retry"), "0 of 3 queued")
+        self.assertContains(self.post("retry"), "0 of 3 queued for another attempt. 3 already retired.")
 """
 
 

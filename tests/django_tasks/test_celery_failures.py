@@ -105,7 +105,7 @@ class Failures(TransactionTestCase):
     def test_retry_of_an_expired_task(self):
         result = invite.apply_async(["Ada"], expires=3600)
         run_until_idle()
-        self.client.post(LIST, {"retry_all": ""})
+        confirm(self.client, LIST, "retry_all")
         with tomorrow():
             run_until_idle()
         self.assertEqual((newest()[2], result.state), ("quarantined", "FAILURE"))
@@ -147,7 +147,7 @@ def rebuild(): pass
 @pytest.mark.scenario
 def test_a_task_is_shown_as_a_masked_call_and_retry_tells_the_truth(site):
     """In the admin, `event show` and the console's preview."""
-    site.write(admin.SETTINGS + SETTINGS, __init__=APP, urls=admin.URLS, tasks=TASKS, tests=TESTS)
+    site.write(admin.SETTINGS + SETTINGS, __init__=APP, urls=admin.URLS, tasks=TASKS, tests=admin.CONFIRM + TESTS)
     assert "Ran 5 tests" in site.manage("test", "jobs")
 
 

@@ -85,7 +85,7 @@ async def test_the_console_names_a_call_only_if_it_alone_is_ticked(database):
     async def retry(**query):
         preview = await browser.get("/deliveries/preview", params={"destination": QUEUE, "action": "retry", **query})
         texts = [preview.text]
-        if "quarantined" in (form := fields(preview)):
+        if "events" in (form := fields(preview)):
             texts.append((await browser.post("/deliveries/action", data=form, follow_redirects=True)).text)
         return [LEFT_OUT in text for text in texts], await asyncio.to_thread(clicks.run)
 

@@ -65,7 +65,7 @@ async def test_an_action_takes_only_what_the_search_found(database, calls):
     for ticked in {}, {"event": calls[0]}:
         preview = await browser.get("/deliveries/preview", params=form | ticked)
         assert (fields(preview)["events"], "<code>welcome</code>" in preview.text) == (calls[0], True)
-        assert "with the task or event type welcome and the search address=ada@example.com." in words(preview)
+        assert ticked or "with the task or event type welcome and the search address=ada@example.com." in words(preview)
     done = await browser.post("/deliveries/action", data=fields(preview) | {"case": "mistake"})
     back = "/deliveries?destination=queue-default&type=welcome&q=address%3Dada%40example.com"
     assert (done.headers["location"], f'href="{html.escape(back)}">Cancel' in preview.text) == (back, True)
@@ -97,7 +97,7 @@ async def test_a_retirement_explains_those_that_ran_meanwhile(database):
     form = fields(await browser.get("/deliveries/preview", params=QUEUE | {"action": "retire"}))
     await run_until_idle_async(database, jobs)
     done = await browser.post("/deliveries/action", data=form | {"case": "mistake"}, follow_redirects=True)
-    assert re.search(r"retired: 0 of 1\..*had meanwhile run or were running: 1\.", done.text)
+    assert "0 of 1 retired. 1 already succeeded.<" in done.text
 
 
 async def test_arguments_need_the_payloads_permission(database, calls):

@@ -49,7 +49,7 @@ class Group(NamedTuple):
     name: str | None
     state: str
     cause: str | None
-    count: int
+    size: int
     examples: list[str]
 
 
@@ -156,7 +156,7 @@ class Change:
             Group(*key, len(group), [texts[one.event_id] for one in group[:EXAMPLES_MAX] if one.event_id in texts])
             for key, group in alike.items()
         ]
-        return sorted(groups, key=lambda one: -one.count)
+        return sorted(groups, key=lambda one: -one.size)
 
     async def apply(
         self,
