@@ -10,4 +10,4 @@ begin
     end if;
 end $$;
 create index concurrently if not exists delivery_ready_line
-    on seapost.delivery_ready (member_id, scheduled, standing, event_id);
+    on seapost.delivery_ready (member_id, scheduled, standing, event_id) where standing is not null;

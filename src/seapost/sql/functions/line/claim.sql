@@ -1,6 +1,6 @@
 -- Purpose: the part of a claim that concerns the destination's lines. It returns the next batch of one line, in order,
--- or else `members`, which the rest of the claim must pass over. Then `row_ids` is null if another route has deliveries
--- to claim, and empty if not. A line's suspects come in their place, and its probe is its first delivery (ORD-02).
+-- or else `members`, which the rest of the claim must pass over. Then `row_ids` is null if another route may have
+-- deliveries, and empty if not. A line's suspects come in their place, and its probe is its first delivery (ORD-02).
 -- Locks: those of line_choose.
 -- Errors: those of line_choose.
 create or replace function seapost.line_claim(
@@ -21,7 +21,8 @@ begin
         select m.line, array_agg(m.member_id) as members, count(r.event_id) > 0 as has_deliveries
         from seapost.line_members as m
         left join lateral (
-            select r.event_id from seapost.delivery_ready as r where r.member_id = m.member_id and not r.scheduled
+            select r.event_id from seapost.delivery_ready as r
+            where r.member_id = m.member_id and r.standing is not null and not r.scheduled
             order by r.standing, r.event_id limit 1) as r on true
         where m.destination = p_destination group by m.line order by random()
     loop
@@ -36,10 +37,12 @@ begin
     end loop;
     if members is not null and (p_unfailed or not exists (
         select from seapost.delivery_set_member as m
-        cross join lateral (
-            select from seapost.delivery_ready as r where r.member_id = m.member_id and not r.scheduled
-            order by r.standing, r.event_id limit 1) as r
-        where m.destination = p_destination and m.member_id <> all (members))) then
+        left join lateral (
+            select r.event_id from seapost.delivery_ready as r
+            where r.member_id = m.member_id and r.standing is not null and not r.scheduled
+            order by r.standing, r.event_id limit 1) as r on true
+        where m.destination = p_destination and m.mandatory and m.member_id <> all (members)
+          and (r.event_id is not null or m.projection_name is null))) then  -- the index lacks a plain route's rows
         row_ids := '{}';
     end if;
 end $$;
