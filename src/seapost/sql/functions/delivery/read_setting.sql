@@ -12,13 +12,16 @@ declare
     v_read record;
     v_setting seapost.destination_setting;
 begin
-    perform pg_advisory_xact_lock_shared(seapost.destination_lock_key(p_destination));
-    select (select s from seapost.destination_setting as s where s.destination = p_destination) as setting,
-        (select o.loaded_at = o.installed_at from seapost.database_origin as o order by o.loaded_at desc limit 1)
-            as is_native
-    into v_read;
-    v_setting := v_read.setting;
-    if v_read.is_native is not true and seapost.database_hold() is not null then
+    if pg_advisory_xact_lock_shared(seapost.destination_lock_key(p_destination)) is not null then  -- PERFORM costs more
+        select (select s from seapost.destination_setting as s where s.destination = p_destination) as setting,
+            o.loaded_at = o.installed_at as is_native
+        into v_read from seapost.database_origin as o order by o.loaded_at desc;  -- INTO needs no LIMIT
+        if v_read.is_native then
+            return v_read.setting;
+        end if;
+    end if;
+    v_setting := seapost.destination_read_setting(p_destination);
+    if seapost.database_hold() is not null then
         v_setting.paused_at := '-infinity';
     end if;
     return v_setting;
