@@ -18,7 +18,7 @@ from seapost.contracts.ack import ack_bytes, decode_ack
 from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.envelope import read_envelope
 from seapost.contracts.receipt_text import ConsumerReceiptTexts, LocalReceipt, consumer_receipt_texts, is_event_id
-from seapost.contracts.receipts import ConsumerReceipt, ProjectionReceipt
+from seapost.contracts.receipts import ConsumerReceipt, ProjectionAppliedReceipt, ProjectionReceipt
 from seapost.model.errors import ContractError, SeapostError
 
 if TYPE_CHECKING:
@@ -49,6 +49,19 @@ class VerifiedReceipt(NamedTuple):
     algorithm: str
 
 
+class LocalProjectionReceipt(NamedTuple):
+    """A `ProjectionAppliedReceipt@1` that an inbox of this process has checked, with the bytes of its digest."""
+
+    kind: ReceiptType
+    receipt: ProjectionAppliedReceipt
+    reference: str
+    candidate: bytes
+
+    def serialize(self) -> tuple[bytes, bytes]:
+        """Return the canonical receipt and acknowledgement."""
+        return self.receipt.canonical(), ack_bytes(self.kind, self.receipt)
+
+
 class LocalVerifier:
     """Compares receipts from this process with their claims by field, so that none is serialized, parsed or hashed.
 
@@ -59,9 +72,15 @@ class LocalVerifier:
         self._registry = registry
         self._expected: dict[int, ConsumerReceiptTexts | None] = {}
 
-    def verify(self, claim: Claim, acknowledged: Acknowledged) -> LocalReceipt | None:
+    def verify(self, claim: Claim, acknowledged: Acknowledged) -> LocalReceipt | LocalProjectionReceipt | None:
         """Return the receipt if it proves this delivery, or None to fall back to `verify_acknowledgement`."""
         receipt, member = acknowledged.source, claim.member
+        if type(receipt) is LocalProjectionReceipt:
+            with suppress(SeapostError):
+                if self._registry.get(member.receipt_type, member.receipt_schema_version) == receipt.kind:
+                    _compare_receipt(receipt.receipt, claim)
+                    _compare_projection(receipt.receipt, receipt.kind, claim)
+                    return receipt
         if type(receipt) is not LocalReceipt:
             return None
         if member.member_id not in self._expected:

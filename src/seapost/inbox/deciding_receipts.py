@@ -13,7 +13,8 @@ from seapost.contracts.ack import ack_bytes
 from seapost.contracts.canonical import check_canonical, encode
 from seapost.contracts.digest import ALGORITHM, sha256_hex
 from seapost.contracts.identifiers import write_timestamp
-from seapost.contracts.receipts import Receipt
+from seapost.contracts.receipts import ProjectionAppliedReceipt, Receipt
+from seapost.contracts.verification import LocalProjectionReceipt
 from seapost.model.errors import ContractError, InvalidSetting
 from seapost.model.outcome import Acknowledged
 
@@ -120,6 +121,9 @@ class DecidedReceipts:
             message = f"The digest of the {self._kind.name} that the handler returned does not match its content"
             raise ContractError(message, pointer=f"/{addressing.digest}", rule="digest")
         reference = str(document[addressing.ref])
+        if type(receipt) is ProjectionAppliedReceipt:  # no field of it is the handler's choice
+            local = LocalProjectionReceipt(self._kind, receipt, reference, candidate)
+            return Decided(reference, candidate, Acknowledged.lazy(local))
         return Decided(reference, candidate, Acknowledged(encode(document), ack_bytes(self._kind, receipt)))
 
     def answer(

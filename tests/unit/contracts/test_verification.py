@@ -12,10 +12,11 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from seapost.contracts.canonical import encode
-from seapost.contracts.envelope import Envelope
-from seapost.contracts.receipt_registry import ReceiptRegistry
+from seapost.contracts.envelope import Envelope, read_envelope
+from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, ReceiptRegistry
 from seapost.contracts.receipts import ConsumerReceipt, Receipt
 from seapost.contracts.verification import LocalVerifier, VerifiedReceipt, verify_acknowledgement, verify_by_contract
+from seapost.inbox.deciding_receipts import DecidedReceipts
 from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject
 from seapost.model.delivery import Claim
 from seapost.model.errors import ContractError, DigestMismatch, UnknownContract
@@ -304,3 +305,28 @@ def test_a_local_receipt_proves_only_its_own_delivery() -> None:
         assert LocalVerifier(registry).verify(other, outcome) is None
         with pytest.raises(ContractError):
             _ = verify_by_contract(registry, other, outcome)
+
+
+@pytest.mark.req("DLV-07", "DLV-11", "SET-32")
+def test_a_local_projection_receipt_proves_only_its_own_delivery() -> None:
+    """Comparing fields gives the same verdicts as decoding the receipt's texts."""
+    route = replace(claim(SEARCH).member, receipt_type="ProjectionAppliedReceipt")
+    held, kind = replace(claim(SEARCH), member=route), DEFAULT_RECEIPTS.get(route.receipt_type, "1")
+    names = {"consumer_name": route.consumer_name, "destination": route.destination}
+    receipts = DecidedReceipts(kind, moment="applied_at", key="search", target=route.projection, **names)
+    subject = ReceiptSubject(str(held.fence.event_id), route.event_type, route.schema_version, held.event_digest.hex())
+    common = receipts.common(subject, "2026-03-29T01:30:01.000000Z")
+    outcome = receipts.check(kind.model.assemble(**common), common, read_envelope(held.envelope)).answer
+    verifier, decoded = LocalVerifier(DEFAULT_RECEIPTS), verify_by_contract(DEFAULT_RECEIPTS, held, outcome)
+    local = verifier.verify(held, outcome)
+    assert (local.reference, local.candidate) == (decoded.ref, decoded.candidate)
+    for other in (
+        replace(held, event_digest=bytes(32)),
+        replace(held, fence=held.fence._replace(event_id=OTHER_EVENT_ID)),
+        replace(held, member=replace(route, destination="audit")),
+        replace(held, member=replace(route, receipt_type="ConsumerReceipt")),
+        replace(held, member=replace(route, projection=replace(route.projection, version="4"))),
+    ):
+        assert verifier.verify(other, outcome) is None
+        with pytest.raises(ContractError):
+            _ = verify_by_contract(DEFAULT_RECEIPTS, other, outcome)
