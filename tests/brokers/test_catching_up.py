@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from seapost.runtime import streaming
+from seapost.runtime import transports
 from seapost.streams.catching_up import STUCK_SECONDS, CatchingUp
 from seapost.transport.brokers.interface import Backlog, Confirmed
 from tests.brokers.test_end_to_end import kafka, nats
@@ -75,8 +75,8 @@ def stream(request, database_server, tmp_path, monkeypatch):
         broker.publish, broker.subscribe = lossy, slow
         return broker
 
-    plain = streaming.open_broker
-    monkeypatch.setattr(streaming, "open_broker", open_broker)
+    plain = transports.open_broker
+    monkeypatch.setattr(transports, "open_broker", open_broker)
     with ExitStack() as stack:
         server = {"nats": nats, "kafka": kafka}.get(request.param)
         made = Stream(database_server, tmp_path, stack.enter_context(server(tmp_path)) if server else "nats://unused")

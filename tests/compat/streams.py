@@ -22,6 +22,7 @@ def services(site):
     with (
         closing(shop.connection),
         closing(books.connection),
-        patch("seapost.runtime.streaming.open_broker", lambda *_, **__: stream.broker),
+        patch("seapost.runtime.streaming.open_broker", lambda *_, **__: stream.broker, create=True),  # up to 0.13.0
+        patch("seapost.runtime.transports.open_broker", lambda *_, **__: stream.broker),
     ):
         yield stream, shop, books
