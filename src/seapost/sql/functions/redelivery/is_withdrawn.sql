@@ -1,5 +1,5 @@
 -- Purpose: whether the latest generation of an event at one of these destinations is a retirement that named the
--- event's ID (RTY-06).
+-- event's ID (RTY-06). The jobs of stream_withhold have an empty list, and withdraw nothing.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.redelivery_is_withdrawn(p_event_id uuid, p_destinations text[])
@@ -13,5 +13,5 @@ as $$
                      where g.event_id = p_event_id and g.destination = any (p_destinations)
                      order by g.destination, g.generation desc) as g
         join seapost.redelivery_job as j on j.job_id = g.job_id
-        where j.kind = 'retire' and j.selection ? 'eventIds' and not j.selection ? 'moveTo')
+        where j.kind = 'retire' and j.selection -> 'eventIds' <> '[]' and not j.selection ? 'moveTo')
 $$;
