@@ -77,5 +77,6 @@ async def test_oceanway(api, client, http, tenant, console, page):  # noqa: F811
     prefix = quote(f"ow.api/{tenant}|")
     paths = ["", "accounts", f"runs?id={prefix}a", f"prices?tenant={tenant}", f"imports?tenant={tenant}"]
     paths += [f"account{name}?id={prefix}acme" for name in ("", "/calls", "/statement", "/payments")]
+    paths += [f"runs?id={prefix}unbilled", f"reviews/one?call={prefix}unbilled&usage=output_tokens%3D5", "reviews/bulk"]
     with serving_in_background(console(ACCESS)) as url:
         await check(page, url, (*paths, "stuck", "reviews", "cases"))

@@ -25,6 +25,8 @@ def described(session: Session, runs: Sequence[Run]) -> list[Row]:
     for run, ending in zip(runs, endings, strict=True):
         call = run.model_dump() | ending._asdict() | {"name": run.id}
         call |= {"id": session.stored(run.id), "account": session.stored(run.account)}
+        if ending.new_run or ending.cause:  # its own window has no charge for it
+            call |= {"window": None, "is_posted": None}
         if ending.new_run:
             call |= {"state": "billed" if ending.amount else "waived", "total": ending.amount, "held": None}
             # An import can bill several expired calls with one run, and a run can be purged.

@@ -116,11 +116,11 @@ async def test_an_open_call_shows_its_hold(settings):
     """So does one in review. Neither has a total yet."""
     operator = browser_of(settings)
     rows = {row[0]: row for row in await all_rows(operator, "/account/calls", id=f"ow.api/{TENANT}|{ACCOUNT}")}
-    assert [[rows[name][column] for column in (2, 4, 5)] for name in ("open", "cut", "decided", "plain")] == [
-        ["open", "0.25 USD", "–"],
-        ["in review", "0.25 USD", "–"],
-        ["billed", "–", "in its new run"],
-        ["settled", "–", "0.000228 USD"],
+    assert [[rows[name][column] for column in (2, 4)] for name in ("open", "cut", "decided", "plain")] == [
+        ["open", "0.25 USD held"],
+        ["in review", "0.25 USD held"],
+        ["billed", "in its new run"],
+        ["settled", "0.000228 USD"],
     ]
     assert re.findall(r"Held (\S+)", await read(operator, "/runs", id="open")) == ["0.50", "0.25"]
     assert re.findall(r"Held (\S+)", await read(operator, "/runs", id=f"ow.api/{TENANT}|open")) == ["0.25"]

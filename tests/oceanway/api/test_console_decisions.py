@@ -37,6 +37,7 @@ async def test_one_call_is_billed_after_its_amount_and_omissions_are_shown(api, 
     page = await read(ana, "/runs", id="a")
     assert "Call in review" in page
     assert (f"Held 0.10 USD Cause of review no_count: {MARKUP}" in page, "Total" in page) == (True, False)
+    assert "Spending window" not in page
     mistyped = visible((await preview(ana, "a", usage="input_tokens=20000000000")).text)
     assert ("would charge 3,000.00 USD" in mistyped, "overdraws the account" in mistyped) == (True, True)
     assert "Not in your entry, and so billed as zero: input_tokens" in visible(
@@ -76,6 +77,7 @@ async def test_a_mistake_returns_to_its_card(client, stage, ana):
             True,
             True,
         )
+        assert page.text.count("autofocus") == 1
         assert all(page.text.count(f'value="{value}"') == 1 for value in entries.values())
     assert client.account("acme").charged == 0
     assert "Charged 0.015 USD" in (await confirm(ana, await preview(ana, "swapped", price_book="mini"))).text
