@@ -83,6 +83,7 @@ def browser_of(settings, audience="operator"):
 
 
 @pytest.mark.scenario
+@pytest.mark.timeout(600)
 async def test_every_link_of_every_audience_opens_and_only_operators_read_names(settings):
     """The others search for every call, and for every event that the operator has reached."""
     searches = [f"/runs?id={name}" for name in CALLS]
