@@ -45,6 +45,13 @@ async def find(
     return {event_id: text and _decoded(text) for event_id, text in rows}
 
 
+async def with_place(connection: AsyncConnection[Any], event_ids: Collection[UUID]) -> set[UUID]:
+    """Those of these calls of tasks that have committed steps."""
+    return {
+        one for (one,) in await call_async(connection, "select seapost.task_placed_v1(%b)", (UuidArray(event_ids),))
+    }
+
+
 def _encoded(outcome: Failed) -> str:
     values = {field.name: getattr(outcome, field.name) for field in fields(outcome)}
     kind = "retryable" if isinstance(outcome, Retryable) else "non_retryable"

@@ -7,7 +7,9 @@ from contextvars import ContextVar
 from typing import Any
 
 from seapost.contracts.envelope import Correlation
+from seapost.inbox.failures import NotResumable
 from seapost.inbox.inbox import TIMEOUT_SECONDS_MAX
+from seapost.inbox.metadata import RUNNING
 from seapost.model.errors import ContractError, InvalidSetting
 
 
@@ -24,8 +26,14 @@ def unstoppable(task: str) -> InvalidSetting:
     """The refusal of a timeout that could not end the task."""
     return InvalidSetting(
         f"timeout_seconds: Python cannot stop {task}, a plain `def`, so it would run beside its retries. "
-        "Give its network calls or subprocesses their own timeouts, and check a deadline in its loops."
+        "Give it resumable=True, so that it stops after a step, or give its network calls their own timeouts."
     )
+
+
+def require_no_place(task: str) -> None:
+    """For a task that is not resumable. Its function would repeat the steps of a call that another release began."""
+    if (call := RUNNING.get()) and call.has_place:
+        raise NotResumable(f"This call of {task} has committed steps, but this worker's task is not resumable.")
 
 
 def correlation_in(variable: ContextVar[Any] | None) -> Correlation | None:

@@ -24,6 +24,8 @@ from seapost.tasks.options import checked_backoff, unstoppable
 
 TaskT = TypeVar("TaskT")
 
+IN_ATOMIC_QUEUE: Final = "resumable: {} is in an atomic queue, so it is one transaction. Each step is one instead."
+
 _VARIADIC: Final = frozenset({Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD})
 
 
@@ -34,10 +36,12 @@ class Options:
     Attributes:
         stored: what each call keeps.
         timeout_seconds: matters only while the task runs, so the worker's code decides.
+        resumed: the function of a resumable task, whose `func` wraps it for direct calls.
     """
 
     stored: StoredOptions
     timeout_seconds: float | None
+    resumed: Callable[..., object] | None
 
 
 OPTIONS_OF: Final[dict[Callable[..., object], Options]] = {}
@@ -46,6 +50,7 @@ OPTIONS_OF: Final[dict[Callable[..., object], Options]] = {}
 
 def options(
     *,
+    resumable: bool = False,
     max_attempts: int | None = None,
     backoff_seconds: float | None = None,
     timeout_seconds: float | None = None,
@@ -54,6 +59,7 @@ def options(
     """Decorator, above `@task`: the options of `Queue.task` with these names. Other backends ignore them.
 
     A call keeps the attempts, backoff and hook that it was enqueued with. The timeout is that of the running code.
+    A resumable task is a plain `def`. Other backends run its steps, and store no place.
 
     Raises:
         InvalidSetting: an option is out of range or does not fit the function, or the function already has others.
@@ -70,10 +76,13 @@ def options(
         stored = limits.copy()
         if on_failure is not None:
             stored["hook"] = _stored_hook(on_failure, task)
-        own = Options(stored, timeout_seconds)
+        earlier = OPTIONS_OF.get(task.func)
+        own = Options(stored, timeout_seconds, ((earlier and earlier.resumed) or task.func) if resumable else None)
         _require_stoppable(task, own)
         if OPTIONS_OF.setdefault(task.func, own) != own:
             raise InvalidSetting(f"options: {task.name} already has others. They apply to all calls of its function.")
+        if task.func is own.resumed:
+            _allow_direct_calls(task, own)
         package_of(task).signals.task_finished.connect(_warn_of_failure)
         return task
 
@@ -109,7 +118,7 @@ def request_variable(alias: str, path: str | None) -> ContextVar[Any] | None:
 
 def warn_if_ignored(result: object, what: str) -> None:
     """With another backend, a test could pass although production differs. A mock's result is no such case."""
-    if _is_task(task := getattr(result, "task", None)) and not _has_seapost(task):
+    if _is_task(task := getattr(result, "task", None)) and not has_seapost(task):
         backend = type(task.get_backend()).__name__  # pyright: ignore[reportOptionalMemberAccess]
         message = f"{path_of(task)} {what} from {backend}. Test it with SeapostBackend and run_until_idle."
         warnings.warn(message, RuntimeWarning, stacklevel=3)
@@ -124,15 +133,29 @@ def _is_task(given: object) -> bool:
     return isinstance(given, package_of(given).base.Task)
 
 
-def _has_seapost(task: Task) -> bool:
+def has_seapost(task: Task) -> bool:
+    """Whether its backend is `SeapostBackend`."""
     return getattr(task.get_backend(), "applies_options", False)
 
 
 def _require_stoppable(task: Task, own: Options) -> None:
-    if own.timeout_seconds and not iscoroutinefunction(task.func) and _has_seapost(task):
-        atomic = task.get_backend().options.get("ATOMIC_QUEUES", ())
-        if task.queue_name not in atomic:
-            raise unstoppable(task.name)
+    is_atomic = has_seapost(task) and task.queue_name in task.get_backend().options.get("ATOMIC_QUEUES", ())
+    if own.resumed:
+        if iscoroutinefunction(own.resumed):
+            raise InvalidSetting(f"resumable: {task.name} must be a plain `def`, as Django's transactions need one.")
+        if is_atomic:
+            raise InvalidSetting(IN_ATOMIC_QUEUE.format(task.name))
+    elif own.timeout_seconds and has_seapost(task) and not (is_atomic or iscoroutinefunction(task.func)):
+        raise unstoppable(task.name)
+
+
+def _allow_direct_calls(task: Task, own: Options) -> None:
+    """It changes the task in place, because `DECLARED` and other modules may have it already."""
+    from seapost.django._tasks.steps import DjangoSession  # noqa: PLC0415 - other tasks do not load it
+    from seapost.tasks.steps import resumable  # noqa: PLC0415
+
+    object.__setattr__(task, "func", resumable(task.func, is_direct=True, own=DjangoSession))
+    OPTIONS_OF[task.func] = own
 
 
 def _signature(task: Task) -> Signature:

@@ -6,6 +6,7 @@ select g.event_id, g.destination, g.member_id, g.finished_at as retired_at,
 from seapost.delivery_generation as g
 where g.outcome = 'retired' and exists (select from seapost.event as e where e.event_id = g.event_id offset 0)
   and not exists (select from seapost.cancelled_events as c where c.event_id = g.event_id offset 0)
+  and not exists (select from seapost.task_cancellation as c where c.event_id = g.event_id offset 0)
   and not exists (select from seapost.delivery_generation as n
                   where n.event_id = g.event_id and n.destination = g.destination and n.generation > g.generation
                   offset 0);

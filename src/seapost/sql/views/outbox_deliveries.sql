@@ -12,7 +12,10 @@ select d.event_id, v.delivery_set_version, d.destination, m.consumer_name,
                 then 'cancelled'
             when exists (select from seapost.delivery_generation as g
                          where g.event_id = d.event_id and g.destination = d.destination
-                           and g.outcome = 'retired' offset 0) then 'retired' end as status,
+                           and g.outcome = 'retired' offset 0)
+                then case when exists (select from seapost.task_cancellation as c
+                                       where c.event_id = d.event_id offset 0) then 'cancelled' else 'retired' end
+            end as status,
        d.created_at, r.available_at,
        case when l.event_id is not null then s.owner end as lease_owner,
        l.token as lease_token, l.expires_at as lease_expires_at,

@@ -8,6 +8,8 @@ select e.event_id, e.event_type, e.aggregate_kind, e.aggregate_id, e.aggregate_r
                 then 'quarantined'
             when exists (select from seapost.publication as p where p.event_id = e.event_id offset 0) then 'published'
             when exists (select from seapost.delivery_queue as w where w.event_id = e.event_id offset 0) then 'pending'
+            when exists (select from seapost.task_cancellation as c where c.event_id = e.event_id offset 0)
+                then 'cancelled'
             else 'retired' end as state,
        -- The prefix may end inside a character, so it is matched as single bytes.
        convert_from(convert_to(substring(convert_from(substring(e.envelope for 3072), 'LATIN1')

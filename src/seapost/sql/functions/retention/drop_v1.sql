@@ -24,6 +24,10 @@ begin
     if cardinality(v_run.detached) <= 1 and v_run.source_kind = 'event' then
         delete from seapost.task_result as t where t.event_id < v_run.border
           and not exists (select from seapost.event as e where e.event_id = t.event_id offset 0);
+        delete from seapost.task_place as p where p.event_id < v_run.border
+          and not exists (select from seapost.event as e where e.event_id = p.event_id offset 0);
+        delete from seapost.task_cancellation as c where c.event_id < v_run.border
+          and not exists (select from seapost.event as e where e.event_id = c.event_id offset 0);
         delete from seapost.named_event as n where n.event_id < v_run.border
           and not exists (select from seapost.event as e where e.event_id = n.event_id offset 0);
         delete from seapost.schedule_tick as k where k.event_id < v_run.border

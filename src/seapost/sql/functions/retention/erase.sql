@@ -59,6 +59,8 @@ begin
         execute format('delete from seapost.%I as s where s.event_id = any ($1)', v_name) using p_ids;
     end loop;
     delete from seapost.task_result as r where r.event_id = any (p_ids);
+    delete from seapost.task_place as p where p.event_id = any (p_ids);
+    delete from seapost.task_cancellation as c where c.event_id = any (p_ids);
     delete from seapost.named_event as n where n.event_id = any (p_ids);
     delete from seapost.schedule_tick as k where k.event_id = any (p_ids);
     delete from seapost.retention_stay as s where s.source_kind = 'event' and s.event_id = any (p_ids);

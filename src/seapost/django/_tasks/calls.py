@@ -1,0 +1,65 @@
+"""What a resumable task calls, and what a view may ask about a call. Only their use loads the code of steps."""
+# pyright: basic
+# Django has no types of its own.
+# ruff: noqa: PLC0415
+
+from __future__ import annotations
+
+import json
+from contextlib import AbstractContextManager
+from typing import Any, TypeVar
+from uuid import UUID
+
+from seapost.django._tasks.options import OPTIONS_OF, has_seapost
+from seapost.django._tasks.packages import Task
+from seapost.model.task_names import DESTINATION_PREFIX, kind_of
+from seapost.tasks.calls import stored_name
+
+PlaceT = TypeVar("PlaceT")
+
+
+def resume(start: PlaceT, /) -> PlaceT:
+    """In a resumable task, once and before its steps: the place of its last committed step, or else `start`."""
+    from seapost.django._tasks import steps
+
+    run, session = steps.running()
+    steps.require_models(run)
+    return run.resume(session, start)
+
+
+def step(place: object, /) -> AbstractContextManager[None]:
+    """An `atomic` block that commits together with `place`: the JSON, not None, that `resume` returns afterwards.
+
+    After the commit, the task stops if its worker is stopping, its timeout has passed, or the call is cancelled.
+    """
+    from seapost.django._tasks import steps
+
+    run, session = steps.running()
+    return run.step(session, place)
+
+
+def progress(task: Task, result_id: UUID | str, /) -> Any:  # noqa: ANN401 - JSON
+    """The place of a call's last committed step. None before the first, for an unknown ID, and with other backends."""
+    from seapost.django._tasks.steps import value_of
+    from seapost.tasks.results import progress_of, reading
+
+    answers = (value_of(reading(result_id, *one)) for one in _queues(task))
+    return next((progress_of(json.loads(one)) for one in answers if one), None)
+
+
+def cancel(task: Task, result_id: UUID | str, /) -> bool:
+    """Cancel a call, in the open transaction if there is one. A resumable one that is running ends after its step.
+
+    Its result reads `FAILED`. Returns False if it is too late, this task has no such call, or the backend is another.
+    """
+    from seapost.django._tasks.steps import value_of
+    from seapost.tasks.results import cancelling
+
+    is_resumable = bool((own := OPTIONS_OF.get(task.func)) and own.resumed)
+    return any(value_of(cancelling(result_id, *one, is_resumable=is_resumable)) for one in _queues(task))
+
+
+def _queues(task: Task) -> list[tuple[str, str]]:
+    """Each destination to which `using` may have sent a call, the task's own first, with the kind of its calls."""
+    queues = dict.fromkeys([task.queue_name, *task.get_backend().queues]) if has_seapost(task) else ()
+    return [(DESTINATION_PREFIX + stored_name(task.backend, one), kind_of(task.module_path)) for one in queues]

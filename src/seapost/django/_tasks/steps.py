@@ -1,0 +1,89 @@
+"""The transaction of a step on Django's connection (DJG-08)."""
+# pyright: basic
+# Django has no types of its own.
+# ruff: noqa: ANN401
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from typing import Any
+
+from django.db import OperationalError, connections, transaction
+from django.db.transaction import TransactionManagementError
+
+from seapost.adapters._django.routing import project_alias, routed_models
+from seapost.django._queues.stored import one_row
+from seapost.model.errors import InvalidSetting
+from seapost.store.outbox import Call
+from seapost.tasks import steps
+from seapost.tasks.steps import COMMITS, NESTED, UNDONE, Refuse, Steps
+
+
+class DjangoSession:
+    """A `StepSession`. Blocks that were open before the task, as a test's or a view's, make each step a savepoint."""
+
+    def __init__(self, run: Steps) -> None:
+        self._connection, self._driver = connections[project_alias()], None
+        self._depth = len(self._connection.atomic_blocks)
+        self._is_tested = bool(run.call and self._depth)
+
+    @contextmanager
+    def transaction(self, refuse: Refuse) -> Generator[None]:
+        connection = self._connection
+        if len(connection.atomic_blocks) != self._depth:
+            refuse(NESTED)
+        try:
+            with self._callbacks(), transaction.atomic(connection.alias):  # pyright: ignore[reportGeneralTypeIssues]
+                self._driver = connection.connection
+                yield
+                self._require_intact(refuse)
+        except TransactionManagementError as error:  # a task could take it for an error of its item
+            if not self.is_lost(error):
+                refuse(f"{COMMITS} {UNDONE}")
+            raise
+
+    def _require_intact(self, refuse: Refuse) -> None:
+        """`atomic` would roll back in silence."""
+        if self.is_lost(error := OperationalError("The connection was lost during this step.")):
+            raise error
+        if self._connection.needs_rollback:
+            refuse(UNDONE)
+
+    def _callbacks(self) -> AbstractContextManager[object]:
+        """A `TestCase` never commits, but under `run_until_idle` a step's callbacks run at its end."""
+        if not self._is_tested:
+            return nullcontext()
+        from seapost.django._queues.callbacks import running_callbacks  # noqa: PLC0415 - it loads `django.test`
+
+        return running_callbacks()
+
+    def run(self, statement: Call) -> Any:
+        """The block refuses a transaction that is marked for rollback, so it needs no place."""
+        return "stored" if self._connection.needs_rollback else value_of(statement)
+
+    def read(self, statement: Call) -> Any:
+        return value_of(statement)
+
+    def is_lost(self, error: Exception) -> bool:  # noqa: ARG002 - by now, Django may have connected again
+        return bool(getattr(self._driver, "closed", False))
+
+
+def value_of(statement: Call) -> Any:
+    """The value of a statement in Seapost's database."""
+    return (one_row(statement.query, *statement.arguments) or (None,))[0]
+
+
+def running() -> tuple[Steps, steps.StepSession]:
+    """The steps of the task that calls this, and its session."""
+    run = steps.running()
+    if run.own is None:
+        raise InvalidSetting("In a task of a Queue, call the queue's own resume and step.")
+    return run, run.own
+
+
+def require_models(run: Steps) -> None:
+    """Writes to another database would commit apart from the place."""
+    alias, routed = project_alias(), {alias for _, alias in routed_models()}
+    if run.call and routed and routed.isdisjoint({alias, None}):
+        run.refuse(f"A step commits in Seapost's database, {alias!r}, which has no models.")

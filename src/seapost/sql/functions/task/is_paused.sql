@@ -1,0 +1,20 @@
+-- Purpose: whether the last attempt that ran a call has stopped between two steps (TSK-10).
+-- Locks: none.
+-- Errors: none.
+create or replace function seapost.task_is_paused(p_event_id uuid)
+returns boolean
+language plpgsql
+stable
+set search_path = pg_catalog, pg_temp
+set enable_seqscan = off
+set jit = off
+as $$
+begin
+    if not exists (select from seapost.task_place as p where p.event_id = p_event_id) then
+        return false;
+    end if;
+    return (select f.error_ref = 'after_step' from seapost.delivery_attempt_finish as f
+            where f.event_id = p_event_id
+              and seapost.delivery_release_kind(f.error_code, f.error_ref, f.failure) is distinct from 'untried'
+            order by f.attempt_id desc limit 1) is true;
+end $$;

@@ -1,0 +1,49 @@
+"""Keeps a step in one transaction of SQLAlchemy, which has no block that forbids a commit.
+
+Only a process with resumable tasks loads this module, because its listeners see every commit.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from contextlib import contextmanager
+from typing import Final
+
+from sqlalchemy import Connection, Engine
+from sqlalchemy import event as events
+from sqlalchemy.exc import InvalidRequestError
+from sqlalchemy.orm import Session
+
+from seapost.adapters.sqlalchemy_calls import is_autocommit
+from seapost.tasks.steps import COMMITS, NESTED, UNDONE, Refuse
+
+_IN_STEP: Final[dict[Session | Connection, Refuse]] = {}
+
+
+@contextmanager
+def one_transaction(own: Session | Connection, refuse: Refuse) -> Generator[None]:
+    """A block that must end in the transaction in which it began."""
+    try:
+        _ = own.in_transaction() or own.begin()
+    except InvalidRequestError:  # an earlier step has ended the transaction of `with begin():`
+        refuse(NESTED)
+    if own.in_nested_transaction():
+        refuse(NESTED)
+    began, connection = own.get_transaction(), own if isinstance(own, Connection) else own.connection()
+    if is_autocommit(connection):
+        refuse("A step needs a transaction, but its connection has the isolation level AUTOCOMMIT.")
+    _IN_STEP[own] = _IN_STEP[connection] = refuse
+    try:
+        yield
+    finally:
+        _ = _IN_STEP.pop(own, None), _IN_STEP.pop(connection, None)
+    if own.get_transaction() is not began:
+        refuse(UNDONE)
+
+
+@events.listens_for(Engine, "commit")
+@events.listens_for(Session, "before_commit")
+def _on_commit(target: Session | Connection) -> None:
+    """A session also reports the release of a savepoint."""
+    if (refuse := _IN_STEP.get(target)) and (isinstance(target, Connection) or not target.in_nested_transaction()):
+        refuse(COMMITS)

@@ -1,0 +1,129 @@
+"""The transaction of a step on psycopg, asyncpg or SQLAlchemy. What the session has begun before is part of it."""
+# SQLAlchemy is optional.
+# ruff: noqa: PLC0415, ANN401, D102
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Generator
+from contextlib import AbstractContextManager, ExitStack, asynccontextmanager, contextmanager, suppress
+from typing import Any
+
+from psycopg import ProgrammingError
+from psycopg.pq import TransactionStatus
+
+from seapost.database.sqlstates import causes_of
+from seapost.store.outbox import Call
+from seapost.tasks import sessions
+from seapost.tasks.steps import COMMITS, NESTED, Refuse
+from seapost.tasks.task import library_of
+
+
+class _Session:
+    def __init__(self, session: Any, verb: str, *, awaits: bool) -> None:
+        self._session, self._library = session, library_of(session, "queue", verb, awaits=awaits)
+
+    def is_lost(self, error: Exception) -> bool:
+        if self._library == "sqlalchemy":
+            return any(getattr(one, "connection_invalidated", False) for one in causes_of(error))
+        return self._session.is_closed() if self._library == "asyncpg" else self._session.closed
+
+    def _is_idle(self) -> bool:
+        """Whether it has no transaction."""
+        session = self._session
+        if self._library == "psycopg":
+            return session.pgconn.transaction_status == TransactionStatus.IDLE
+        if self._library == "asyncpg":
+            return not (session.is_closed() or session.is_in_transaction())
+        return not _current(session).in_transaction()
+
+
+class BlockingSession(_Session):
+    """A `StepSession`."""
+
+    def __init__(self, session: object, verb: str) -> None:
+        super().__init__(session, verb, awaits=False)
+
+    @contextmanager
+    def transaction(self, refuse: Refuse) -> Generator[None]:
+        session = self._session
+        try:
+            with session.transaction() if self._library == "psycopg" else _guard(session, refuse):
+                yield
+            session.commit()
+        except BaseException as error:
+            with suppress(Exception):  # the connection is lost
+                session.rollback()
+            _require_allowed(error, refuse)
+            raise
+
+    def run(self, statement: Call) -> Any:
+        return sessions.run(self._library, self._session, statement)
+
+    def read(self, statement: Call) -> Any:
+        was_idle, found = self._is_idle(), self.run(statement)
+        if was_idle:
+            self._session.commit()
+        return found
+
+
+class AsyncSession(_Session):
+    """An `AsyncStepSession`. With asyncpg, only a block can commit."""
+
+    def __init__(self, session: object, verb: str) -> None:
+        super().__init__(session, verb, awaits=True)
+
+    @asynccontextmanager
+    async def transaction(self, refuse: Refuse) -> AsyncGenerator[None]:
+        session = self._session
+        if self._library == "asyncpg":
+            if session.is_in_transaction() and not session.is_closed():
+                refuse(NESTED)
+            async with session.transaction():
+                yield
+                if self._is_idle():
+                    refuse(COMMITS)
+            return
+        try:
+            if self._library == "psycopg":
+                async with session.transaction():
+                    yield
+            else:
+                with ExitStack() as guarded:
+
+                    def enter(plain: object) -> None:
+                        guarded.enter_context(_guard(plain, refuse))
+
+                    await _current(session).run_sync(enter)
+                    yield
+            await session.commit()
+        except BaseException as error:
+            with suppress(Exception):  # the connection is lost
+                await session.rollback()
+            _require_allowed(error, refuse)
+            raise
+
+    async def run(self, statement: Call) -> Any:
+        return await sessions.run_async(self._library, self._session, statement)
+
+    async def read(self, statement: Call) -> Any:
+        was_idle, found = self._is_idle(), await self.run(statement)
+        if was_idle and self._library != "asyncpg":
+            await self._session.commit()
+        return found
+
+
+def _current(session: Any) -> Any:
+    """SQLAlchemy's own session, also of a scoped one."""
+    return session() if callable(session) else session
+
+
+def _guard(session: Any, refuse: Refuse) -> AbstractContextManager[None]:
+    from seapost.tasks.step_guard import one_transaction
+
+    return one_transaction(_current(session), refuse)
+
+
+def _require_allowed(error: BaseException, refuse: Refuse) -> None:
+    """In a block, psycopg forbids `commit` and `rollback`, but a task could take that for an error of its item."""
+    if isinstance(error, ProgrammingError) and "forbidden within a Transaction" in str(error):
+        refuse(f"{COMMITS} {NESTED}")

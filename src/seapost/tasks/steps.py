@@ -1,0 +1,355 @@
+"""A resumable task commits its work in steps. Each stores the task's place, and only after one does the task stop.
+
+The database decides whether a step may commit, and whether its call is cancelled. The call's `Caller` knows its
+deadline, and whether its worker is stopping. A stop leaves the task as `Halted`, and becomes the attempt's outcome only
+outside the task's own code (TSK-10).
+"""
+# ruff: noqa: ANN401, D102
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import AsyncGenerator, Callable, Generator
+from contextlib import (
+    AbstractAsyncContextManager,
+    AbstractContextManager,
+    asynccontextmanager,
+    contextmanager,
+    suppress,
+)
+from contextvars import ContextVar
+from functools import wraps
+from time import monotonic
+from traceback import clear_frames
+from typing import Any, Final, NoReturn, Protocol
+
+from seapost.database.sqlstates import causes_of, sqlstate_of
+from seapost.inbox.caller import Caller
+from seapost.inbox.failures import Cancelled, HandlerTimedOut, Paused, StepRefused
+from seapost.inbox.handler import is_async
+from seapost.inbox.metadata import RUNNING, RunningCall
+from seapost.model.errors import InvalidSetting
+from seapost.store import tasks as store
+from seapost.store.outbox import Call
+from seapost.tasks.inbox import TESTED
+
+PLACE_BYTES_MAX: Final = 65_536
+TESTED_STOPS: Final = frozenset(range(1, 11)) - {2}
+"""The steps after which a test stops a call. A task can also be wrong when it goes on, so it does after the second."""
+UNDONE: Final = "An error or a rollback has undone this step's writes. Catch it outside the step, or use a savepoint."
+COMMITS: Final = "A step commits or rolls back when it ends, so that its writes happen once. Inside it, only flush."
+NESTED: Final = "A step is a transaction of its own, so it cannot be inside another, or inside a savepoint."
+
+_ABORTED: Final = "25P02"
+_STEPS: Final[ContextVar[Steps]] = ContextVar("seapost_steps")
+
+Refuse = Callable[[str], NoReturn]
+
+
+class StepSession(Protocol):
+    """The application's session or connection, as steps use it."""
+
+    def transaction(self, refuse: Refuse) -> AbstractContextManager[None]:
+        """Commit at the end of the block and not before, or roll back."""
+        ...
+
+    def run(self, statement: Call) -> Any:
+        """The value of a statement in that block."""
+        ...
+
+    def read(self, statement: Call) -> Any:
+        """The value of a statement outside it. It leaves no transaction of its own open, as a slow call may follow."""
+        ...
+
+    def is_lost(self, error: Exception) -> bool:
+        """Whether this error of the block came with the loss of the connection."""
+        ...
+
+
+class AsyncStepSession(Protocol):
+    """The same as `StepSession`, for an asynchronous one."""
+
+    def transaction(self, refuse: Refuse) -> AbstractAsyncContextManager[None]: ...
+    async def run(self, statement: Call) -> Any: ...
+    async def read(self, statement: Call) -> Any: ...
+    def is_lost(self, error: Exception) -> bool: ...
+
+
+class Halted(BaseException):
+    """Signal: leaves a task, past its `except Exception`. The outcome is in `Steps`, so catching this is no success."""
+
+
+class _Rehearsed(Paused):
+    """Signal: a test has stopped a task after a step, and calls it again at once."""
+
+
+class Steps:
+    """One run of a resumable task's function. Without a `call` it is a direct call, which stores nothing.
+
+    Attributes:
+        outcome: why the function has been halted.
+        own: the session of a framework that has one for every task.
+    """
+
+    def __init__(self, call: RunningCall | None, own: Callable[[Steps], StepSession] | None) -> None:
+        self.call = call
+        self.outcome: Exception | None = None
+        self.own = own(self) if own else None
+        self._last = self.own
+        self._last_async: AsyncStepSession | None = None
+        self._look = store.resume(call.received.event_id, call.received.consumer) if call else None
+        self._caller = call.caller if call and call.caller else Caller()
+        self._caller.must_finish = True  # a thread ends after its step, so no retry may start beside it
+        self._count: int | None = None  # of the call's committed steps; None before `resume`
+        self._attempt_id: int | None = None
+        self._answer: str | None = None  # of the database, to the present step
+        self._is_made = self._is_open = self._has_begun = False
+
+    def resume(self, session: StepSession, start: object) -> Any:
+        """The place of the last committed step, or `start`."""
+        self._last = session
+        return self._resumed(session.read(self._look) if self._look else None, start)
+
+    async def resume_async(self, session: AsyncStepSession, start: object) -> Any:
+        """The same as `resume`."""
+        self._last_async = session
+        return self._resumed(await session.read(self._look) if self._look else None, start)
+
+    def step(self, session: StepSession, place: object) -> AbstractContextManager[None]:
+        """A transaction that ends by storing `place`."""
+        self._is_made, self._last = True, session
+        return self._step(session, place)
+
+    def step_async(self, session: AsyncStepSession, place: object) -> AbstractAsyncContextManager[None]:
+        """The same as `step`."""
+        self._is_made, self._last_async = True, session
+        return self._step_async(session, place)
+
+    @contextmanager
+    def _step(self, session: StepSession, place: object) -> Generator[None]:
+        self._begin(place)
+        try:
+            with session.transaction(self.refuse):
+                self._has_begun = True
+                yield
+                statement = self._storing(place)
+                try:
+                    answer = session.run(statement) if statement else "stored"
+                except Exception as error:  # noqa: BLE001 - whatever the database raises
+                    self._not_stored(error)
+                self._stored(answer)
+        except Exception as error:
+            self._failed(error, is_lost=session.is_lost(error))
+            self._go_on(error, self.look())
+            raise
+        finally:
+            self._is_open = False
+        self._committed()
+
+    @asynccontextmanager
+    async def _step_async(self, session: AsyncStepSession, place: object) -> AsyncGenerator[None]:
+        self._begin(place)
+        try:
+            async with session.transaction(self.refuse):
+                self._has_begun = True
+                yield
+                statement = self._storing(place)
+                try:
+                    answer = await session.run(statement) if statement else "stored"
+                except Exception as error:  # noqa: BLE001 - whatever the database raises
+                    self._not_stored(error)
+                self._stored(answer)
+        except Exception as error:
+            self._failed(error, is_lost=session.is_lost(error))
+            self._go_on(error, await self.look_async())
+            raise
+        finally:
+            self._is_open = False
+        self._committed()
+
+    def look(self) -> str | None:
+        """After a failure, what the database says of the call, if the last session can be asked."""
+        with suppress(Exception):
+            return self._last.read(self._look) if self._look and self._last else None
+
+    async def look_async(self) -> str | None:
+        """The same as `look`."""
+        with suppress(Exception):
+            return await self._last_async.read(self._look) if self._look and self._last_async else None
+
+    def refuse(self, reason: str) -> NoReturn:
+        """End the call without a retry, which would only repeat the mistake and the step's effects."""
+        self._halt(StepRefused(reason))
+
+    def require_going(self) -> None:
+        """Halt again if the task has caught `Halted`, or has made a step without entering it."""
+        if isinstance(self.outcome, Paused):
+            self.outcome = None
+            self.refuse("The task has caught the exception that stops it. Catch `Exception`, or raise it again.")
+        if self.outcome is not None:
+            self._halt(self.outcome)
+        if self._is_made:
+            self.refuse("A step must surround its work, in a `with` statement.")
+
+    def _halt(self, outcome: Exception) -> NoReturn:
+        self.outcome = self.outcome or outcome
+        raise Halted
+
+    def _resumed(self, found: str | None, start: object) -> object:
+        if self._count is not None:
+            self.refuse("A call has one place, so it may resume only once. For two loops, put the phase in the place.")
+        if self.call is None:
+            self._count = 0
+            return start
+        if found is None:
+            self.refuse("The session does not see this call. It must use the queue's database, after the commit.")
+        self._count, place, self._attempt_id, is_cancelled = json.loads(found)
+        if is_cancelled:
+            self._halt(Cancelled())
+        return start if place is None else json.loads(place)
+
+    def _begin(self, place: object) -> None:
+        self._is_made = False
+        if self._count is None or self._is_open:
+            self.refuse("Steps must run one at a time, after `resume`.")
+        _ = self._text_of(place)  # the step may still change it, but should not work in vain
+        if self._has_begun:  # the task goes on after a failed step, and may never commit another
+            self._stop_if_due()
+        self._is_open, self._has_begun, self._answer = True, False, None
+
+    def _text_of(self, place: object) -> str:
+        if place is None:  # the cursor after an API's last page is also that of its first
+            self.refuse("A place cannot be None, which would start again. Add whether it is the end: [cursor, done].")
+        try:
+            text = json.dumps(place, allow_nan=False)
+        except (TypeError, ValueError):
+            text = "null"
+        if repr(json.loads(text)) != repr(place):
+            self.refuse("A place must be plain JSON. Make a UUID or a date a str, and a tuple a list.")
+        if len(text) > PLACE_BYTES_MAX:
+            self.refuse("A place may have 64 KiB. Keep whatever grows in a table, and write it in the step.")
+        return text
+
+    def _storing(self, place: object) -> Call | None:
+        self.require_going()
+        text = self._text_of(place)
+        if self.call is None:
+            return None
+        received = self.call.received
+        return store.step(received.event_id, received.consumer, self._attempt_id, self._count or 0, text)
+
+    def _not_stored(self, error: Exception) -> NoReturn:
+        """The error is none of the step's item, so the task must not catch it."""
+        is_aborted = any(sqlstate_of(one) == _ABORTED for one in causes_of(error))
+        self._halt(StepRefused(UNDONE) if is_aborted else error)
+
+    def _stored(self, answer: str) -> None:
+        if answer == "stale":
+            self._halt(Paused())
+        self._answer = answer
+
+    def _failed(self, error: Exception, *, is_lost: bool) -> None:
+        """A task that caught the loss of its connection would skip a good item."""
+        if is_lost or not self._has_begun:
+            self._halt(error)
+
+    def _go_on(self, error: Exception, found: str | None) -> None:
+        """Let the task have its step's error, unless the call must end, as when a cancel button deletes its input."""
+        if self.call is None:
+            return
+        if found is None:
+            self._halt(error)
+        count, _, attempt_id, is_cancelled = json.loads(found)
+        if is_cancelled:
+            self._halt(Cancelled())
+        if count != self._count and (self._answer is None or attempt_id != self._attempt_id):
+            self._halt(Paused())  # another attempt has made this step
+        self._count = count  # a callback may have raised after the commit
+
+    def _committed(self) -> None:
+        if self._answer is None:  # the block has swallowed psycopg's `Rollback`
+            self.refuse(UNDONE)
+        self._count, self._has_begun = (self._count or 0) + 1, False
+        if self.call is None:
+            return
+        self.call.has_place = True
+        if self._answer != "stored":
+            self._halt(Cancelled() if self._answer == "cancelled" else Paused())
+        self._stop_if_due()
+        if TESTED and self._count in TESTED_STOPS and self.call.received.consumer in TESTED:
+            if self._count == 1:
+                _ = sys.stderr.write("seapost: run_until_idle stops the task after its first steps, and resumes it.\n")
+            self._halt(_Rehearsed())
+
+    def _stop_if_due(self) -> None:
+        """The default timeout is that of a step, and any other that of the attempt."""
+        if self._caller.is_timeout_default:
+            self._caller.retime()
+        elif monotonic() > self._caller.deadline:
+            self._halt(HandlerTimedOut())
+        if self._caller.is_stopping():
+            self._halt(Paused())
+
+
+def running() -> Steps:
+    """Those of the task that calls this."""
+    if (steps := _STEPS.get(None)) is None:
+        raise InvalidSetting("resume and step need a task with resumable=True, and must run in its own thread.")
+    steps.require_going()
+    return steps
+
+
+def resumable(
+    function: Callable[..., Any], *, is_direct: bool, own: Callable[[Steps], StepSession] | None = None
+) -> Callable[..., Any]:
+    """The function, with new `Steps` for each run."""
+
+    def call(*args: object, **kwargs: object) -> object:
+        while True:
+            steps = Steps(None if is_direct else RUNNING.get(), own)
+            try:
+                with _running(steps):
+                    return function(*args, **kwargs)
+            except _Rehearsed:
+                continue
+            except Exception as error:
+                _unless_cancelled(None if isinstance(error, Paused | Cancelled) else steps.look())
+                raise
+
+    async def call_async(*args: object, **kwargs: object) -> object:
+        while True:
+            steps = Steps(None if is_direct else RUNNING.get(), own)
+            try:
+                with _running(steps):
+                    return await function(*args, **kwargs)
+            except _Rehearsed:
+                continue
+            except Exception as error:
+                _unless_cancelled(None if isinstance(error, Paused | Cancelled) else await steps.look_async())
+                raise
+
+    return wraps(function)(call_async if is_async(function) else call)
+
+
+@contextmanager
+def _running(steps: Steps) -> Generator[None]:
+    """Raises the outcome of a function that has been halted, whatever it has made of that."""
+    token = _STEPS.set(steps)
+    try:
+        yield
+        steps.require_going()
+    except BaseException as error:
+        if (outcome := steps.outcome) is None:
+            raise
+        if isinstance(outcome, Paused | Cancelled):
+            clear_frames(error.__traceback__)  # closes the task's cursors now, and not in some later transaction
+        raise outcome.with_traceback(outcome.__traceback__ or error.__traceback__) from outcome.__cause__
+    finally:
+        _STEPS.reset(token)
+
+
+def _unless_cancelled(found: str | None) -> None:
+    """The failure of a cancelled call is nothing to report."""
+    if found and json.loads(found)[3]:
+        raise Cancelled from None
