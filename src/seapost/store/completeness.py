@@ -22,6 +22,10 @@ if TYPE_CHECKING:
 
 _PROVE: Final = "select seapost.completeness_prove_v2(%b, %b, %t, %b, %t)"
 _QUERY: Final = "select seapost.completeness_query_v1(%b, %b, %t)"
+_ROWS_READ: Final = """
+select coalesce(sum(pg_stat_get_xact_tuples_returned(c.oid) + pg_stat_get_xact_tuples_fetched(c.oid)), 0)::bigint
+from seapost.projection_tables as t join pg_catalog.pg_namespace as n on n.nspname = t.schema_name
+join pg_catalog.pg_class as c on c.relnamespace = n.oid and c.relname = t.table_name where t.projection_name = %b"""
 _WATCH: Final = "select seapost.completeness_watch_v1(%b, %b)"
 _WAIVE: Final = "select seapost.completeness_waive_v1(%b, %b, %b, %b, %b, %b, %b)"
 _REVISIONS: Final = "select * from seapost.completeness_revisions_v1(%b, %b, %b, %b, %b, %b)"
@@ -105,6 +109,16 @@ def watch(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> i
     """Start maintaining checksums of the version's tables; return the number of newly tracked tables."""
     [(number,)] = call(connection, _WATCH, (target.name, target.version))
     return number
+
+
+def seed(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> None:
+    """Count the rows that this transaction has inserted into a new version's tables as written by its handlers."""
+    _ = call(connection, "select seapost.completeness_seed_v1(%b, %b)", (target.name, target.version))
+
+
+def rows_read(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> int:
+    """A counter that rises when this transaction reads rows of a registered version of the projection."""
+    return call(connection, _ROWS_READ, (target.name,))[0][0]
 
 
 def waive(

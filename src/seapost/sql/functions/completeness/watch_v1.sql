@@ -1,5 +1,5 @@
--- Purpose: starts maintaining checksums of a projection version's tables and grants the schema owner read access. The
--- tables should be empty: existing rows become the baseline for later proofs. A table with row security gets a policy
+-- Purpose: starts maintaining checksums of a projection version's tables and grants the schema owner read access.
+-- Proofs refuse existing rows, except those of completeness_seed_v1. A table with row security gets a policy
 -- that shows its rows to proofs. Idempotent.
 -- Locks: SHARE ROW EXCLUSIVE on each table, or ACCESS EXCLUSIVE for a policy, to the end of the transaction.
 -- Errors: SP013 the version has no such table.
