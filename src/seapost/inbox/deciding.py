@@ -285,3 +285,8 @@ def read_decided(
         return Conflicting()
     receipt = receipts.restore(stored.candidate, reference=stored.receipt_ref, committed_at=stored.committed_at)
     return receipt if hmac.compare_digest(receipt.event_id, event_id) else Conflicting()
+
+
+def events_max_of(inbox: DecidingInbox) -> int:
+    """The most events of one transaction. A line has only one at a time, so it may take more of the lock table."""
+    return TRANSACTION_EVENTS_MAX * (2 if inbox.is_in_line else 1)
