@@ -8,7 +8,7 @@ from typing import Final
 from benchmarks.decay import HELD
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, ASYNCPG, DRAIN, LATENCY, SEAPOST
 from benchmarks.formatting import paired, quantity, table
-from benchmarks.handlers import against_redis, peers
+from benchmarks.handlers import against_redis, peers, steps
 from benchmarks.handlers.queue_tasks import BACKLOG, RANKED, WAIT
 from benchmarks.handlers.workloads import ATOMIC, LONE, PLAIN, PRIORITIES, STORAGE
 from benchmarks.results import ORBIT_SNAPSHOT, SEAPOST_SNAPSHOT, Results
@@ -60,6 +60,8 @@ GOALS: Final = (
     Goal("Rate kept with `keep_result`", 0.7, against_redis.RESULTS, peers.KEEPING.name),
     Goal("Rate kept with three priorities", 0.9, RANKED, PRIORITIES.name),
     Goal("An urgent task's wait, against Procrastinate", 15, WAIT, SEAPOST.name),
+    Goal("Steps of a resumable task, against bare transactions", 0.45, steps.BESIDE_BARE, SEAPOST.name),
+    Goal("Steps of a resumable task, against DBOS", 7, steps.BESIDE_DBOS, SEAPOST.name),
     Goal("Rate kept under an old snapshot, Seapost", 0.9, SEAPOST_SNAPSHOT, HELD),
     Goal("Rate kept under an old snapshot, Orbit", 0.9, ORBIT_SNAPSHOT, HELD),
 )

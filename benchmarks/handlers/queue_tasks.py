@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Final
 
+from benchmarks.handlers import steps
 from benchmarks.handlers.measure import PROCRASTINATE, SEAPOST, TASKS_DB, budget_of, kept_bytes, missing, turns_of
 from benchmarks.handlers.workloads import ATOMIC, DJANGO_TASK, KEPT, KEPT_DJANGO, PLAIN, PRIORITIES, URGENT, Workload
 from benchmarks.rounds import Rounds, Say, alternate
@@ -37,6 +38,8 @@ COMPARISONS: Final = {
     "django-task": (DJANGO, partial(_rounds, TASKS_DB, {SEAPOST: DJANGO_TASK, TASKS_DB: DJANGO_TASK})),
     "priorities": (RANKED, partial(_rounds, PLAIN.name, {PRIORITIES.name: PRIORITIES, PLAIN.name: PLAIN})),
     "urgent": (WAIT, partial(_rounds, PROCRASTINATE, {SEAPOST: URGENT, PROCRASTINATE: URGENT})),
+    "steps": (steps.BESIDE_BARE, partial(steps.compare, steps.BARE)),
+    "steps-dbos": (steps.BESIDE_DBOS, partial(steps.compare, steps.DBOS)),
 }
 """By the name that `benchmarks.pair` takes: the title, and what measures it."""
 
