@@ -43,5 +43,7 @@ def _turns(entrant: Entrant, dsn: str, steps: int) -> Turns:
             hosted.call("run", steps=steps)
             [(rows, distinct, seconds)] = connection.execute(_WRITTEN)
             if not rows == distinct == steps:
-                raise SystemFailed(f"{entrant.name}: {steps} steps have written {rows} rows, {distinct} of them distinct")
+                raise SystemFailed(
+                    f"{entrant.name}: {steps} steps have written {rows} rows, {distinct} of them distinct"
+                )
             yield meter.sample(steps, seconds * steps / (steps - 1))

@@ -93,14 +93,14 @@ async def test_a_call_that_has_failed_before_is_not_retrying_while_it_is_paused(
 async def test_a_call_with_a_place_waits_for_resumable_code(database, column, tmp_path, is_atomic):
     """The application is rolled back, and deployed again."""
     loader, old, starts = Loader(database, 3), seapost.Queue(), []
-    loader.enqueue()
+    call = loader.enqueue()
     await loader.deploy()
     old.task(name="load", atomic=is_atomic)((lambda _own: starts.append(1)) if is_atomic else lambda: starts.append(1))
     async with Worker(old, dsn=database.dsn):
         refused = "select failure_count from seapost.outbox_deliveries where last_error_ref ~ '^not_resumable'"
         await eventually_async(lambda: column(refused), deadline_seconds=30)
     assert (starts, column(refused)) == ([], [0])
-    said = commands.seapost("status", "--dsn", database.dsn, folder=tmp_path)
+    said = commands.seapost("delivery", "show", str(call), "queue-default", "--dsn", database.dsn, folder=tmp_path)
     assert "Deploy the resumable task" in " ".join(said.stdout.split())
     await loader.finish(column)
     assert column(NOTES) == [0, 1, 2]

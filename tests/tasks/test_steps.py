@@ -292,8 +292,8 @@ def test_options_and_sessions_that_do_not_fit_are_refused(database):
 
 
 def test_other_tasks_load_no_code_of_steps(database, tmp_path):
-    """Nor does their first attempt ask for a place: it runs although the function is missing."""
-    database.connect(autocommit=True).execute("drop function seapost.task_placed_v1")
+    """Nor does their first attempt ask for a place: it runs although their table is missing."""
+    database.connect(autocommit=True).execute("alter table seapost.task_place rename to gone")
     program = f"""
 import asyncio, sys, psycopg, seapost
 from seapost.runtime import Worker
