@@ -12,7 +12,7 @@ TASKS = """
 import seapost
 from celery import shared_task
 from django.tasks import task
-from seapost.django.tasks import options
+from seapost.django.tasks import cancel, options, resume, step
 
 @task
 def apologize(customer):
@@ -24,6 +24,14 @@ def export(customer, password=""):
     if customer == "bob":
         raise seapost.Reject("No such customer.")
     return object() if customer == "odd" else {"url": f"<b>{customer}.csv", "password": password}
+
+@options(resumable=True, backoff_seconds=3600)
+@task
+def load():
+    for n in range(resume({"done": 0})["done"], 2):
+        with step({"done": n + 1, "password": "hunter2"}):
+            pass
+    raise KeyError
 
 @shared_task(bind=True)
 def charge(self, customer):
@@ -92,6 +100,21 @@ TESTS = """
         for page in (self.page(ann), self.client.get(f"{LIST}calls/")):
             self.assertContains(page, "succeeded")
             self.assertNotRegex(page.text, r"ann\\b")
+
+    def test_progress(self):
+        call = load.enqueue().id
+        run_until_idle(attempts_max=2)
+        paths = [f"{LIST}tasks-default/{call}/", f"{LIST}calls/", LIST]
+        pages = lambda: [words(self.client.get(one)) for one in paths]
+        for text in pages():
+            self.assertIn('Progress: {"done": 2, "password": "***"}', text)
+        self.assertRegex(pages()[0], "waiting for a retry.* failed: KeyError.* paused$")
+        self.allow("retry_delivery")
+        self.assertNotIn('"done"', str(pages()))
+        cancel(load, call)
+        self.assertIn(f"Call {call} in tasks-default: cancelled.", pages()[0])
+        self.assertNotContains(self.page(call), 'value="Retry')
+        self.assertEqual(self.found(call), [(call, "cancelled")])
 """
 RELAYED = """
     def test_relayed(self):
@@ -105,7 +128,7 @@ def test_staff_follow_a_call_from_a_search_to_its_value_hook_and_retirement(site
     """A run of Celery's that asked for a retry has not succeeded. Values need the permission for payloads."""
     modules = {"__init__": celery.APP, "urls": admin.URLS, "tasks": TASKS, "tests": SET_UP + TESTS}
     site.write(admin.SETTINGS + celery.SETTINGS, **modules)
-    assert "Ran 1 test" in site.manage("test", "jobs")
+    assert "Ran 2 tests" in site.manage("test", "jobs")
 
 
 @pytest.mark.scenario

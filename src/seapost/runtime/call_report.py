@@ -5,15 +5,16 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final, NamedTuple
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final, NamedTuple, cast
 from uuid import UUID
 
-from seapost.model.causes import cause_of, has_failed
+from seapost.model.causes import AFTER_STEP, TASK_CANCELLED, cause_of, has_failed
 from seapost.model.failure import Blame, Failure
 from seapost.model.marks import NO_RESULTS
 from seapost.model.outcome import ErrorCode
 from seapost.model.task_names import QUEUE_TYPE_PREFIX, task_name
+from seapost.runtime.calls import progress_text
 from seapost.runtime.masking import shown_value
 from seapost.store import call_facts
 from seapost.store.call_facts import CallState, Retirement
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
     from seapost.store.status import AttemptRecord, EventRecord
 
 _SINGLE_START: Final = Failure(Blame.EVENT, may_have_applied=True)  # an earlier attempt has left its mark
+_STOPS: Final[Mapping[str | None, str]] = {AFTER_STEP: "paused", TASK_CANCELLED: "cancelled"}
 _ARCHIVED: Final = {"acknowledged": "succeeded", "cancelled": "cancelled"}
 _CELERYS: Final = {
     "relayed": "It was published to Celery's broker. Celery has the outcome.",
@@ -49,14 +51,14 @@ class Relative(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CallReport:
-    """One call. Only `value` is the application's data.
+    """One call. Only `value` and `progress` are the application's data.
 
     Attributes:
         state: that of a `TaskResult`; for Celery's tasks, `finished` or `relayed` in place of `succeeded`.
         notes: plain sentences on how it came to that state.
         outcomes: a word or two for each attempt, by its number.
         last_run: the outcome of the last attempt that started the task and has ended.
-        value: the kept value as masked JSON, if the reader may see payloads.
+        value, progress: the kept value and the last committed place as masked JSON, if the reader may see payloads.
     """
 
     task: str
@@ -68,7 +70,9 @@ class CallReport:
     hooks: Sequence[Relative]
     hook_of: Relative | None
     has_value: bool
-    value: str | None = None
+    value: str | None
+    has_progress: bool
+    progress: str | None
 
     @property
     def is_retrying(self) -> bool:
@@ -87,15 +91,17 @@ async def describe_call(
         stored = (await call_facts.states(connection, [event.event_id])).get(event.event_id)
         state = stored.state if stored else _ARCHIVED.get(delivery.status, "failed")
         facts = await call_facts.inspect(connection, event.event_id)
+        place = (await call_facts.places(connection, [event.event_id])).get(event.event_id)
         is_retired = (state, delivery.status) == ("failed", "retired")
         retirement = await call_facts.retirement(connection, delivery) if is_retired else None
         hooks, hook_of = await _relatives(connection, facts.hooks), await _call_of(connection, event)
     outcomes = {one.attempt_number: _outcome(one, state) for one in attempts}
     runs = [(number, word) for number, word in outcomes.items() if word not in {"running", "waiting", "not started"}]
-    notes = [_interruption(*runs[-1]) if runs else None, _CELERYS.get(state), retirement and _retired(retirement)]
+    notes = [_last_run_note(*runs[-1], state) if runs else None, _CELERYS.get(state), retirement and _retired(retirement)]
     if state == "succeeded" and facts.problem:
         notes.append(f"Its value was not kept, because {facts.problem}.")
-    report = CallReport(
+    hidden, value = operator.settings.display.masked_fields, facts.value if state == "succeeded" else None
+    return CallReport(
         task=task,
         state=state,
         notes=[one for one in notes if one],
@@ -104,15 +110,18 @@ async def describe_call(
         retirement=retirement,
         hooks=hooks,
         hook_of=hook_of,
-        has_value=state == "succeeded" and facts.value is not None,
+        has_value=value is not None,
+        value=_value_text(event, value, hidden) if may_read and value else None,
+        has_progress=place is not None,
+        progress=progress_text(place, hidden) if may_read and place else None,
     )
-    if not (may_read and report.has_value):
-        return report
-    value = json.loads(facts.value or "null")
+
+
+def _value_text(event: EventRecord, stored: str, hidden: tuple[str, ...]) -> str:
+    value = json.loads(stored)
     if event.event_type.startswith(QUEUE_TYPE_PREFIX):  # it is stored as an argument is
-        value = dict(unpacked(value))["value"]  # pyright: ignore[reportArgumentType, reportCallIssue]
-    shown = shown_value(value, operator.settings.display.masked_fields)
-    return replace(report, value=json.dumps(shown, indent=2, ensure_ascii=False))
+        value = cast("dict[str, object]", unpacked(value))["value"]
+    return json.dumps(shown_value(value, hidden), indent=2, ensure_ascii=False)
 
 
 async def call_states(operator: Operator, event_ids: Iterable[UUID]) -> dict[UUID, CallState]:
@@ -145,6 +154,8 @@ def _outcome(attempt: AttemptRecord, state: str) -> str:
     code, reference = attempt.normalized_error_code, attempt.sanitized_error_ref
     if code is None:
         return "running" if attempt.outcome is None else state if state in _CELERYS else "succeeded"
+    if reference in _STOPS:
+        return _STOPS[reference]
     failure = Failure.parse(attempt.failure)
     is_spent = reference is None or (reference, failure) == (NO_RESULTS, _SINGLE_START)
     if code == ErrorCode.POLICY_MAX_ATTEMPTS and is_spent:  # the claim only found the attempts used up
@@ -155,7 +166,9 @@ def _outcome(attempt: AttemptRecord, state: str) -> str:
     return "failed" if has_failed(code, reference, failure) else "waiting"
 
 
-def _interruption(number: int, outcome: str) -> str | None:
+def _last_run_note(number: int, outcome: str, state: str) -> str | None:
+    if (outcome, state) == ("paused", "waiting"):
+        return "It paused after a step, and goes on from its place. That is no failure."
     if outcome != "interrupted":
         return None
     return (

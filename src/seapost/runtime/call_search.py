@@ -18,8 +18,8 @@ from typing_extensions import TypeVar
 from seapost.model.deliveries import DeliveryFilter, DeliverySummary
 from seapost.model.inspection import EventFilter, EventSummary
 from seapost.model.task_names import task_name
-from seapost.runtime.calls import Call, call_in
-from seapost.store import health
+from seapost.runtime.calls import Call, call_in, progress_text, shortened
+from seapost.store import call_facts, health
 from seapost.store.calls import call_async
 from seapost.store.inspection import ENVELOPES
 
@@ -137,13 +137,18 @@ def _task(item: DeliverySummary | EventSummary) -> str | None:
 async def read_calls(
     operator: Operator, items: Sequence[DeliverySummary | EventSummary], in_thread: InThread = asyncio.to_thread
 ) -> dict[UUID, Call]:
-    """The masked arguments of those events that are stored."""
+    """The masked arguments and progress of those events that are stored."""
     if not (types := {one.event_id: one.event_type or "" for one in items}):
         return {}
     async with operator.readers.connection() as connection:
         stored = await call_async(connection, ENVELOPES, ([*types],))
+        places = await call_facts.places(connection, [*types])
     hidden = operator.settings.display.masked_fields
-    return await in_thread(lambda: {one: call_in(types[one], envelope, hidden) for one, envelope in stored})
+    calls = await in_thread(lambda: {one: call_in(types[one], envelope, hidden) for one, envelope in stored})
+    return {
+        one: call._replace(progress=shortened(progress_text(places[one], hidden))) if one in places else call
+        for one, call in calls.items()
+    }
 
 
 def unsearched_note(count: int) -> str:

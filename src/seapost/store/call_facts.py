@@ -8,6 +8,7 @@ from uuid import UUID
 
 from psycopg import AsyncConnection
 
+from seapost.model.task_names import task_name
 from seapost.store.calls import call_async
 from seapost.store.status import DeliveryRecord
 
@@ -29,6 +30,16 @@ class Facts(NamedTuple):
     hooks: list[UUID]
 
 
+class InProgress(NamedTuple):
+    """A row of `task_progress_v1`. The place is not masked."""
+
+    event_id: UUID
+    destination: str
+    state: str
+    place: str
+    task: str | None
+
+
 class Retirement(NamedTuple):
     """Who gave a delivery up, and for which case."""
 
@@ -48,6 +59,23 @@ async def inspect(connection: Connection, event_id: UUID) -> Facts:
     """Empty for any event that is not a stored call."""
     query = "select value, problem, hooks from seapost.task_inspect_v1(%s)"
     return Facts(*(await call_async(connection, query, (event_id,)))[0])
+
+
+async def places(connection: Connection, event_ids: list[UUID]) -> dict[UUID, str]:
+    """The unmasked JSON of each call's last committed place, if it has one."""
+    query = "select event_id, place from seapost.task_progress where event_id = any (%s::uuid[])"
+    return {row[0]: row[1] for row in await call_async(connection, query, (event_ids,))}
+
+
+async def in_progress(connection: Connection, destinations: list[str]) -> list[InProgress]:
+    """Up to 20 unfinished calls that have a place."""
+    query = (
+        "select p.event_id, p.destination, p.state, p.place, e.event_type, e.aggregate_kind"
+        " from seapost.task_progress_v1(%s::text[]) with ordinality as p cross join lateral ("
+        " select event_type, aggregate_kind from seapost.outbox_event_summaries as e"
+        " where e.event_id = p.event_id limit 1) as e order by p.ordinality"
+    )
+    return [InProgress(*row[:4], task_name(*row[4:])) for row in await call_async(connection, query, (destinations,))]
 
 
 async def retirement(connection: Connection, delivery: DeliveryRecord) -> Retirement | None:

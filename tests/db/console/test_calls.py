@@ -42,12 +42,16 @@ def enqueue(database, task, *customers):
         return [str(task.enqueue(connection, one, "hunter2")) for one in customers]
 
 
-async def shown(database, event_id, *options):
-    """What `event show` prints."""
-    arguments = "event", "show", event_id, "--dsn", database.dsn, *options
-    done = await asyncio.to_thread(commands.seapost, *arguments, folder=Path(__file__).parent)
+async def command(database, *arguments):
+    """What a command of `seapost` prints."""
+    done = await asyncio.to_thread(commands.seapost, *arguments, "--dsn", database.dsn, folder=Path(__file__).parent)
     assert done.code == 0, done.stderr
     return done.stdout
+
+
+async def shown(database, event_id, *options):
+    """What `event show` prints."""
+    return await command(database, "event", "show", event_id, *options)
 
 
 async def test_every_place_names_a_calls_state_as_its_result_does(database, shop):

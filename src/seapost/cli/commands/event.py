@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+from dataclasses import replace
 from typing import Annotated
 from uuid import UUID
 
@@ -41,7 +42,7 @@ def show(
 ) -> ExitCode:
     """Show an event, its routing version (delivery set) and its deliveries, and what has become of a task."""
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
-    found, call = asyncio.run(_read(Operator(settings=settings), event_id, may_read=payload))
+    found, call = asyncio.run(_read(Operator(settings=settings), event_id))
     event, deliveries = found.event, found.deliveries
     archive: dict[str, object] = {} if found.archive is None else {"archive": found.archive}
     document = _document(event) | archive
@@ -49,7 +50,9 @@ def show(
         document["payload"] = shown_payload(event.event_envelope, settings.display.masked_fields)
     blocks: list[Block] = []
     if call:
+        call = call if payload else replace(call, value=None)
         document["call"], blocks = _call_document(call), [Fields(_call_fields(call)), *map(inert, call.notes), ""]
+    is_stopped = call and call.last_run in {"paused", "cancelled"}
     blocks += [
         Fields({**_fields(event, is_call=call is not None), **archive}),
         "",
@@ -62,7 +65,7 @@ def show(
                     one.attempt_count,
                     one.available_at,
                     one.delivered_at,
-                    cause_of(one.last_error_code, one.last_error_ref),
+                    None if is_stopped else cause_of(one.last_error_code, one.last_error_ref),
                 )
                 for one in deliveries
             ],
@@ -88,13 +91,13 @@ def show(
     return ExitCode.DONE
 
 
-async def _read(operator: Operator, event_id: UUID, *, may_read: bool) -> tuple[EventDetails, CallReport | None]:
+async def _read(operator: Operator, event_id: UUID) -> tuple[EventDetails, CallReport | None]:
     async with operator.session() as session:
         found = await session.event(event_id)
         if task_name(found.event.event_type, found.event.aggregate_kind) is None:
             return found, None
         deliveries = [await session.delivery(event_id, one.destination) for one in found.deliveries]
-        return found, await describe_call(session, found.event, deliveries, may_read=may_read)
+        return found, await describe_call(session, found.event, deliveries, may_read=True)
 
 
 def _call_document(call: CallReport) -> dict[str, object]:
@@ -107,6 +110,7 @@ def _call_document(call: CallReport) -> dict[str, object]:
         "retired": retired and {"by": retired.actor, "case": retired.case, "at": retired.at},
         "hooks": [one.event_id for one in call.hooks],
         "hookOf": call.hook_of and call.hook_of.event_id,
+        "progress": call.progress and json.loads(call.progress),
         "hasValue": call.has_value,
         **value,
     }
@@ -116,6 +120,7 @@ def _call_fields(call: CallReport) -> dict[str, object]:
     fields = {
         "task": call.task,
         "state": call.state,
+        "progress": call.progress,
         "retired": call.retirement and call.retirement.at,
         "hook": "; ".join(map(_relative, call.hooks)),
         "hook of": call.hook_of and _relative(call.hook_of),

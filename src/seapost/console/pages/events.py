@@ -59,12 +59,13 @@ async def _results(visit: Visit, operator: Operator) -> Response:
 
 
 async def show(visit: Visit, operator: Operator) -> Response:
-    """Failures, deliveries and receipts. The payload and a task's value are shown on request, which is logged."""
+    """Failures, deliveries and receipts. Payload and value are shown on request. Reading them or progress is logged."""
     history = await operator.event_history(visit.uuid("id"), messages=True)
     payload = None
     if visit.get("payload"):
         visit.require("payloads")
         payload = shown_payload(history.event.event_envelope, operator.settings.display.masked_fields)
+    call = await describe_call(operator, history.event, history.deliveries, may_read=visit.user.payloads)
+    if payload is not None or (call and call.progress):
         _log.info(LogEvent.PAYLOAD_VIEWED, actor=visit.user.name, event_id=history.event.event_id)
-    call = await describe_call(operator, history.event, history.deliveries, may_read=payload is not None)
     return visit.render("outbox/event.html", history=history, event=history.event, payload=payload, call=call)
