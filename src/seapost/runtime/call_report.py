@@ -17,7 +17,7 @@ from seapost.model.task_names import QUEUE_TYPE_PREFIX, task_name
 from seapost.runtime.calls import progress_text
 from seapost.runtime.masking import shown_value
 from seapost.store import call_facts
-from seapost.store.call_facts import CallState, Retirement
+from seapost.store.call_facts import CallState, Facts, Retirement
 from seapost.store.inspection import summaries
 from seapost.tasks.packing import unpacked
 
@@ -97,9 +97,13 @@ async def describe_call(
         hooks, hook_of = await _relatives(connection, facts.hooks), await _call_of(connection, event)
     outcomes = {one.attempt_number: _outcome(one, state) for one in attempts}
     runs = [(number, word) for number, word in outcomes.items() if word not in {"running", "waiting", "not started"}]
-    notes = [_last_run_note(*runs[-1], state) if runs else None, _CELERYS.get(state), retirement and _retired(retirement)]
-    if state == "succeeded" and facts.problem:
-        notes.append(f"Its value was not kept, because {facts.problem}.")
+    notes = [
+        _last_run_note(*runs[-1], state) if runs else None,
+        _CELERYS.get(state),
+        state == "succeeded" and facts.problem and f"Its value was not kept, because {facts.problem}.",
+        state == "running" and _ending(facts),
+        retirement and _retired(retirement),
+    ]
     hidden, value = operator.settings.display.masked_fields, facts.value if state == "succeeded" else None
     return CallReport(
         task=task,
@@ -175,6 +179,12 @@ def _last_run_note(number: int, outcome: str, state: str) -> str | None:
         f"Attempt {number} was interrupted: its worker was killed or stopped, or lost its connection. "
         "The task may have done some or all of its work."
     )
+
+
+def _ending(facts: Facts) -> str | None:
+    if (facts.ended_by, facts.ended_case) == ("dispatcher", "task.cancel"):
+        return "The application has cancelled it, so it ends after its present step."
+    return facts.ended_by and f"No attempt follows this one. Retired by {facts.ended_by}: {facts.ended_case}"
 
 
 def _retired(retirement: Retirement) -> str:

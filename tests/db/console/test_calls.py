@@ -42,6 +42,12 @@ def enqueue(database, task, *customers):
         return [str(task.enqueue(connection, one, "hunter2")) for one in customers]
 
 
+def claim(database):
+    """Let the oldest waiting call run."""
+    with database.connect() as connection:
+        connection.execute("select seapost.delivery_claim_v5('queue-default', 1, 'worker', interval '1 hour')")
+
+
 async def command(database, *arguments):
     """What a command of `seapost` prints."""
     done = await asyncio.to_thread(commands.seapost, *arguments, "--dsn", database.dsn, folder=Path(__file__).parent)
@@ -60,8 +66,7 @@ async def test_every_place_names_a_calls_state_as_its_result_does(database, shop
     ids = dict(zip(("succeeded", "failed"), enqueue(database, export, "ann", "reject"), strict=True))
     await run_until_idle_async(database, jobs)
     [ids["running"]] = enqueue(database, export, "bob")
-    with database.connect() as connection:
-        connection.execute("select seapost.delivery_claim_v5('queue-default', 1, 'worker', interval '1 hour')")
+    claim(database)
     ids["waiting"], ids["cancelled"] = enqueue(database, export, "eve", "tom")
     with database.connect() as connection:
         seapost.cancel(connection, ids["cancelled"])
@@ -115,15 +120,18 @@ async def test_a_call_and_its_hook_link_to_each_other(database, shop):
     assert f"{hooks[calls[0]]} (apologize, succeeded)" in await shown(database, calls[0])
 
 
-async def test_a_retired_call_names_who_retired_it_and_why(database, shop):
-    """The reason stays text."""
+@pytest.mark.parametrize("state", ["failed", "running"])
+async def test_a_retired_call_names_who_retired_it_and_why(database, shop, state):
+    """Also while its last attempt still runs. The reason stays text."""
     [call], browser = enqueue(database, shop[1], "ann"), console(database, actions=True)
+    if state == "running":
+        claim(database)
     form = fields(await browser.get("/deliveries/preview", params=QUEUE | {"action": "retire"}))
     await browser.post("/deliveries/action", data=form | {"case": "<i>Ann has left"})
     [(actor,)] = database.connect().execute("select started_by from seapost.redelivery_jobs")
     for text in await read(browser, f"/events/{call}"), await shown(database, call):
         assert f"Retired by {actor}: <i>Ann has left" in text
-        assert re.search(r"[Ss]tate +failed", text)
+        assert re.search(f"[Ss]tate +{state}", text)
 
 
 async def test_a_killed_call_says_that_it_was_interrupted(database, shop):

@@ -1,9 +1,12 @@
 -- Purpose: for operators, a call's kept value or why that is missing, and its hooks, oldest first (TSK-08).
+-- `ended_by` and `ended_case` are set if it was retired or cancelled during the attempt that still runs.
 -- A hook has the call as its causation, and was appended by a statement that ended the call. Appends maintain no index
 -- for that, so it examines the 2,500 events on each side of the last five endings; a hook's ID has its worker's time.
 -- Locks: none.
 -- Errors: none.
-create or replace function seapost.task_inspect_v1(p_event_id uuid, out value text, out problem text, out hooks uuid[])
+create or replace function seapost.task_inspect_v1(
+    p_event_id uuid, out value text, out problem text, out hooks uuid[], out ended_by text, out ended_case text
+)
 returns record
 language plpgsql
 stable
@@ -18,6 +21,11 @@ declare
     v_member constant bytea := convert_to(format('"correlation":{"causationId":"%s"', p_event_id), 'UTF8');
 begin
     select r.value, r.problem into value, problem from seapost.task_result as r where r.event_id = p_event_id;
+    select a.operator_name, a.case_id into ended_by, ended_case
+    from seapost.last_attempt as m
+    join seapost.delivery_lease as l on l.event_id = p_event_id and l.attempt_id = m.attempt_id
+    join seapost.redelivery_authorization as a on a.authorization_id = m.authorization_id
+    where m.event_id = p_event_id;
     hooks := array(
         select distinct near.event_id
         from (select f.finished_at from seapost.delivery_attempt_finish as f
