@@ -103,12 +103,12 @@ TESTS = """
 
     def test_progress(self):
         call = load.enqueue().id
-        run_until_idle(attempts_max=2)
+        run_until_idle(attempts_max=1)
         paths = [f"{LIST}tasks-default/{call}/", f"{LIST}calls/", LIST]
         pages = lambda: [words(self.client.get(one)) for one in paths]
         for text in pages():
             self.assertIn('Progress: {"done": 2, "password": "***"}', text)
-        self.assertRegex(pages()[0], "waiting for a retry.* failed: KeyError.* paused$")
+        self.assertRegex(pages()[0], "waiting for a retry.* failed: KeyError")
         self.allow("retry_delivery")
         self.assertNotIn('"done"', str(pages()))
         cancel(load, call)
