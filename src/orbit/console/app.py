@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from contextlib import asynccontextmanager
 from functools import partial
+from typing import Final
+from uuid import UUID
 
 from psycopg import errors
 from starlette.responses import Response
 
-from orbit.console import pages, tasks
+from orbit.console import changes, pages, tasks
 from orbit.model.errors import OrbitError
+from orbit.store import operator
 from orbit.store.database import Database
 from seapost.console import Access, Console, Problem, Section, Visit
 from seapost.internal import check_dsn
 
 Page = Callable[[Visit, Database], Awaitable[Response]]
+_PREVIEWS: Final = {"/task/preview": changes.preview_ending, "/tasks/preview": changes.preview_rerun}
 
 
 def create_console(dsn: str, *, access: Access, prefix: str = "", role: str | None = None) -> Console:
@@ -30,13 +35,22 @@ def create_console(dsn: str, *, access: Access, prefix: str = "", role: str | No
 
 def orbit_sections(dsn: str, *, role: str | None = None, base: str = "") -> list[Section]:
     """Return Orbit's pages under the path `base`, for a `Console` that also has other sections."""
-    run = partial(_run, check_dsn(dsn), role)
+    opened = partial(_opened, check_dsn(dsn), role)
+
+    async def run(page: Page, visit: Visit) -> Response:
+        async with opened() as database:
+            return await page(visit, database)
+
+    async def answers(form: UUID, answer: str | None) -> str | None:
+        async with opened() as database:
+            return await operator.answer(database, form, answer)
 
     def section(title: str, icon: str, views: Mapping[str, Page], actions: Mapping[str, Page] | None = None) -> Section:
         return Section(
             title,
             {path: partial(run, page) for path, page in views.items()},
             actions={path: partial(run, page) for path, page in (actions or {}).items()},
+            answers=answers,
             icon=icon,
             package="orbit.console",
             base=base,
@@ -49,27 +63,32 @@ def orbit_sections(dsn: str, *, role: str | None = None, base: str = "") -> list
         section(
             "Tasks",
             "list",
-            {"/tasks": tasks.listing, "/task": tasks.details},
+            {"/tasks": tasks.listing, "/task": tasks.details} | _PREVIEWS,
             {
-                "/task/resolve": tasks.resolve,
-                "/task/cancel": tasks.cancel,
-                "/task/rerun": tasks.rerun,
-                "/tasks/rerun": tasks.rerun_many,
+                "/task/resolve": changes.resolve,
+                "/task/cancel": changes.cancel,
+                "/task/rerun": changes.rerun,
+                "/tasks/rerun": changes.rerun_many,
             },
         ),
         section(
             "Subscriptions",
             "route",
-            {"/subscriptions": pages.subscriptions, "/subscriptions/{id}": pages.subscription},
-            {"/subscription/retry": pages.retry},
+            {
+                "/subscriptions": pages.subscriptions,
+                "/subscriptions/{id}": pages.subscription,
+                "/subscription/preview": changes.preview_retry,
+            },
+            {"/subscription/retry": changes.retry},
         ),
     ]
 
 
-async def _run(dsn: str, role: str | None, page: Page, visit: Visit) -> Response:
+@asynccontextmanager
+async def _opened(dsn: str, role: str | None) -> AsyncGenerator[Database]:
     try:
         async with Database(dsn, part="console", size_max=1, role=role) as database:
-            return await page(visit, database)
+            yield database
     except OrbitError as error:
         detail = f"{error.detail[:1].upper()}{error.detail[1:]}."
         raise Problem(error.facts.status or 409, error.facts.title, detail) from error

@@ -7,12 +7,10 @@ from typing import Final
 
 from starlette.responses import Response
 
-from orbit.console.tasks import PAGE_SIZE, REASON_LENGTH_MAX, signed_reason, task_page, whole_number
-from orbit.model.limits import ADDITIONAL_ATTEMPTS_DEFAULT, ADDITIONAL_ATTEMPTS_MAX
+from orbit.console.tasks import PAGE_SIZE, task_page, whole_number
 from orbit.store import diagnosis, inspection, operator
 from orbit.store.database import Database
 from seapost.console import Problem, Visit
-from seapost.errors import InvalidSetting
 
 SUBSCRIPTIONS_CHECKED_MAX: Final = 200
 _SHARED: Final = {"diagnosis": diagnosis, "count_max": inspection.COUNT_MAX}
@@ -62,33 +60,18 @@ async def subscriptions(visit: Visit, database: Database) -> Response:
 
 async def subscription(visit: Visit, database: Database) -> Response:
     """A subscription and its unacknowledged deliveries."""
-    found = await inspection.subscriptions(database, limit=1, only=visit.text("id"))
-    if not found:
-        raise Problem(404, "Subscription not found", "It does not exist or was closed.")
+    one = await subscription_of(visit, database)
     after = whole_number(visit, "cursor") if visit.get("cursor") else 0
-    pending = await inspection.deliveries(database, found[0].subscription_id, limit=PAGE_SIZE + 1, after=after)
+    pending = await inspection.deliveries(database, one.subscription_id, limit=PAGE_SIZE + 1, after=after)
     following = pending[PAGE_SIZE - 1].event_sequence if pending[PAGE_SIZE:] else None
-    return visit.render(
-        "orbit/subscription.html",
-        one=found[0],
-        deliveries=pending[:PAGE_SIZE],
-        next=following,
-        reason_max=REASON_LENGTH_MAX,
-        attempts=ADDITIONAL_ATTEMPTS_DEFAULT,
-        attempts_max=ADDITIONAL_ATTEMPTS_MAX,
-        **_SHARED,
-    )
+    return visit.render("orbit/subscription.html", one=one, deliveries=pending[:PAGE_SIZE], next=following, **_SHARED)
 
 
-async def retry(visit: Visit, database: Database) -> Response:
-    """Retry one exhausted delivery of a subscription, or all of them."""
-    if not 1 <= (attempts := whole_number(visit, "attempts")) <= ADDITIONAL_ATTEMPTS_MAX:
-        raise InvalidSetting(f"attempts: must be 1 to {ADDITIONAL_ATTEMPTS_MAX}.")
-    retried = await operator.retry_deliveries(
-        database, visit.text("id"), visit.get("delivery"), reason=signed_reason(visit), additional_attempts=attempts
-    )
-    notice = f"Deliveries queued for a retry: {len(retried)}."
-    return visit.redirect(visit.url(f"/subscriptions/{visit.text('id')}"), notice)
+async def subscription_of(visit: Visit, database: Database) -> inspection.Subscription:
+    """The subscription that a request names."""
+    if not (found := await inspection.subscriptions(database, limit=1, only=visit.text("id"))):
+        raise Problem(404, "Subscription not found", "It does not exist or was closed.")
+    return found[0]
 
 
 def _after(visit: Visit) -> tuple[str, str]:

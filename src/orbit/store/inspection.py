@@ -39,6 +39,7 @@ class Queue:
     backoff_seconds: int = 1
     backoff_seconds_max: int = 30
     take_turns: bool = False
+    failed: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,11 +153,12 @@ async def tasks(
     *,
     limit: int,
     queue_id: str | None = None,
+    application: str | None = None,
     after: tuple[datetime, str] | None = None,
 ) -> list[Task]:
     """List the tasks in a state after a creation time and ID: finished ones newest first, others oldest first."""
-    query = "select orbit.status_tasks_v1(%s, %s, %s, %s, %s)"
-    return await _read(database, Task, query, queue_id, state, *(after or (None, "")), limit)
+    query = "select orbit.status_tasks_v2(%s, %s, %s, %s, %s, %s)"
+    return await _read(database, Task, query, queue_id, application, state, *(after or (None, "")), limit)
 
 
 async def task(database: Database, task_id: str) -> TaskDetails | None:

@@ -182,5 +182,5 @@ def test_no_function_ignores_a_conflict_of_deliveries_or_cleans_up() -> None:
         if name.startswith("retention_") or name in {"admin_purge_journal_v1", "admin_advance_watermark_v1"}:
             continue
         deleted = set(re.findall(r"\bdelete from orbit\.(\w+)", body))
-        assert deleted <= ({DELIVERY} if name == "admin_state_reach_v1" else {PERMIT, TURN}), name
+        assert deleted <= ({DELIVERY} if name == "admin_state_reach_v1" else {PERMIT, TURN, "console_answers"}), name
         assert not re.search(rf"\bupdate orbit\.{STREAM}\b", body), name

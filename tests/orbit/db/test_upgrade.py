@@ -68,7 +68,8 @@ def test_placeholders_are_kept_disabled_and_keep_their_counts(
     """Exactly these new tables; attempts and epoch stay, the budget covers what was used, pending counts the open."""
     before = _tables(old_connection)
     migrations.up(orbit_empty_database.dsn)
-    assert _tables(old_connection) - before == {"event_stream_locks", "result_events", "retention_policy", "task_turns"}
+    added = {"console_answers", "event_stream_locks", "result_events", "retention_policy", "task_turns"}
+    assert _tables(old_connection) - before == added
     subscriptions = old_connection.execute(
         "select legacy, status, owner_credential_id, queue_id, types, from_sequence, cursor_sequence, pending_count,"
         " revision from orbit.event_subscriptions"

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 
 import pytest
 from psycopg.conninfo import make_conninfo
@@ -112,9 +113,8 @@ async def test_a_selection_leaves_out_cancelled_tasks(orbit_database, orbit_scen
             assert (await asyncio.to_thread(cli, line))["cancelled"] == tasks[:2]
         elif way == "console":
             await read(console, "/tasks")
-            page = {f"id{row}": one.task_id for row, one in enumerate(listed)}
-            page |= {f"revision{row}": one.revision for row, one in enumerate(listed)}
-            assert "Left out 2 cancelled" in (await _post(console, "/tasks/rerun", scope="page", **page)).text
+            page = [f"{one.task_id}/{one.revision}" for one in listed]
+            assert "Left out 2 cancelled" in (await _post(console, "/tasks/rerun", task=page)).text
         else:
             assert [one.code for one in client.rerun_tasks(listed, reason="r")[:2]] == ["TASK_STATE_CONFLICT"] * 2
     assert _states(scene) == ["needs_review", "failed", "queued", "queued"]
@@ -137,15 +137,15 @@ async def test_the_console_explains_and_reruns(console, orbit_scene):
     tasks = _park(scene, 3)
     assert 'handler failed {"error":"<b>"}' in await read(console, "/tasks")
     assert "The handler failed" in await read(console, "/task", id=tasks[0])
-    assert (await _post(console, "/task/rerun", id=tasks[0], revision=2)).status_code == 409
+    assert "but changed since" in (await _post(console, "/task/rerun", id=tasks[0], revision=2)).text
     assert (await _post(console, "/task/rerun", id=tasks[0], revision=3)).status_code == 200
     assert "UTC ana (console): fixed" in await read(console, "/task", id=tasks[0])
-    page = {f"id{row}": task for row, task in enumerate(tasks)} | {f"revision{row}": 3 for row in range(3)}
-    assert (await _post(console, "/tasks/rerun", **page)).status_code == 400
-    assert "Queued 1 of 1" in (await _post(console, "/tasks/rerun", ticked1="on", **page)).text
+    page = [f"{task}/3" for task in tasks]
+    assert (await _post(console, "/tasks/rerun")).status_code == 400
+    assert "Queued 1 of 1" in (await _post(console, "/tasks/rerun", task=page[1])).text
     assert _states(scene) == ["queued", "queued", "needs_review"]
-    partly = await _post(console, "/tasks/rerun", scope="page", **page)
-    assert (partly.status_code, "Queued 1 of 3" in partly.text) == (409, True)
+    assert "Queued 1 of 3 tasks. 2 already queued." in (await _post(console, "/tasks/rerun", task=page)).text
+    assert "The task is already queued." in (await _post(console, "/task/rerun", id=tasks[0], revision=3)).text
     assert _states(scene) == ["queued"] * 3
 
 
@@ -157,8 +157,13 @@ async def test_an_operator_retries_exhausted_deliveries(console, orbit_database,
     auditor = mounted(create_console(orbit_database.dsn, access=Access(), role="orbit_auditor"))
     assert "Retry deliveries" not in await read(auditor, f"/subscriptions/{subscription}")
     assert (await _post(console, "/subscription/retry", id=subscription, attempts=101)).status_code == 400
-    await _post(console, "/subscription/retry", id=subscription, delivery=first, attempts=1)
-    assert "retry: 2." in (await _post(console, "/subscription/retry", id=subscription, attempts=3)).text
+    one, every = [
+        re.findall(r'"previewed" value="(.*?)"', (await console.get("/subscription/preview", params=query)).text)
+        for query in ({"id": subscription, "delivery": first}, {"id": subscription})
+    ]
+    await _post(console, "/subscription/retry", id=subscription, previewed=one, attempts=1)
+    done = await _post(console, "/subscription/retry", id=subscription, previewed=every, attempts=3)
+    assert "Queued 2 of 3 deliveries. 1 already retried." in done.text
     stored = orbit_scene.rows("select state, attempt_budget from orbit.event_deliveries order by event_sequence")
     assert stored == [("PENDING", 2), ("PENDING", 4), ("PENDING", 4)]
 

@@ -61,6 +61,9 @@ begin
     if p_outcome = 'failed' and orbit.task_is_stop(p_result_json) then
         v_task := orbit.task_spare_attempt(v_task.task_id, false);
     end if;
+    if p_outcome = 'failed' then
+        update orbit.task_attempts as a set failure = left(p_result_json, 1000) where a.attempt_id = p_attempt_id;
+    end if;
     v_next := orbit.task_next_state(p_outcome, v_effect, v_retryable and v_attempt_state <> 'ABANDONED', v_task);
     perform orbit.attempt_end(p_attempt_id,
         case p_outcome when 'succeeded' then 'SUCCEEDED' when 'failed' then 'FAILED' else 'ABANDONED' end);

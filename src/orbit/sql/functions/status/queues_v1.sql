@@ -16,7 +16,7 @@ begin
     return query select row_to_json(b)::text from (
         select q.queue_id, q.namespace, q.name, q.enabled, q.namespace_enabled, q.max_running, q.lease_seconds,
             q.backoff_seconds, q.backoff_seconds_max, q.last_turn is not null as take_turns,
-            c.counts[1] as queued, c.counts[2] as running, c.counts[3] as needs_review,
+            c.counts[1] as queued, c.counts[2] as running, c.counts[3] as needs_review, c.counts[4] as failed,
             (select extract(epoch from now() - min(t.available_at)) from orbit.tasks as t
              where t.queue_id = q.queue_id and t.state = 'queued' and t.available_at <= now()) as waiting_seconds
         from (select x.*, n.name as namespace, n.enabled as namespace_enabled
@@ -31,6 +31,7 @@ begin
                         where t.application_id = a.application_id and t.queue_id = q.queue_id and t.state = s.state
                         order by t.created_at limit p_count_max) as f
                     where a.namespace_id = q.namespace_id limit p_count_max) as capped) order by s.place) as counts
-            from unnest(array['queued', 'running', 'needs_review']) with ordinality as s (state, place)) as c
+            from unnest(array['queued', 'running', 'needs_review', 'failed'])
+                with ordinality as s (state, place)) as c
         order by q.namespace, q.name) as b;
 end $$;

@@ -1,9 +1,10 @@
--- Purpose: a page of the tasks in one state, of one queue or of all (null), as JSON: finished tasks newest first,
---   others oldest first. Reads at most one page per application and queue from tasks_list_idx, and no input or result.
+-- Purpose: a page of the tasks in one state, as JSON: finished tasks newest first, others oldest first. A null queue
+--   or application name matches all. Reads at most one page per application and queue from tasks_list_idx, and no input
+--   or result.
 -- Locks: none
 -- Errors: none
-create or replace function orbit.status_tasks_v1(
-    p_queue_id text, p_state text, p_after_created_at timestamptz, p_after_id text, p_limit integer
+create or replace function orbit.status_tasks_v2(
+    p_queue_id text, p_application text, p_state text, p_after_created_at timestamptz, p_after_id text, p_limit integer
 )
 returns setof text
 language plpgsql
@@ -37,7 +38,7 @@ begin
              where v_newest and t.application_id = a.application_id and t.queue_id = q.queue_id and t.state = p_state
                and (t.created_at, t.task_id) < (coalesce(p_after_created_at, 'infinity'), p_after_id)
              order by t.created_at desc, t.task_id desc limit p_limit)) as f
-        where p_queue_id is null or q.queue_id = p_queue_id
+        where (p_queue_id is null or q.queue_id = p_queue_id) and (p_application is null or a.name = p_application)
         order by case when v_newest then f.created_at end desc, case when v_newest then f.task_id end desc,
             f.created_at, f.task_id limit p_limit) as b;
 end $$;
