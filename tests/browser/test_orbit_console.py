@@ -45,6 +45,7 @@ async def test_a_stalled_subscription_leads_to_its_cause(page, orbit_database, o
         await page.get_by_role("link", name=task).click()
         await expect(main).to_contain_text("gateway timeout")
 
+        await page.get_by_role("link", name="Resolve task").click()
         await page.get_by_label("Outcome").select_option("failed")
         await page.get_by_label("Reason").fill("no payment was made")
         await page.keyboard.press("Enter")
@@ -66,6 +67,8 @@ async def test_parked_tasks_are_rerun_from_the_list(page, orbit_database, orbit_
         await page.keyboard.press("Enter")
         await expect(page.get_by_role("status")).to_have_text("Queued 1 of 1 tasks.")
         assert orbit_scene.value("select task_id from orbit.tasks where state = 'needs_review'") == other
+        await page.get_by_role("link", name="Rerun all").click()
+        await expect(page.get_by_role("heading", level=1)).to_have_text("Rerun 1 task?")
         await page.get_by_label("Reason").fill("the rest too")
-        await page.get_by_role("button", name="Rerun all").click()
+        await page.get_by_role("button", name="Rerun 1 task").click()
         await expect(page.get_by_role("main")).to_contain_text("No tasks in this state")
