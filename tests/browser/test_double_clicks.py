@@ -81,8 +81,8 @@ async def test_orbits_actions(orbit_database, orbit_scene, page, press):
         await page.get_by_label(f"Select {ticked}").check()
         await press("Rerun selected", "Queued 1 of 1 tasks.", reason="Reason")
         await press("Rerun all 3", role="link")
-        left_out = "Left out 1 cancelled; rerun such a task on its own page."
-        await press("Rerun 3 tasks", f"Queued 2 of 3 tasks. {left_out}", reason="Reason")
+        await expect(page.get_by_role("main")).to_contain_text("Left out 1 cancelled")
+        await press("Rerun 2 tasks", "Queued 2 of 2 tasks.", reason="Reason")
     states = [state for (state,) in scene.rows("select state from orbit.tasks order by created_at")]
     assert states == ["succeeded", "needs_review", "queued", "queued", "queued"]
     audited = dict(scene.rows("select action, count(*) from orbit.audit_log group by 1"))

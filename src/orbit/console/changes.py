@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Awaitable, Collection
-from typing import Final
+from typing import Final, cast
 
 from starlette.responses import Response
 
@@ -20,6 +20,7 @@ from orbit.store.database import Database
 from seapost.console import Visit
 from seapost.errors import InvalidSetting
 
+EXAMPLES_MAX: Final = 5
 WINDOW_MAX: Final = 1_000
 """A subscription has at most so many unacknowledged deliveries."""
 _OUTDATED: Final = (ErrorCode.TASK_STATE_CONFLICT, ErrorCode.REVISION_CONFLICT)
@@ -42,7 +43,10 @@ async def preview_rerun(visit: Visit, database: Database) -> Response:
     if visit.text("state") not in RERUN_STATES:
         raise InvalidSetting(f"state: must be one of {', '.join(RERUN_STATES)}.")
     page = await task_page(visit, database, "needs_review", visit.get("queue"))
-    return visit.render("orbit/rerun.html", **page | {"can_rerun": False}, diagnosis=diagnosis, back=_list(visit))
+    tasks = cast("list[inspection.Task]", page["tasks"])
+    cancelled = await operator.cancelled_tasks(database, [one.task_id for one in tasks])
+    page |= {"tasks": [one for one in tasks if one.task_id not in cancelled], "can_rerun": False}
+    return visit.render("orbit/rerun.html", **page, cancelled=len(cancelled), diagnosis=diagnosis, back=_list(visit))
 
 
 async def resolve(visit: Visit, database: Database) -> Response:
@@ -105,8 +109,11 @@ async def preview_retry(visit: Visit, database: Database) -> Response:
     visit.require("actions")
     one = await subscription_of(visit, database)
     rows = [row for row in await _exhausted(visit, database) if visit.get("delivery") in (None, row.delivery_id)]
+    shown = [row.task_id for row in rows[:EXAMPLES_MAX] if row.task_id]
     return visit.render(
         "orbit/retry.html",
+        shown=EXAMPLES_MAX,
+        inputs=await operator.input_previews(database, shown) if visit.user.payloads else {},
         one=one,
         deliveries=rows,
         reason_max=REASON_LENGTH_MAX,

@@ -75,7 +75,7 @@ async def test_what_a_colleague_has_retired_reads_already_retired(database):
     route(database, "billing")
     ids, ada, grace = [str(place(database, str(key))) for key in range(3)], opened(database), opened(database, "grace")
     earlier = await preview(ada)
-    assert "gives up 3 that are only waiting" in earlier.text
+    assert "includes 3 that are not failing" in earlier.text
     assert "2 of 2 retired. Deliveries" in await confirm(grace, await preview(grace, event=ids[:2]))
     assert "Left out: 2 already retired." in (await preview(ada, event=ids)).text
     for _ in range(2):

@@ -21,7 +21,7 @@ async def day(database):
     shop.route(OrderPlaced, inbox)
 
     @jobs.task
-    def apologize(customer: str, **_):
+    def apologize(customer: str):
         pass
 
     @jobs.task(keep_result=True, on_failure=apologize)
@@ -35,7 +35,8 @@ async def day(database):
         if event.note:
             raise seapost.Reject(event.note)
 
-    database.route(jobs, shop)
+    database.route(jobs)
+    database.route(shop)
     with database.connect() as connection:
         _, retried, retired = (export.enqueue(connection, f"private-{name}") for name in ("ann", "bob", "eve"))
     place(database, "a/b ?#&", note="private-address")

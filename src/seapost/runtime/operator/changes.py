@@ -103,7 +103,7 @@ class Change:
         preview = await self._preview(items)
         preview.next = found.next
         if self.action == "retire" and (healthy := sum(one.state in WAITING and not one.cause for one in items)):
-            preview.warnings.append(f"This also gives up {healthy:,} that are only waiting, and have not failed.")
+            preview.warnings.append(f"This includes {healthy:,} that are not failing, but only waiting for their turn.")
         preview.warnings += [unsearched_note(found.unsearched)] if found.unsearched else []
         return preview
 
@@ -120,7 +120,7 @@ class Change:
                 found = [one for one in page.items if one.event_id == event_id]
                 items += found
                 missing += [] if found else [event_id]
-            left_out += await self._states(destination, missing)
+            left_out.update((await self._states(destination, missing)).values())
         preview = await self._preview(items)
         preview.warnings += [f"Left out: {line}" for line in _unchanged(left_out)]
         return preview
@@ -181,6 +181,7 @@ class Change:
         preview = await jobs.preview(self._kind, selection)
         scope = store.Scope(self._kind, selection.to_json(), as_of or preview.as_of)
         done, is_cut_short, lines = 0, False, left_out_lines(preview.skipped)
+        states = await self._states(destination, event_ids) if is_retry else {}  # a worker changes them at once
         if preview.total:  # the job comes first, so that nothing has changed if it is refused
             preview = replace(preview, as_of=scope.as_of)
             job = await run_briefly(
@@ -190,12 +191,17 @@ class Change:
             lines += [_in_doubt(doubtful.count)] if (doubtful := await jobs.unanswered(job)) else []
         async with self.operator.readers.connection() as connection:
             left = await store.candidates(connection, scope, event_ids)
-        states = await self._states(destination, [*{*event_ids} - {one.event_id for one in left}])
+        states = states or await self._states(destination, event_ids)
+        for one in left:
+            del states[one.event_id]
+        others = Counter(states.values())
         if preview.total and not is_retry:  # with the running attempts that have failed by now
-            done = min((await jobs.outcomes(key)).get("retired", 0), states["retired"])
-        if is_retry and done < len(event_ids):
-            done += await self.operator.retry_now(destination, event_ids)
-        lines = _unchanged(states - Counter({"queued" if is_retry else "retired": done})) + lines
+            done = min((await jobs.outcomes(key)).get("retired", 0), others["retired"])
+        others -= Counter({"quarantined" if is_retry else "retired": done})
+        if is_retry and (waiting := [event_id for event_id, state in states.items() if state == "queued"]):
+            due = await self.operator.retry_now(destination, waiting)
+            done, others = done + due, others - Counter(queued=due)
+        lines = _unchanged(others) + lines
         if count := sum(one.state not in LEFT_OUT_BY_RULE for one in left):
             lines.insert(0, _left(count, is_cut_short=is_cut_short, is_retry=is_retry))
         verb = "queued for another attempt" if is_retry else "retired"
@@ -210,12 +216,12 @@ class Change:
             return Selection(destination=destination, event_ids=event_ids, last_attempt=True)
         return Selection(destination=destination, event_ids=event_ids, until=as_of, searched=not self.is_single)
 
-    async def _states(self, destination: str, event_ids: list[UUID]) -> Counter[str]:
+    async def _states(self, destination: str, event_ids: list[UUID]) -> dict[UUID, str]:
         """Only a reconciliation's candidates include every state."""
         async with self.operator.readers.connection() as connection:
             scope = store.Scope("reconcile", {"destination": destination}, await store.now(connection))
             found = {one.event_id: one.state for one in await store.candidates(connection, scope, event_ids)}
-        return Counter(found.get(event_id, "") for event_id in event_ids)
+        return {event_id: found.get(event_id, "") for event_id in event_ids}
 
 
 def _by_destination(items: Sequence[DeliverySummary]) -> EventIds:
