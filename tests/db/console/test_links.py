@@ -48,7 +48,7 @@ async def day(database):
         await redelivery.run(preview, key=kind, case="incident 7")
     with database.connect() as connection:
         later = datetime.now(UTC) + timedelta(days=1)
-        reminders = [seapost.append(connection, OrderPlaced(), key=key, not_before=later) for key in ("19", "20")]
+        reminders = [seapost.append(connection, OrderPlaced(), not_before=later) for _ in range(2)]
         seapost.cancel(connection, reminders[0])
     await Operator(database.dsn).pause("billing")
     return retired
