@@ -20,7 +20,7 @@ from __future__ import annotations
 import json
 import re
 from math import inf
-from typing import TYPE_CHECKING, Final, NoReturn, cast
+from typing import TYPE_CHECKING, Any, Final, NoReturn, cast
 
 import orjson
 import rfc8785
@@ -265,21 +265,21 @@ def _is_plain(value: object, limits: Limits) -> bool:
     That requires exact builtin types, safe integers, floats without an exponent, and depth and item count within the
     limits. The caller checks strings in the serialized text, which is cheaper; orjson itself rejects non-string names.
     """
-    values: list[object] = [value]
+    values: list[Any] = [value]  # a `cast` for each would be a call
     opened = 0
     for item in values:  # the loop appends to `values`
-        kind = type(item)
+        kind = type(item)  # pyright: ignore[reportUnknownVariableType]
         if kind is str:  # the most common type
             continue
         if kind is dict:
-            values += cast("dict[str, object]", item).values()
+            values += item.values()
         elif kind is list or kind is tuple:
-            values += cast("list[object]", item)
+            values += item
         elif kind is int:
-            if -INTEGER_MAX <= cast("int", item) <= INTEGER_MAX:
+            if -INTEGER_MAX <= item <= INTEGER_MAX:
                 continue
             return False
-        elif item is None or kind is bool or (kind is float and _is_plain_fraction(cast("float", item))):
+        elif item is None or kind is bool or (kind is float and _is_plain_fraction(item)):
             continue
         else:
             return False
