@@ -268,3 +268,15 @@ def test_a_queue_with_priorities_claims_25_ms_of_work(is_declared, lane, call_se
         batch = backlog.claim(lane=0 if number else lane, seconds=claim_seconds)
         backlog.end(batch, batch.claims, DONE, after=0.01)
     assert len(batch.claims) in sizes
+
+
+@pytest.mark.req("CLM-02")
+def test_a_few_slow_calls_do_not_cut_the_claims_of_a_queue_with_priorities():
+    """Short claims would load the loop, and so make the next calls slow too. Lasting slowness does cut them."""
+    backlog, sizes = Backlog(occupancy=Occupancy(4, 0, 0.001)), []
+    for seconds in [0.001] * 5 + [0.01] * 40:
+        backlog.occupancy = Occupancy(4, 0, seconds)
+        sizes.append(len((batch := backlog.claim(lane=346)).claims))
+        backlog.end(batch, batch.claims, DONE, after=0.01)
+    assert sizes[5] > 0.8 * sizes[4] > 75
+    assert sizes[-1] == 10
