@@ -100,8 +100,8 @@ async def describe_call(
     notes = [
         _last_run_note(*runs[-1], state) if runs else None,
         _CELERYS.get(state),
-        state == "succeeded" and facts.problem and f"Its value was not kept, because {facts.problem}.",
-        state == "running" and _ending(facts),
+        f"Its value was not kept, because {facts.problem}." if state == "succeeded" and facts.problem else None,
+        _ending(facts) if state == "running" else None,
         retirement and _retired(retirement),
     ]
     hidden, value = operator.settings.display.masked_fields, facts.value if state == "succeeded" else None

@@ -77,7 +77,8 @@ async def in_progress(connection: Connection, destinations: list[str]) -> list[I
         " select event_type, aggregate_kind from seapost.outbox_event_summaries as e"
         " where e.event_id = p.event_id limit 1) as e order by p.ordinality"
     )
-    return [InProgress(*row[:4], task_name(*row[4:])) for row in await call_async(connection, query, (destinations,))]
+    rows = await call_async(connection, query, (destinations,))
+    return [InProgress._make((*row, task_name(event_type, kind))) for *row, event_type, kind in rows]
 
 
 async def retirement(connection: Connection, delivery: DeliveryRecord) -> Retirement | None:
