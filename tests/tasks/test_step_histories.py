@@ -16,6 +16,8 @@ pytestmark = [pytest.mark.req("TSK-10"), pytest.mark.scenario]
 
 SECONDS = float(os.environ.get("HISTORY_SECONDS", "12"))
 CALLS = 4
+FAULTS = {"stop": 1, "kill": 1, "freeze": 2}
+"""At least so many of each."""
 TASKS = """
 import psycopg
 jobs = seapost.Queue(max_attempts=1_000)
@@ -51,24 +53,28 @@ def test_every_item_is_written_once(fleet):
         """A worker that has made the latest step of a call."""
         return next((one for one in rng.sample(workers, 2) if pid(one) in fleet.column(LATEST)), None)
 
-    def taken_over(worker):
-        """A worker that is frozen in a commit holds its call, so one call is enough."""
-        return fleet.column(LATEST).count(pid(worker)) < held
+    def overtakes(worker):
+        """Whether the other worker soon goes on with one of its calls. One that is frozen in a commit keeps its own."""
+        held, waited = fleet.column(LATEST).count(pid(worker)), time.monotonic() + 8
+        fleet.connection.execute(EXPIRE)
+        eventually(
+            lambda: fleet.column(LATEST).count(pid(worker)) < held or time.monotonic() > waited, deadline_seconds=60
+        )
+        return time.monotonic() < waited
 
-    while time.monotonic() < until or len(faults) < 3 or faults["freeze"] < 2:
+    while missing := [one for one in FAULTS if faults[one] < FAULTS[one] or time.monotonic() < until]:
         eventually(writer, deadline_seconds=90)
         time.sleep(rng.uniform(0, 0.5))  # the time between two faults
         if (worker := writer()) is None:
             continue
-        faults[fault := rng.choice(["stop", "kill", "freeze"])] += 1
+        fault = rng.choice(missing)
         worker.signal({"stop": signal.SIGTERM, "kill": signal.SIGKILL, "freeze": signal.SIGSTOP}[fault])
         if fault == "freeze":
-            held, waited = fleet.column(LATEST).count(pid(worker)), time.monotonic() + 20
-            fleet.connection.execute(EXPIRE)
-            eventually(lambda: taken_over(worker) or time.monotonic() > waited, deadline_seconds=60)  # noqa: B023
+            faults[fault] += overtakes(worker)
             worker.signal(signal.SIGCONT)
         else:
             worker.finish()
+            faults[fault] += 1
             workers[workers.index(worker)] = fleet.worker()
             if fault == "kill":
                 fleet.connection.execute(EXPIRE)  # the other worker loses its leases too
