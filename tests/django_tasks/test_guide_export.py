@@ -48,13 +48,26 @@ class Export(TestCase):
         self.assertEqual((sorted(tries), [one.to for one in mail.outbox]), ([1, 2, 2, 2], [["bob@example.com"]]))
         self.assertNotEqual(bob.post("/exports").url, failing)
 """
+IMPORT = """
+from django.contrib.auth.models import User
+from django.test import TestCase
+from jobs.imports import load
+from seapost.django.tasks import progress
+from seapost.django.testing import run_until_idle
+
+class Import(TestCase):
+    def test_import(self):
+        result = load.enqueue([f"user{number}" for number in range(1200)])
+        self.assertEqual((run_until_idle().acknowledged, progress(load, result.id)), (1, 1200))
+        self.assertEqual(User.objects.filter(username__startswith="user").count(), 1200)
+"""
 
 
-@pytest.mark.req("DJG-07")
+@pytest.mark.req("DJG-07", "DJG-08")
 def test_the_export_has_one_run_for_two_clicks_and_reports_its_failure(site):
-    """Only its owner sees the result."""
-    page, modules = (ROOT / "docs" / "guides" / "django.md").read_text(), {"tasks": "", "views": ""}
+    """Only its owner sees the result. The long import writes each row once."""
+    page, modules = (ROOT / "docs" / "guides" / "django.md").read_text(), {"tasks": "", "views": "", "imports": ""}
     for name, code in re.findall(r"(?s)```python\n# exports/(\w+)\.py[^\n]*\n(.*?)```", page):
         modules[name] += code.replace("from exports.", "from jobs.")
-    site.write(SETTINGS, files=FILES, urls=URLS, tests=TESTS, **modules)
-    assert "Ran 1 test" in site.manage("test", "jobs", "--noinput")
+    site.write(SETTINGS, files=FILES, urls=URLS, tests=TESTS + IMPORT, **modules)
+    assert "Ran 2 tests" in site.manage("test", "jobs", "--noinput")

@@ -203,6 +203,24 @@ def test_no_mistake_reads_as_a_success(database, sessions, column):
     assert (column(NOTES), column("select max(attempt_count) from seapost.outbox_deliveries")) == ([], [1])
 
 
+@pytest.mark.parametrize("commits", [False, True])
+def test_a_stop_loses_no_write_of_another_session(database, sessions, column, commits):
+    """A task that would commit it only at its end fails at its first step."""
+    jobs = seapost.Queue()
+
+    @jobs.task(resumable=True)
+    def load(items: int):
+        with sessions() as session, sessions() as other:
+            for item in range(jobs.resume(session, 0), items):
+                with jobs.step(session, item + 1):
+                    note(other, item)
+                    other.commit() if commits else other.flush()
+            other.commit()
+
+    [found] = results(database, jobs, load, 3)
+    assert (found.error, column(NOTES)) == ((None, [0, 1, 2]) if commits else ("NotCommitted", []))
+
+
 def test_savepoints_and_earlier_writes_belong_to_a_step(database, sessions, column):
     """A direct call commits its steps and stores no place, also inside another task's step."""
     jobs = seapost.Queue()

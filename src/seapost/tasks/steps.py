@@ -26,9 +26,10 @@ from typing import Any, Final, NoReturn, Protocol
 
 from seapost.database.sqlstates import causes_of, sqlstate_of
 from seapost.inbox.caller import Caller
-from seapost.inbox.failures import Cancelled, HandlerTimedOut, Paused, StepRefused
+from seapost.inbox.failures import Cancelled, HandlerTimedOut, NotCommitted, Paused, StepRefused
 from seapost.inbox.handler import is_async
 from seapost.inbox.metadata import RUNNING, RunningCall
+from seapost.inbox.stray_writes import COMMIT_IS_REPLACED, current_watch
 from seapost.model.errors import InvalidSetting
 from seapost.store import tasks as store
 from seapost.store.outbox import Call
@@ -41,6 +42,7 @@ UNDONE: Final = "An error or a rollback has undone this step's writes. Catch it 
 COMMITS: Final = "A step commits or rolls back when it ends, so that its writes happen once. Inside it, only flush."
 NESTED: Final = "A step is a transaction of its own, so it cannot be inside another, or inside a savepoint."
 
+_APART: Final = "A stop would lose that. Write through the step's session, or commit before the step ends."
 _ABORTED: Final = "25P02"
 _STEPS: Final[ContextVar[Steps]] = ContextVar("seapost_steps")
 
@@ -274,6 +276,8 @@ class Steps:
         if self.call is None:
             return
         self.call.has_place = True
+        if (watch := current_watch()) and not COMMIT_IS_REPLACED.get() and (line := watch.uncommitted_at()):
+            self._halt(NotCommitted(f"Another session has not committed what it wrote at {line}. {_APART}"))
         if self._answer != "stored":
             self._halt(Cancelled() if self._answer == "cancelled" else Paused())
         self._stop_if_due()
