@@ -8,7 +8,7 @@ from collections.abc import AsyncGenerator, Generator
 from contextlib import AbstractContextManager, ExitStack, asynccontextmanager, contextmanager, suppress
 from typing import Any
 
-from psycopg import ProgrammingError
+from psycopg import Connection, ProgrammingError
 from psycopg.pq import TransactionStatus
 
 from seapost.database.sqlstates import causes_of
@@ -57,10 +57,17 @@ class BlockingSession(_Session):
             raise
 
     def run(self, statement: Call) -> Any:
+        """If it can, past SQLAlchemy, which takes longer over this statement than the server does."""
+        if self._library == "sqlalchemy":
+            own = _current(self._session)
+            connection = own if hasattr(own, "dialect") else own.connection()
+            driver = connection.in_transaction() and connection.connection.driver_connection
+            if isinstance(driver, Connection):
+                return sessions.run("psycopg", driver, statement)
         return sessions.run(self._library, self._session, statement)
 
     def read(self, statement: Call) -> Any:
-        was_idle, found = self._is_idle(), self.run(statement)
+        was_idle, found = self._is_idle(), sessions.run(self._library, self._session, statement)
         if was_idle:
             self._session.commit()
         return found
