@@ -194,7 +194,7 @@ ROWS = {
         workers=3,
     ),
     "threads-computing": Row(
-        Work("task", 3, constant(HANG_SECONDS), concurrency=19, body="compute"), sleeping(1_500, 0.05, at=1)
+        Work("task", 3, constant(HANG_SECONDS), concurrency=19, body="compute"), sleeping(300, 0.05, at=1)
     ),
     "threads-blocked-loop": Row(sleeping(2_400, 0.1), Work("task", 15, constant(0.3), per_second=1, body="block")),
     "threads-slow-idle": Row(
