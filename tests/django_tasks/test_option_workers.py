@@ -102,16 +102,16 @@ def work_off(site):
 
 @pytest.mark.req("DLV-27")
 def test_a_killed_call_with_one_attempt_gets_its_hook_and_no_second_start(site):
-    """Its queue has more attempts."""
-    deploy(site, "", PAYMENT, "from jobs.tasks import *; pay.enqueue('ada')")
+    """Its queue has more attempts. A kill counts against calls that share a claim only if they have their marks."""
+    deploy(site, "", PAYMENT, "from jobs.tasks import *; [pay.enqueue(name) for name in 'abcd']")
     with site.worker() as doomed:
-        eventually(lambda: records(site), deadline_seconds=60)
+        eventually(lambda: len(records(site)) == 4, deadline_seconds=60)
         doomed.signal(signal.SIGKILL)
         doomed.finish()
     connection = site.database.connect(autocommit=True)
     connection.execute("update seapost.delivery_lease set expires_at = now(); delete from seapost.inbox_owner")
     work_off(site)
-    assert records(site) == ["start ada", "hook ada"]
+    assert sorted(records(site)) == [f"{what} {name}" for what in ("hook", "start") for name in "abcd"]
 
 
 def test_a_call_gets_its_hook_although_no_worker_can_import_it(site):
