@@ -294,6 +294,29 @@ def test_a_step_of_a_stale_attempt_rolls_back(database, sessions, column):
     assert column(NOTES) == [0, 1, 2, 3]
 
 
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_failed_task_leaves_alone_the_connection_that_it_has_returned(database, sessions, is_async):
+    """A pool lends that very object to other code, whose transaction a further statement could commit."""
+    jobs, returned, last = seapost.Queue(), [], "select query from pg_stat_activity where pid = %s"
+
+    def load(_: int):
+        returned.append(connection := database.connect(autocommit=True))
+        jobs.resume(connection, 0)
+        connection.execute("select 'returned'")
+        raise seapost.Reject
+
+    async def load_async(_: int):
+        returned.append(connection := await psycopg.AsyncConnection.connect(database.dsn, autocommit=True))
+        await jobs.resume_async(connection, 0)
+        await connection.execute("select 'returned'")
+        raise seapost.Reject
+
+    [found] = results(database, jobs, jobs.task(resumable=True)(load_async if is_async else load), 1)
+    query = database.connect().execute(last, [returned[0].info.backend_pid]).fetchone()
+    returned[0].pgconn.finish()
+    assert (found.state, query) == ("failed", ("select 'returned'",))
+
+
 def test_options_and_sessions_that_do_not_fit_are_refused(database):
     """Each message names the remedy."""
     jobs, connection = seapost.Queue(), database.connect()

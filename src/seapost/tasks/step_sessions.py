@@ -21,6 +21,7 @@ from seapost.tasks.task import library_of
 class _Session:
     def __init__(self, session: Any, verb: str, *, awaits: bool) -> None:
         self._session, self._library = session, library_of(session, "queue", verb, awaits=awaits)
+        self.is_lendable = self._library == "psycopg"  # asyncpg's pool and SQLAlchemy lend a wrapper
 
     def is_lost(self, error: Exception) -> bool:
         if self._library == "sqlalchemy":

@@ -52,6 +52,9 @@ Refuse = Callable[[str], NoReturn]
 class StepSession(Protocol):
     """The application's session or connection, as steps use it."""
 
+    is_lendable: bool
+    """Once the task's function has ended, a pool may have lent this very object to other code."""
+
     def transaction(self, refuse: Refuse) -> AbstractContextManager[None]:
         """Commit at the end of the block and not before, or roll back."""
         ...
@@ -71,6 +74,8 @@ class StepSession(Protocol):
 
 class AsyncStepSession(Protocol):
     """The same as `StepSession`, for an asynchronous one."""
+
+    is_lendable: bool
 
     def transaction(self, refuse: Refuse) -> AbstractAsyncContextManager[None]: ...
     async def run(self, statement: Call) -> Any: ...
@@ -143,7 +148,7 @@ class Steps:
                 self._stored(answer)
         except Exception as error:
             self._failed(error, is_lost=session.is_lost(error))
-            self._go_on(error, self.look())
+            self._go_on(error, self._ask(session))
             raise
         finally:
             self._is_open = False
@@ -164,21 +169,28 @@ class Steps:
                 self._stored(answer)
         except Exception as error:
             self._failed(error, is_lost=session.is_lost(error))
-            self._go_on(error, await self.look_async())
+            self._go_on(error, await self._ask_async(session))
             raise
         finally:
             self._is_open = False
         self._committed()
 
     def look(self) -> str | None:
-        """After a failure, what the database says of the call, if the last session can be asked."""
-        with suppress(Exception):
-            return self._last.read(self._look) if self._look and self._last else None
+        """After the function has failed, what the database says of the call, if its last session can be asked."""
+        return self._ask(self._last) if self._last and not self._last.is_lendable else None
 
     async def look_async(self) -> str | None:
         """The same as `look`."""
+        last = self._last_async
+        return await self._ask_async(last) if last and not last.is_lendable else None
+
+    def _ask(self, session: StepSession) -> str | None:
         with suppress(Exception):
-            return await self._last_async.read(self._look) if self._look and self._last_async else None
+            return session.read(self._look) if self._look else None
+
+    async def _ask_async(self, session: AsyncStepSession) -> str | None:
+        with suppress(Exception):
+            return await session.read(self._look) if self._look else None
 
     def refuse(self, reason: str) -> NoReturn:
         """End the call without a retry, which would only repeat the mistake and the step's effects."""

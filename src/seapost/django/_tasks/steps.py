@@ -23,6 +23,8 @@ from seapost.tasks.steps import COMMITS, NESTED, UNDONE, Refuse, Steps
 class DjangoSession:
     """A `StepSession`. Blocks that were open before the task, as a test's or a view's, make each step a savepoint."""
 
+    is_lendable = False
+
     def __init__(self, run: Steps) -> None:
         self._connection, self._driver = connections[project_alias()], None
         self._depth = len(self._connection.atomic_blocks)
