@@ -295,7 +295,7 @@ def test_a_step_of_a_stale_attempt_rolls_back(database, sessions, column):
 
 
 @pytest.mark.parametrize("is_async", [False, True])
-def test_a_failed_task_leaves_alone_the_connection_that_it_has_returned(database, sessions, is_async):
+def test_a_failed_task_leaves_alone_the_connection_that_it_has_returned(database, is_async):
     """A pool lends that very object to other code, whose transaction a further statement could commit."""
     jobs, returned, last = seapost.Queue(), [], "select query from pg_stat_activity where pid = %s"
 
