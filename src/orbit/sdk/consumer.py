@@ -25,6 +25,7 @@ from orbit.sdk.dialing import broken, closing, dial_async, ended_by, send_togeth
 from orbit.sdk.errors import OrbitSdkError
 from orbit.sdk.frames import BadFrame
 from orbit.sdk.sentry import own_scope
+from orbit.sdk.termination import delaying_sigterm
 from orbit.sdk.threaded_consumer import EventConsumer
 from orbit.sdk.values import ReceivedEvent
 
@@ -86,8 +87,13 @@ class AsyncEventConsumer(BaseConsumer):
 
         Raises if the server rejects the token, subscription or protocol.
         HistoryExpired is raised after running handlers and their ACKs finish. Events are never skipped automatically.
+        In the main thread SIGTERM stops gracefully and then ends the process, unless the program handles that signal.
         """
         self._begin()
+        with delaying_sigterm(self._terminated):
+            return await self._run()
+
+    async def _run(self) -> int:
         serving = asyncio.create_task(self._serve())
         try:
             await self._watch(serving)

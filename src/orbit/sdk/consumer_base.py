@@ -14,7 +14,7 @@ from typing import Final
 from orbit.sdk.addresses import Access, CertificateAuthority
 from orbit.sdk.callbacks import check_callback
 from orbit.sdk.connection import WAIT_SECONDS_MAX, checked_capacity
-from orbit.sdk.consuming import Consumption, ErrorReport
+from orbit.sdk.consuming import GRACE_SECONDS, Consumption, ErrorReport
 from orbit.sdk.sentry import prepare_report
 from orbit.sdk.values import ConsumerStats, ReceivedEvent
 from orbit.sdk.waiting import Backoff
@@ -77,6 +77,9 @@ class BaseConsumer(ABC):
         if self._has_run:
             raise RuntimeError("run() can be called only once; create a new consumer")
         self._has_run = True
+
+    def _terminated(self, _number: int, _frame: object) -> None:
+        self._core.stop(GRACE_SECONDS if self._core.deadline is None else 0)
 
     def _start_handler(self, event: ReceivedEvent) -> object:
         if self._is_closed or self._core.is_stopping:

@@ -36,6 +36,11 @@ class LogRelay(logging.Filter):
             with suppress(RuntimeError):  # the interpreter is exiting
                 self._thread.submit(copy_context().run, function).add_done_callback(lambda _: self._places.release())
 
+    def flush(self) -> None:
+        """Wait for the queued records."""
+        with suppress(RuntimeError):  # the interpreter is exiting
+            self._thread.submit(lambda: None).result()
+
     def filter(self, record: logging.LogRecord) -> bool:
         """Queue a new record, and let it pass when it comes back. One that does not fit goes to standard error."""
         if vars(record).pop("orbit_queued", False):

@@ -78,9 +78,6 @@ class EventConsumer(BaseConsumer):
                 stack.callback(signal.signal, signal.SIGTERM, signal.signal(signal.SIGTERM, self._terminated))
             return self._run()
 
-    def _terminated(self, _number: int, _frame: object) -> None:
-        self._core.stop(GRACE_SECONDS if self._core.deadline is None else 0)
-
     def _run(self) -> int:
         self._inside.add(threading.get_ident())
         for number in range(self._capacity):

@@ -1,0 +1,54 @@
+"""Delays SIGTERM's default action until the asynchronous runners and consumers have stopped."""
+
+from __future__ import annotations
+
+import signal
+import threading
+from collections.abc import Callable, Generator
+from contextlib import contextmanager
+from typing import Final
+
+from orbit.sdk.log_relay import RELAY
+
+Stop = Callable[[int, object], None]
+
+_running: Final[set[Stop]] = set()
+_stopping: Final[set[Stop]] = set()
+
+
+@contextmanager
+def delaying_sigterm(stop: Stop) -> Generator[None]:
+    """Pass SIGTERM to `stop`, if this is the main thread and the program does not handle that signal.
+
+    The last block to stop lets the signal end the process, because the event loop may have other work.
+    """
+    is_main = threading.current_thread() is threading.main_thread()
+    if not is_main or signal.getsignal(signal.SIGTERM) not in (signal.SIG_DFL, _terminated):
+        yield
+        return
+    _running.add(stop)
+    signal.signal(signal.SIGTERM, _terminated)
+    try:
+        yield
+    finally:
+        _running.remove(stop)
+        if stop in _stopping and _stopping.isdisjoint(_running):
+            _end_process()
+        elif not _running and signal.getsignal(signal.SIGTERM) is _terminated:
+            signal.signal(signal.SIGTERM, signal.SIG_DFL)
+
+
+def _terminated(number: int, frame: object) -> None:
+    _stopping.update(_running)
+    for stop in _running:
+        stop(number, frame)
+    if not _running:  # a server that had replaced this handler for a while has put it back
+        _end_process()
+
+
+def _end_process() -> None:
+    """Returns only in process 1, which the default action does not end."""
+    _stopping.clear()
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    RELAY.flush()
+    signal.raise_signal(signal.SIGTERM)

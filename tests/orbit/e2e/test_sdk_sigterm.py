@@ -1,0 +1,64 @@
+"""SIGTERM lets asynchronous runners and consumers finish, and still ends the program that they are part of."""
+
+import signal
+import sys
+from pathlib import Path
+
+import pytest
+
+from orbit.sdk import TaskClient
+from tests.kit.commands import finished
+from tests.orbit.kit.scene import QUEUE
+
+pytestmark = pytest.mark.req("orbit:SDK-01")
+
+PROGRAM = """
+import asyncio, faulthandler, signal, sys
+from orbit import sdk
+
+host, url, token, queue, subscription = sys.argv[1:]
+faulthandler.dump_traceback_later(30, exit=True)
+both = asyncio.Barrier(2)
+
+async def on_task(_):
+    await both.wait()
+    signal.raise_signal(signal.SIGTERM)
+    await asyncio.sleep(0.3)
+
+async def on_event(_):
+    await both.wait()
+    await asyncio.sleep(0.6)
+    print("handled", flush=True)
+
+async def main():
+    runner = sdk.TaskRunner(url, token, on_receipt=lambda _: print("confirmed", flush=True))
+    runner.task(queue)(on_task)
+    consumer = sdk.AsyncEventConsumer(url, token, subscription, on_event, capacity=1)
+    def stop():
+        runner.stop()
+        asyncio.create_task(consumer.stop())
+    if host == "own handler":
+        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop)
+    other_work = [asyncio.Event().wait()] if host == "other work" else []
+    await asyncio.gather(runner.run_async(), consumer.run(), *other_work)
+
+async def idle():
+    (runner := sdk.TaskRunner(url, token, tasks_max=0)).task(queue)(on_task)
+    await runner.run_async()
+    assert signal.getsignal(signal.SIGTERM) is signal.SIG_DFL
+
+asyncio.run(idle())
+asyncio.run(main())
+"""
+
+
+@pytest.mark.parametrize(("host", "code"), [("other work", -signal.SIGTERM), ("own handler", 0)])
+def test_the_running_handlers_finish_first(orbit_server, orbit_scene, tmp_path, host, code):
+    """The signal arrives while a task and an event are being handled."""
+    access, subscription = [orbit_server.base_url, orbit_scene.owner.token], str(orbit_scene.subscribe())
+    orbit_scene.result()
+    with TaskClient(*access) as client:
+        client.submit(QUEUE, 1)
+    arguments = ["-c", PROGRAM, host, *access, QUEUE, subscription]
+    done = finished(Path(sys.executable), arguments, folder=tmp_path, env={})
+    assert (done.code, sorted(done.stdout.split())) == (code, ["confirmed", "handled"]), done.stderr
