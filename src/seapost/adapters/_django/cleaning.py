@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Generator
 from contextlib import contextmanager
 from threading import local
@@ -41,15 +42,22 @@ def between_calls(occasion: Occasion) -> None:
 
 
 def has_tenant(connection: object) -> bool:
-    """Whether the wrapper remembers a schema, as that of django-tenants does."""
-    return hasattr(connection, "set_schema_to_public")
+    """Whether the wrapper remembers a schema, as that of django-tenants does, or django-multitenant has a tenant."""
+    return hasattr(connection, "set_schema_to_public") or _multitenant("get_current_tenant") is not None
+
+
+def _multitenant(function: str) -> object:
+    """Call a function of django-multitenant, if the project has imported it. It keeps a tenant for each thread."""
+    found = getattr(sys.modules.get("django_multitenant.utils"), function, None)
+    return found and found()
 
 
 def _forget_call() -> None:
     """A connection in an `atomic` block belongs to a rolled-back test, which may count its queries."""
+    _multitenant("unset_current_tenant")
     wrappers = lifetime.own_wrappers()
     for wrapper in wrappers:
-        if has_tenant(wrapper) and not wrapper.in_atomic_block:
+        if hasattr(wrapper, "set_schema_to_public") and not wrapper.in_atomic_block:
             wrapper.set_schema_to_public()
     if wrappers and not any(one.in_atomic_block for one in wrappers):
         reset_queries()
