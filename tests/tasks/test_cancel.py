@@ -1,15 +1,18 @@
 """`task.cancel` ends a call without a hook, a quarantine or an error, whatever the call does next."""
 
+import asyncio
 import threading
-from datetime import timedelta
+from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime, timedelta
 from uuid import uuid4
 
 import psycopg
 import pytest
 
 import seapost
-from seapost.runtime import Worker
+from seapost.runtime import Operator, Worker
 from seapost.testing import run_until_idle, run_until_idle_async
+from tests.kit.clock import Clock
 from tests.kit.eventually import eventually_async
 from tests.kit.redelivery import Jobs
 from tests.tasks.test_steps import NOTES, note, results
@@ -19,6 +22,11 @@ pytestmark = [pytest.mark.req("TSK-11"), pytest.mark.usefixtures("sessions")]
 DEFECTS = "select defect from seapost.audit_places"
 STATES = """select status from seapost.outbox_deliveries union select state from seapost.outbox_event_summaries
     union select 'listed as retired' from seapost.delivery_retired union select 'held' from seapost.outbox_quarantine"""
+
+
+def counted(database):
+    """The cancellations of the last day, as `status` counts them."""
+    return asyncio.run(Operator(database.dsn).status()).cancelled
 
 
 async def test_a_waiting_call_ends_at_once(database, column):
@@ -47,6 +55,9 @@ async def test_a_waiting_call_ends_at_once(database, column):
     assert (column(STATES), column(DEFECTS)) == (["cancelled"], [])
     selection = {"destination": "queue-default", "undelivered": True, "withdrawn": True}
     assert (await (await Jobs.open(database)).preview("replay", **selection)).total == 0
+    assert await asyncio.to_thread(counted, database) == 2
+    Clock(database.connect(autocommit=True)).set(datetime.now(UTC) + timedelta(hours=25))
+    assert await asyncio.to_thread(counted, database) == 0
     export.using(unique=1).enqueue(connection)
 
 
@@ -81,6 +92,7 @@ def test_a_running_call_ends_after_its_step(database, sessions, column, caplog, 
     assert (found.state, found.error, found.progress, column(NOTES)) == ("cancelled", None, done, [*range(done)])
     assert (hooks, column(STATES), column(DEFECTS)) == ([], ["cancelled"], [])
     assert column("select attempt_count from seapost.outbox_deliveries") == [1]
+    assert then != "goes on" or counted(database) == 1
     assert then == "has closed" or [one.getMessage() for one in caplog.records if one.levelno > 20] == []
 
 
@@ -102,6 +114,35 @@ def test_a_call_that_has_no_further_step_succeeds(database, is_resumable):
         [is_resumable],
         False,
     )
+    assert counted(database) == 0
+
+
+def test_a_call_that_is_cancelled_in_its_last_step_keeps_its_key_until_it_ends(database, sessions):
+    """The step commits, and the code after it does not run."""
+    jobs, button, seen = seapost.Queue(), database.connect(), []
+
+    @jobs.task(resumable=True)
+    def load():
+        with sessions() as session:
+            jobs.resume(session, 0)
+            with jobs.step(session, 1), ThreadPoolExecutor() as view:
+                seen.append(view.submit(cancel_and_repeat).exception())
+        seen.append("after the step")
+
+    def cancel_and_repeat():
+        with button.transaction():
+            load.cancel(button, call)
+        seen.append(counted(database))
+        with button.transaction():
+            load.using(unique=1).enqueue(button)
+
+    database.route(jobs)
+    with button.transaction():
+        call = load.using(unique=1).enqueue(button)
+    run_until_idle(database, jobs)
+    found, [count, refusal] = load.result(button, call), seen
+    assert (found.state, found.progress, count, refusal.event_id) == ("cancelled", 1, 0, call)
+    assert load.using(unique=1).enqueue(button) != call
 
 
 @pytest.mark.parametrize("level", list(psycopg.IsolationLevel)[1:])

@@ -131,9 +131,10 @@ async def is_redelivered_with(connection: Connection, delivery: DeliveryRecord, 
 
 
 async def cancelled(connection: Connection) -> int:
-    """How many events were cancelled in the last 24 hours, up to `COUNT_CEILING`."""
+    """How many events and calls were cancelled in the last 24 hours, up to `COUNT_CEILING`."""
     query = (
-        "select count(*) from (select from seapost.cancelled_events"
+        "select count(*) from (select from (select cancelled_at from seapost.cancelled_events"
+        " union all select cancelled_at from seapost.cancelled_calls) as a"
         " where cancelled_at > (select seapost.clock_now() - interval '24 hours') limit %s) as c"
     )
     return (await call_async(connection, query, (COUNT_CEILING,)))[0][0]

@@ -9,5 +9,7 @@ create table seapost.task_place (
 
 -- If a cancellation locked the place, it would deadlock with a step over any row of the application that both write.
 create table seapost.task_cancellation (
-    event_id uuid primary key
+    event_id uuid primary key,
+    cancelled_at timestamptz not null
 );
+create index task_cancellation_time on seapost.task_cancellation (cancelled_at);

@@ -29,7 +29,8 @@ begin
     if (v_state = 'waiting' or v_state = 'running' and p_is_resumable) is not true then
         return v_state is not distinct from 'cancelled';
     end if;
-    insert into seapost.task_cancellation (event_id) values (p_event_id) on conflict do nothing;
+    insert into seapost.task_cancellation (event_id, cancelled_at) values (p_event_id, seapost.clock_now())
+    on conflict do nothing;
     if v_state = 'waiting' then
         perform seapost.delivery_give_up(p_destination,
             array(select seapost.redelivery_dequeue(p_destination, array[p_event_id])), '{}', 'task.cancel');
