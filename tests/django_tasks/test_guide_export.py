@@ -24,8 +24,9 @@ def upload_csv(user_id):
 """
 URLS = """
 from django.urls import path
-from jobs.views import button, status
+from jobs.views import button, status, stop
 urlpatterns = [path("exports", button), path("exports/<result_id>", status, name="export")]
+urlpatterns += [path("exports/<result_id>/stop", stop)]
 """
 TESTS = """
 from django.contrib.auth.models import User
@@ -46,7 +47,11 @@ class Export(TestCase):
         run_until_idle()
         self.assertEqual((ada.get(first).url, bob.get(failing).content), ("https://files.example/1.csv", b"True 3"))
         self.assertEqual((sorted(tries), [one.to for one in mail.outbox]), ([1, 2, 2, 2], [["bob@example.com"]]))
-        self.assertNotEqual(bob.post("/exports").url, failing)
+        self.assertNotEqual(again := bob.post("/exports").url, failing)
+        ada.post(f"{again}/stop")
+        self.assertEqual(bob.get(again).content, b"False 0")
+        self.assertEqual(bob.post(f"{again}/stop", follow=True).content, b"True 0")
+        self.assertEqual(ada.get(ada.post(f"{first}/stop").url).url, "https://files.example/1.csv")
 """
 IMPORT = """
 from django.contrib.auth.models import User
@@ -65,7 +70,7 @@ class Import(TestCase):
 
 @pytest.mark.req("DJG-07", "DJG-08")
 def test_the_export_has_one_run_for_two_clicks_and_reports_its_failure(site):
-    """Only its owner sees the result. The long import writes each row once."""
+    """Only its owner sees the result, or cancels. The long import writes each row once."""
     page, modules = (ROOT / "docs" / "guides" / "django.md").read_text(), {"tasks": "", "views": "", "imports": ""}
     for name, code in re.findall(r"(?s)```python\n# exports/(\w+)\.py[^\n]*\n(.*?)```", page):
         modules[name] += code.replace("from exports.", "from jobs.")

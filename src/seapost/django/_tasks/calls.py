@@ -50,7 +50,9 @@ def progress(task: Task, result_id: UUID | str, /) -> Any:  # noqa: ANN401 - JSO
 def cancel(task: Task, result_id: UUID | str, /) -> bool:
     """Cancel a call, in the open transaction if there is one. A resumable one that is running ends after its step.
 
-    Its result reads `FAILED`. Returns False if it is too late, this task has no such call, or the backend is another.
+    False if the call has succeeded or failed, runs without being resumable, is unknown, or has another backend. True
+    does not promise the end: a running call that is past its last step still succeeds, so read its result, which
+    otherwise becomes `FAILED`. A running call keeps its unique key until it ends.
     """
     from seapost.django._tasks.steps import value_of
     from seapost.tasks.results import cancelling
