@@ -19,6 +19,7 @@ from jobs.loads import jobs, load
 from seapost.django import project
 from seapost.runtime import connect, migrate
 from seapost.testing import run_until_idle
+from tests.kit.console import fields
 
 LIST = "/admin/seapost_admin/delivery/"
 
@@ -35,7 +36,9 @@ class Admin(TransactionTestCase):
         self.assertContains(page, "1 of 2 queued for another attempt. 1 left out: a later call")
         self.assertContains(page := self.client.post(LIST, {"retry_all": "1"}), "1 left out: a later call")
         self.assertContains(page, "There is nothing to retry.")
-        self.assertContains(self.client.post(LIST, {"retry": "1", "delivery": rows[0]}, follow=True), "1 of 1 queued")
+        page = self.client.post(LIST, {"retry": "1", "delivery": rows[0]})
+        self.assertContains(page, f"A later call, {rows[1].partition('/')[2]} (waiting)")
+        self.assertContains(self.client.post(LIST, fields(page), follow=True), "1 of 1 queued")
 """
 
 

@@ -25,6 +25,7 @@ from django.contrib.auth.models import User
 from django.test import TransactionTestCase
 from jobs.tasks import *
 from seapost.django.testing import run_until_idle
+from tests.kit.console import fields
 
 LIST = "/admin/seapost_admin/delivery/"
 
@@ -40,16 +41,27 @@ class Admin(TransactionTestCase):
         self.assertContains(page, "1 of 2 queued for another attempt. 1 left out: a later call")
         self.assertRaises(seapost.AlreadyEnqueued, unique(load, 17).enqueue, 3)
         run_until_idle()
-        self.assertContains(self.client.post(LIST, {"retry": "1", "delivery": rows[0]}, follow=True), "1 of 1 queued")
+        page = self.client.post(LIST, {"retry": "1", "delivery": rows[0]})
+        self.assertContains(page, f"A later call, {rows[1].partition('/')[2]} (failed)")
         run_until_idle()
-        self.assertEqual(seen, [2, "hook 2", 1, "hook 1"])
+        self.assertEqual(seen, [2, "hook 2"])
+        for _ in range(2):
+            self.assertContains(self.client.post(LIST, fields(page), follow=True), "1 of 1 queued")
+        self.assertContains(self.client.post(LIST, {"retry": "1", "delivery": rows[1]}, follow=True), "1 of 1 queued")
+        run_until_idle()
+        self.assertCountEqual(seen[2:], [1, "hook 1", 2, "hook 2"])
+
+        waiting = f"tasks-default/{load.enqueue(3).id}"
+        self.assertNotContains(self.client.post(LIST, {"retire": "1", "delivery": rows}), "hook")
+        page = self.client.post(LIST, {"retire": "1", "delivery": [*rows, waiting]})
+        self.assertRegex(page.text, r"runs no on_failure hook.*: jobs.tasks.load .1.")
 """
 
 
 @pytest.mark.scenario
 @pytest.mark.req("TSK-07", "DJG-07")
 def test_an_earlier_call_runs_only_if_it_alone_is_ticked(site):
-    """A call that fails again gets its hook again."""
+    """Only after a preview. A call that fails again gets its hook again, and Retire says which calls get none."""
     settings = admin.SETTINGS + "TASKS = {'default': {'BACKEND': 'seapost.django.tasks.SeapostBackend'}}"
     site.write(settings, urls=admin.URLS, tasks=TASKS, tests=TESTS)
     assert "Ran 1 test" in site.manage("test", "jobs")

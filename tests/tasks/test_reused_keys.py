@@ -1,6 +1,8 @@
 """After an incident, a unique key still has one call."""
 
 import asyncio
+import io
+import re
 from datetime import timedelta
 
 import pytest
@@ -54,11 +56,46 @@ def test_a_redelivery_runs_the_latest_call_of_each_key(database, capsys):
     clicks, redeliver = Clicks(database), ("quarantine", "redeliver", "--destination", QUEUE)
     for flags in (["--dry-run"], []):
         assert command(database, *redeliver, *flags) == 0
-        assert f"2 {LEFT_OUT}" in capsys.readouterr().out
+        said = capsys.readouterr()
+        assert re.search(f"2 {LEFT_OUT}.* same work twice", said.out)
+        assert "warning" not in said.out + said.err
     assert clicks.run() == [2, 3, 4, 5]
     command(database, *redeliver, "--event", clicks.ids[0], "--event", clicks.ids[1])
     assert (f"2 {LEFT_OUT}" in capsys.readouterr().out, clicks.run()) == (True, [])
     assert (command(database, *redeliver, "--event", clicks.ids[0]), clicks.run()) == (0, [0])
+
+
+@pytest.mark.parametrize("is_retired", [False, True])
+def test_a_command_names_the_later_call_before_it_asks(database, capsys, monkeypatch, is_retired):
+    """With its present state. A key's latest call, and one without a key, get no warning."""
+    clicks, words = Clicks(database), ["quarantine", "redeliver"]
+    if is_retired:
+        command(database, "destination", "retire", QUEUE, "--type", "load")
+        words = ["destination", "replay", QUEUE]
+
+    def asked(number):
+        capsys.readouterr()
+        monkeypatch.setattr("sys.stdin", io.StringIO("n\n"))
+        run([*words, "--event", clicks.ids[number], "--case=INC-1", "--dsn", database.dsn])
+        return re.findall(r"(?s)A later call, (\S+) \((\w+)\).*Continue\?", capsys.readouterr().err)
+
+    assert [asked(one) for one in (0, 2, 4)] == [[(clicks.ids[2], "failed")], [], []]
+    assert (command(database, *words, "--event", clicks.ids[2]), clicks.run()) == (0, [2])
+    assert (asked(0), clicks.run()) == ([(clicks.ids[2], "succeeded")], [])
+
+
+async def test_the_console_sends_no_earlier_call_without_its_warning(database):
+    """The user tries again while the operator reads the preview."""
+    clicks = await asyncio.to_thread(Clicks, database)
+    browser = client(create_console(database.dsn, access=Access(token=TOKEN, actor="ada", actions=True)))
+    query = {"destination": QUEUE, "action": "retry", "event": clicks.ids[3]}
+    before = await browser.get("/deliveries/preview", params=query)
+    with database.connect() as connection:
+        later = clicks.load.using(unique=18).enqueue(connection, 6)
+    answer = await browser.post("/deliveries/action", data=fields(before), follow_redirects=True)
+    assert ("later call" in before.text, LEFT_OUT in answer.text) == (False, True)
+    assert f"A later call, {later} (waiting)" in (await browser.get("/deliveries/preview", params=query)).text
+    assert await asyncio.to_thread(clicks.run) == [6]
 
 
 def test_a_redelivery_leaves_a_key_that_is_being_taken(database):

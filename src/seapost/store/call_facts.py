@@ -30,6 +30,7 @@ class Facts(NamedTuple):
     hooks: list[UUID]
     ended_by: str | None
     ended_case: str | None
+    later: UUID | None
 
 
 class InProgress(NamedTuple):
@@ -59,7 +60,7 @@ async def states(connection: Connection, event_ids: list[UUID]) -> dict[UUID, Ca
 
 async def inspect(connection: Connection, event_id: UUID) -> Facts:
     """Empty for any event that is not a stored call."""
-    query = "select value, problem, hooks, ended_by, ended_case from seapost.task_inspect_v1(%s)"
+    query = "select value, problem, hooks, ended_by, ended_case, later from seapost.task_inspect_v1(%s)"
     return Facts(*(await call_async(connection, query, (event_id,)))[0])
 
 

@@ -1,9 +1,14 @@
 """Retire stops running deliveries from starting again, and the answer says what became of each delivery."""
 
+import re
+
 import pytest
 
+import seapost
 from seapost.console import Access, create_console
 from seapost.runtime import Operator, Selection
+from seapost.testing import run_until_idle_async
+from tests.db.console.test_calls import command
 from tests.kit.clock import Clock
 from tests.kit.console import TOKEN, client, fields, place, route
 from tests.kit.html_pages import visible
@@ -58,6 +63,32 @@ async def test_a_running_attempt_is_the_last_however_it_ends(database, lean_kern
     await operator.redelivery.run(replay, key="again", case="C-1")
     kernel.retry(kernel.claim_one("billing"))
     assert kernel.claim_one("billing").fence.event_id == ids[4]
+
+
+@pytest.mark.req("TSK-06")
+async def test_a_preview_says_which_calls_get_no_hook(database):
+    """In the console and the command. A quarantined call has had its hook, and an event has none."""
+    jobs, browser = seapost.Queue(), opened(database)
+
+    @jobs.task(name="export", on_failure=jobs.task(name="sorry")(lambda: None))
+    def export():
+        raise seapost.Reject
+
+    database.route(jobs)
+    route(database, "billing")
+    place(database, "1")
+    with database.connect() as connection:
+        export.enqueue(connection)
+    await run_until_idle_async(database, jobs)
+    for destination in "billing", "queue-default":
+        page = await preview(browser, destination=destination)
+        assert ("Retire 1 delivery" in page.text, "on_failure" in page.text) == (True, False)
+    with database.connect() as connection:
+        export.enqueue(connection)
+    page = await preview(browser, destination="queue-default")
+    printed = await command(database, "destination", "retire", "queue-default", "--type", "export", "--dry-run")
+    for text in visible(page.text), printed:
+        assert re.search(r"runs no on_failure hook.* running: export \(1\)", text), text
 
 
 async def test_the_retrying_include_those_whose_retry_is_running(database, lean_kernel):

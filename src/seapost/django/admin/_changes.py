@@ -39,20 +39,21 @@ class Action:
         if self._all and request.GET.get("q", "").strip():
             raise InvalidSetting(f"During a search, select the rows to {self._action}.")
         self._ticked = _event_ids(request.POST.getlist("delivery"))
+        self._is_single = not self._all and len(request.POST.getlist("delivery")) == 1
         self._change = partial(
             Change,
             action=self._action,
-            is_single=not self._all and len(request.POST.getlist("delivery")) == 1,
+            is_single=self._is_single,
             may_read=may(request, "view_payload"),
             in_thread=lambda read: sync_to_async(read)(),  # masking may import the project's tasks
         )
 
     def respond(self, render: Callable[..., HttpResponse]) -> HttpResponse:
-        """Only a retry of ticked rows needs no preview."""
+        """The preview, or else the change and its answer."""
         form, mistake = self._request.POST, ""
         if not (self._all or self._ticked):
             return self._answer([(messages.WARNING, "Select at least one delivery.")], self._link())
-        if "events" in form or self._button == "retry" or (self._button == "retire" and "reason" in form):
+        if "events" in form or (self._button == "retire" and "reason" in form) or async_to_sync(self._is_plain_retry)():
             try:
                 said = async_to_sync(self._apply_once)()
             except InvalidSetting as error:
@@ -63,6 +64,7 @@ class Action:
         if self._all and self._ticked:
             found.warnings.insert(0, "This covers all that match, and not only the rows that you ticked.")
         kept = [("as_of", found.as_of.isoformat()), ("after", found.next or "")]
+        kept += [("single", "1")] if found.overrides_key else []
         kept += [("events", f"{name}/{' '.join(map(str, ids))}") for name, ids in found.event_ids.items()]
         kept += [("delivery", one) for one in form.getlist("delivery") if not self._all]
         return render(
@@ -78,6 +80,13 @@ class Action:
             back=self._link(),
             following=self._link(found.next),
         )
+
+    async def _is_plain_retry(self) -> bool:
+        """A retry of ticked rows needs no preview, unless it sends a call whose unique key a later one has taken."""
+        if self._button != "retry" or not self._is_single:
+            return self._button == "retry"
+        async with self._operator.session() as session:
+            return not (await self._change(session, may_read=False).of_ticked(self._ticked)).overrides_key
 
     async def _preview(self) -> Preview:
         async with self._operator.session() as session:
@@ -97,8 +106,9 @@ class Action:
         case = "admin retry" if self._action == "retry" else form.get("reason", "").strip()
         as_of = parse_datetime(form.get("as_of", ""))
         async with self._operator.session() as session:
+            change = self._change(session, is_single="single" in form)
             for name, ids in (_event_ids(form.getlist("events")) or self._ticked).items():
-                text, is_whole = await self._change(session).apply(name, ids, as_of=as_of, case=case, origin="admin")
+                text, is_whole = await change.apply(name, ids, as_of=as_of, case=case, origin="admin")
                 said.append((messages.SUCCESS if is_whole else messages.WARNING, f"In {name}: {text}"))
         return said
 

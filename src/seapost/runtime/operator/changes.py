@@ -61,6 +61,7 @@ class Preview:
         total: `event_ids`, less those that a rule leaves out.
         has_job: a redelivery job is needed, which may need an approval.
         next: the cursor of further matches.
+        overrides_key: it retries a call whose unique key a later call has taken, and warns of that.
     """
 
     as_of: datetime
@@ -69,6 +70,7 @@ class Preview:
     total: int
     next: str | None = None
     has_job: bool = False
+    overrides_key: bool = False
     warnings: list[str] = field(default_factory=list[str])
 
 
@@ -77,7 +79,8 @@ class Change:
     """One action of one user.
 
     Attributes:
-        is_single: one row was ticked, so it is retried even if a later call has taken its unique key.
+        is_single: one row was ticked, so it is retried even if a later call has taken its unique key. For `apply`,
+            pass the preview's `overrides_key`, so that this never happens without a warning.
         may_read: the user may see arguments.
     """
 
@@ -135,7 +138,8 @@ class Change:
             job = await self.operator.redelivery.preview(self._kind, self._selection(destination, event_ids, None))
             preview.total -= len(event_ids) - job.total
             preview.has_job = True
-            preview.warnings += left_out_lines(job.skipped)
+            preview.overrides_key = self.action == "retry" and bool(job.warnings)
+            preview.warnings += [*job.warnings, *left_out_lines(job.skipped)]
             preview.warnings += [
                 f"{one.count:,} left out: {why.replace('_', ' ')}." for why, one in job.problems.items()
             ]

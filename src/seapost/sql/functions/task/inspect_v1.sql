@@ -1,11 +1,13 @@
 -- Purpose: for operators, a call's kept value or why that is missing, and its hooks, oldest first (TSK-08).
 -- `ended_by` and `ended_case` are set if it was retired or cancelled during the attempt that still runs.
+-- `later` is the latest call of its unique key, if that is another.
 -- A hook has the call as its causation, and was appended by a statement that ended the call. Appends maintain no index
 -- for that, so it examines the 2,500 events on each side of the last five endings; a hook's ID has its worker's time.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.task_inspect_v1(
-    p_event_id uuid, out value text, out problem text, out hooks uuid[], out ended_by text, out ended_case text
+    p_event_id uuid, out value text, out problem text, out hooks uuid[], out ended_by text, out ended_case text,
+    out later uuid
 )
 returns record
 language plpgsql
@@ -26,6 +28,9 @@ begin
     join seapost.delivery_lease as l on l.event_id = p_event_id and l.attempt_id = m.attempt_id
     join seapost.redelivery_authorization as a on a.authorization_id = m.authorization_id
     where m.event_id = p_event_id;
+    select l.event_id into later
+    from seapost.named_event as n join seapost.named_event as l on l.name = n.name and l.is_latest
+    where n.event_id = p_event_id and not n.is_latest and seapost.task_has_key(n);
     hooks := array(
         select distinct near.event_id
         from (select f.finished_at from seapost.delivery_attempt_finish as f
