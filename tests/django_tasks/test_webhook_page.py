@@ -1,4 +1,4 @@
-"""The webhook guide's list of deliveries, and `manage.py seapost init`, in a Django project."""
+"""The example of a customer's list of deliveries, and `manage.py seapost init`, in a Django project."""
 
 import tomllib
 
@@ -87,7 +87,7 @@ asyncio.run(main(project.settings()))
 def test_the_button_sends_a_retrying_a_retired_and_a_delivered_event(site):
     """A customer sees and resends only its own events."""
     site.write(SETTINGS, urls=URLS, outbox=OUTBOX, visit=VISIT)
-    for block in blocks_of(ROOT / "docs/guides/webhooks.md"):
+    for block in blocks_of(ROOT / "examples/webhook_page/README.md"):
         if block.order.startswith("file: "):
             (site.folder / "jobs" / block.order.removeprefix("file: ")).write_text(block.text)
     site.manage("makemigrations", "jobs")

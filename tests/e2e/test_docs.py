@@ -25,7 +25,7 @@ DOCUMENTS: Final = ROOT / "docs"
 # These run in test_basics.py and test_two_services.py.
 ELSEWHERE: Final = {*BASICS, DOCUMENTS / "guides" / "testing.md", DOCUMENTS / "tutorials" / "two-services.md"}
 RUNNABLE: Final = set(pages_with_code()) - ELSEWHERE
-WITH_TUTORIAL: Final = {DOCUMENTS / "orbit" / "overview.md", DOCUMENTS / "reference" / "http.md"}
+WITH_TUTORIAL: Final = {DOCUMENTS / "orbit" / "overview.md", ROOT / "examples" / "any_language" / "README.md"}
 TUTORIALS: Final = sorted(WITH_TUTORIAL | {page for page in RUNNABLE if page.is_relative_to(DOCUMENTS / "tutorials")})
 BACKUP: Final = DOCUMENTS / "operations" / "backup.md"
 PAGES: Final = sorted(RUNNABLE - {*TUTORIALS, BACKUP})
@@ -40,7 +40,7 @@ def folder() -> Iterator[Path]:
 
 
 def _name(page: Path) -> str:
-    return str(page.relative_to(DOCUMENTS).with_suffix(""))
+    return str(page.relative_to(ROOT).with_suffix("")).removeprefix("docs/")
 
 
 @pytest.mark.parametrize("page", PAGES, ids=_name)
