@@ -6,6 +6,9 @@ import pytest
 
 from tests.kit.documents import ROOT, blocks_of
 
+EXAMPLE = ROOT / "examples/webhook_page/README.md"
+# tests/compat also runs this test on the last release, which has the files in its guide.
+PAGE = EXAMPLE if EXAMPLE.exists() else ROOT / "docs/guides/webhooks.md"
 SETTINGS = """
 INSTALLED_APPS = [f"django.contrib.{name}" for name in ("auth", "contenttypes", "sessions")]
 INSTALLED_APPS += ["seapost.django", "jobs"]
@@ -87,7 +90,7 @@ asyncio.run(main(project.settings()))
 def test_the_button_sends_a_retrying_a_retired_and_a_delivered_event(site):
     """A customer sees and resends only its own events."""
     site.write(SETTINGS, urls=URLS, outbox=OUTBOX, visit=VISIT)
-    for block in blocks_of(ROOT / "examples/webhook_page/README.md"):
+    for block in blocks_of(PAGE):
         if block.order.startswith("file: "):
             (site.folder / "jobs" / block.order.removeprefix("file: ")).write_text(block.text)
     site.manage("makemigrations", "jobs")

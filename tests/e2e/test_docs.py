@@ -15,7 +15,7 @@ import seapost
 from seapost.database.embedded import EmbeddedServer
 from seapost.testing import FakeConsumer, run_until_idle
 from tests.kit.database import TestDatabase, open_directory
-from tests.kit.documents import BASICS, ROOT, PageRun, pages_with_code
+from tests.kit.documents import BASICS, ROOT, PageRun, blocks_of, pages_with_code
 from tests.kit.hosting import REPORT, use_transaction_ids
 from tests.kit.kernel import Kernel
 
@@ -25,7 +25,11 @@ DOCUMENTS: Final = ROOT / "docs"
 # These run in test_basics.py and test_two_services.py.
 ELSEWHERE: Final = {*BASICS, DOCUMENTS / "guides" / "testing.md", DOCUMENTS / "tutorials" / "two-services.md"}
 RUNNABLE: Final = set(pages_with_code()) - ELSEWHERE
-WITH_TUTORIAL: Final = {DOCUMENTS / "orbit" / "overview.md", ROOT / "examples" / "any_language" / "README.md"}
+# tests/compat also runs these tests on the last release, which has this tutorial in the reference.
+ANY_LANGUAGE: Final = next(
+    filter(blocks_of, [DOCUMENTS / "reference/http.md", ROOT / "examples/any_language/README.md"])
+)
+WITH_TUTORIAL: Final = {DOCUMENTS / "orbit" / "overview.md", ANY_LANGUAGE}
 TUTORIALS: Final = sorted(WITH_TUTORIAL | {page for page in RUNNABLE if page.is_relative_to(DOCUMENTS / "tutorials")})
 BACKUP: Final = DOCUMENTS / "operations" / "backup.md"
 PAGES: Final = sorted(RUNNABLE - {*TUTORIALS, BACKUP})
