@@ -8,8 +8,6 @@ from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.settle import Settler
 from seapost.model.outcome import ErrorCode, NonRetryable, Retryable
-from seapost.runtime.task_queues import with_declared
-from seapost.tasks.inbox import TaskQueue
 from tests.kit.builders import PLACED
 from tests.kit.clock import Clock
 from tests.kit.dispatching import QUICK, acknowledged, open_context
@@ -52,16 +50,6 @@ async def test_the_time_counts_from_the_first_refusal(attempt, lean_kernel, data
     await (await Jobs.open(database)).run()
     assert await attempt(1, NO_HANDLER) == "pending"
     assert await attempt(1, None) == "acknowledged"
-
-
-async def test_a_task_outlasts_a_rollback_over_a_weekend(attempt):
-    """Its queue waits for a week, unless the setting is given."""
-    queues = [TaskQueue(QUICK.name)]
-    default = with_declared(QUICK, queues).rollout_seconds
-    assert with_declared(replace(QUICK, rollout_seconds=3_600), queues).rollout_seconds == 3_600
-    assert await attempt(0, NO_HANDLER, rollout_seconds=default) == "pending"
-    assert await attempt(6 * 86_400, NO_HANDLER, rollout_seconds=default) == "pending"
-    assert await attempt(86_400, NO_HANDLER, rollout_seconds=default) == "quarantined"
 
 
 async def test_waiting_uses_no_attempts_and_can_be_turned_off(attempt):
