@@ -4,8 +4,8 @@
 -- previous tick where it waits and has not failed; unless `p_failed` is null, all such ticks of the last 1,000. The
 -- limit bounds the cost of a long history or backlog. The new tick takes their queue position, or a backlog that is
 -- longer than the period would keep every tick from the front (PER-01). The ticks in `p_failed`, which
--- schedule_failed_v1 lists, are retired if they still wait, and get their hooks from `p_hooks` (TSK-06). A tick that has
--- stopped after a step counts as running (TSK-10).
+-- schedule_failed_v1 lists, are retired if they still wait, and get their hooks from `p_hooks` (TSK-06). A tick that
+-- has stopped after a step counts as running (TSK-10).
 -- Locks: the schedule row; those of outbox_ingest_v2; the advisory lock "destination", shared; for a route's first
 -- tick, the destination_setting row; earlier ticks' queue rows, SKIP LOCKED; those of delivery_give_up and
 -- task_enqueue_hooks.

@@ -16,7 +16,8 @@ begin
     return query
     select u.id, c.destination, case
         when c.state <> 'succeeded' then c.state
-        when position(',"task":"celery:'::bytea in substring(c.envelope from length(c.envelope) - 1024)) = 0 then c.state
+        when position(',"task":"celery:'::bytea in substring(c.envelope from length(c.envelope) - 1024)) = 0
+            then c.state
         when position('"relay":{"'::bytea in c.envelope) > 0 then 'relayed' else 'finished' end
     from unnest(p_event_ids) as u (id)
     cross join lateral (
