@@ -28,7 +28,11 @@ def described(session: Session, runs: Sequence[Run]) -> list[Row]:
         if ending.new_run or ending.cause:  # its own window has no charge for it
             call |= {"window": None, "is_posted": None}
         if ending.new_run:
-            call |= {"state": "billed" if ending.amount else "waived", "total": ending.amount, "held": None}
+            call |= {
+                "state": "billed" if ending.amount else "decided, with no charge",
+                "total": ending.amount,
+                "held": None,
+            }
             # An import can bill several expired calls with one run, and a run can be purged.
             if (bill := bills.get(ending.new_run)) and bill.id.startswith("expired-"):
                 call |= bill.model_dump(include={"total", "lines"})

@@ -89,7 +89,7 @@ def undone(settings: Settings, refused: Mapping[str, str]) -> list[str]:
     with reading(settings, Database.BILLING) as billing:
         for (stored, reason), ending in zip(refused.items(), store.endings(billing, list(refused)), strict=True):
             by = f"by {ending.decided_by}" if ending.decided_by else "through the API"
-            state = f"already {'billed' if ending.amount else 'waived'} {by}"
+            state = f"already billed {by}" if ending.amount else f"already decided {by}, with no charge"
             name = api_session(billing, stored)[1]
             groups.setdefault(state if ending.new_run else f"not decided: {reason}", []).append(name)
     return [f"{_subject(names)} {state}." for state, names in groups.items()]

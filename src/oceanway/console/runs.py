@@ -29,12 +29,16 @@ def timeline(audience: Audience, settings: Settings, visit: Visit) -> Response:
     kind, value = visit.get("kind") or "run", (visit.get("id") or "").strip()
     if kind not in KINDS:
         raise InvalidSetting(f"kind: must be one of {', '.join(KINDS)}.")
-    found, window, is_searched = list[Row](), None, True
+    found, window, obstacle = list[Row](), None, ""
     if value and kind == "run":
         try:
             found, window = _in_billing(settings, value)
-        except (Problem, InvalidSetting):  # settings with only core's login still serve the timelines
-            is_searched = False
+        except InvalidSetting:  # settings with only core's login still serve the timelines
+            obstacle = "The settings have no login `audit.billing`."
+        except Problem as problem:
+            if audience is Audience.OPERATOR:
+                raise
+            obstacle = f"{problem.title}. {problem.detail}"
     ids = [value, *(call["id"] for call in found)]
     if audience is not Audience.OPERATOR:  # a link to the window would name its tenant
         ids += [call["window"] for call in found if call["window"]]
@@ -45,7 +49,7 @@ def timeline(audience: Audience, settings: Settings, visit: Visit) -> Response:
         window=window if audience is Audience.OPERATOR else None,
         runs=[run for some in timelines for run in some.operations],
         is_truncated=len(found) == TENANTS_MAX or any(some.truncated for some in timelines),
-        is_searched=is_searched,
+        obstacle=obstacle,
         kinds=KINDS,
         audience=audience.value,
         money=exact,

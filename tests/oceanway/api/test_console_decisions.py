@@ -87,6 +87,7 @@ async def test_a_mistake_returns_to_its_card(client, stage, ana):
 
 async def test_a_colleagues_decision_is_named(client, tenant, stage, oceanway, console, ana):
     """Whether it came before the preview or before its confirmation."""
+    decided = "Call a was already decided by ben, with no charge."
     for name in "abc":
         stage(name, "unpriced", COUNT)
     ben, listed = mounted(console(Access(actions=True, actor="ben"))), await ana.get("/reviews")
@@ -94,11 +95,11 @@ async def test_a_colleagues_decision_is_named(client, tenant, stage, oceanway, c
     assert "Waived a." in (await confirm(ben, await preview(ben, "a", waive="1"))).text
     assert oceanway("review", "b", "--bill")[0] == 0
     for page in (await confirm(ana, one), await submit(ana, listed, '|a"')):
-        assert ("Call a was already waived by ben." in page.text, "Charged" in page.text) == (True, False)
-    answer = "Charged 0.015 USD for 1 of 3 calls. Call a was already waived by ben. Call b was already billed through"
+        assert (decided in page.text, "Charged" in page.text) == (True, False)
+    answer = f"Charged 0.015 USD for 1 of 3 calls. {decided} Call b was already billed through"
     assert answer in (await confirm(ana, every)).text
     assert client.account("acme").charged == Decimal("0.03")
-    assert "Call waived" in await read(ana, "/runs", id=f"ow.api/{tenant}|a")
+    assert "Call decided, with no charge" in await read(ana, "/runs", id=f"ow.api/{tenant}|a")
 
 
 async def test_a_bulk_decision_takes_exactly_what_it_previewed(client, tenant, stage, oceanway, ana, monkeypatch):
