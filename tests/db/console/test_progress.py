@@ -46,7 +46,7 @@ async def test_a_paused_call_waits_with_its_masked_place(database, loading):
     reader, other = console(database, actions=True, payloads=True), console(database)
     paths = f"/events/{call}", "/events", "/deliveries"
     texts = [await read(reader, one) for one in paths]
-    texts += await asyncio.gather(shown(database, call), command(database, "status"))
+    texts += await asyncio.gather(shown(database, call, "--payload"), command(database, "status"))
     for text in texts:
         assert (json.dumps(place) in text, "hunter2" in text) == (True, False), text
     texts[2] = texts[2].partition("By cause")[2]  # its filter offers every state
@@ -78,6 +78,9 @@ async def test_a_cancelled_call_reads_cancelled_and_keeps_its_place(database, lo
     if state == "waiting":
         await cancel()
     browser = console(database, payloads=True)
-    for text in await read(browser, "/events"), await read(browser, f"/events/{call}"), await shown(database, call):
+    for options in (), ("--json",):
+        assert "done" not in await shown(database, call, *options)
+    printed = await shown(database, call, "--payload")
+    for text in await read(browser, "/events"), await read(browser, f"/events/{call}"), printed:
         assert ("cancelled" in text, '{"done": ' in text) == (True, True), text
         assert not re.search(r"(?i)retired|failed|quarantined|rejected", text), text

@@ -34,7 +34,10 @@ def _group() -> None:
 def show(
     event_id: EventArgument,
     payload: Annotated[
-        bool, typer.Option("--payload", help="Also show the payload and a task's value, masking display.masked_fields.")
+        bool,
+        typer.Option(
+            "--payload", help="Also show the payload and a task's value and progress, masking display.masked_fields."
+        ),
     ] = False,
     dsn: DsnOption = None,
     config: ConfigOption = None,
@@ -50,7 +53,7 @@ def show(
         document["payload"] = shown_payload(event.event_envelope, settings.display.masked_fields)
     blocks: list[Block] = []
     if call:
-        call = call if payload else replace(call, value=None)
+        call = call if payload else replace(call, value=None, progress=None)
         document["call"], blocks = _call_document(call), [Fields(_call_fields(call)), *map(inert, call.notes), ""]
     is_stopped = call and call.last_run in {"paused", "cancelled"}
     blocks += [
