@@ -17,6 +17,7 @@ def test_a_value_goes_with_its_event(database, lean_kernel, tmp_path, way):
     old_events.delivered(kernel, clock, 2)
     kernel.rows("select seapost.task_return_v1(event_id, 'tasks-default', '7', null) from seapost.event")
     kernel.rows("insert into seapost.task_place select event_id, 1, '1' from seapost.event returning 1")
+    kernel.rows("insert into seapost.last_attempt select e, 1, '', e, e from seapost.event as v (e) returning 1")
     kernel.rows("insert into seapost.task_cancellation select event_id, now() from seapost.event returning 1")
     assert kernel.rows("select 1 from seapost.event, seapost.task_read_v1(event_id)") == []
     assert kernel.count("task_result") == 2
@@ -27,3 +28,4 @@ def test_a_value_goes_with_its_event(database, lean_kernel, tmp_path, way):
         archive_all(database, kernel, clock, tmp_path)
         purge(database)
     assert [kernel.count(one) for one in ("event", "task_result", "task_place", "task_cancellation")] == [0] * 4
+    assert kernel.count("last_attempt") == 0

@@ -28,6 +28,8 @@ begin
           and not exists (select from seapost.event as e where e.event_id = p.event_id offset 0);
         delete from seapost.task_cancellation as c where c.event_id < v_run.border
           and not exists (select from seapost.event as e where e.event_id = c.event_id offset 0);
+        delete from seapost.last_attempt as m where m.event_id < v_run.border
+          and not exists (select from seapost.event as e where e.event_id = m.event_id offset 0);
         delete from seapost.named_event as n where n.event_id < v_run.border
           and not exists (select from seapost.event as e where e.event_id = n.event_id offset 0);
         delete from seapost.schedule_tick as k where k.event_id < v_run.border

@@ -61,6 +61,7 @@ begin
     delete from seapost.task_result as r where r.event_id = any (p_ids);
     delete from seapost.task_place as p where p.event_id = any (p_ids);
     delete from seapost.task_cancellation as c where c.event_id = any (p_ids);
+    delete from seapost.last_attempt as m where m.event_id = any (p_ids);
     delete from seapost.named_event as n where n.event_id = any (p_ids);
     delete from seapost.schedule_tick as k where k.event_id = any (p_ids);
     delete from seapost.retention_stay as s where s.source_kind = 'event' and s.event_id = any (p_ids);
