@@ -10,6 +10,7 @@ import pytest
 
 from seapost.runtime.http import listen
 from tests.kit.commands import Running, finished, seapost
+from tests.kit.console import fields
 from tests.kit.database import open_directory
 from tests.kit.documents import ROOT, blocks_of
 from tests.kit.eventually import eventually
@@ -69,6 +70,20 @@ def test_the_console_shows_error_messages_with_the_embedded_server():
         dev.signal(signal.SIGTERM)
         assert dev.finish().code == 0
     shutil.rmtree(folder)
+
+
+@pytest.mark.scenario
+@pytest.mark.parametrize("flags", [(), ("--no-allow-actions",)])
+def test_the_console_allows_actions_by_default(database, tmp_path, flags):
+    """Also on a configured database."""
+    (tmp_path / "app.py").write_text(APP)
+    arguments = "dev", "app.py", "--console-port", "0", "--no-reload", "--dsn", database.dsn, *flags
+    with Running(*arguments, folder=tmp_path) as dev, httpx.Client(trust_env=False, timeout=60) as browser:
+        link = httpx.URL(dev.printed(lambda line: line.startswith("Console: ")).split()[1])
+        browser.get(link)
+        dev.printed(lambda line: line.startswith("Ready"))
+        form = fields(browser.get(link.join("/destinations/billing"))) | {"destination": "billing"}
+        assert browser.post(link.join("/pause"), data=form).status_code == (403 if flags else 303)
 
 
 def test_dev_runs_without_the_console_extra(database, tmp_path):

@@ -7,7 +7,6 @@ from starlette.responses import Response
 from seapost.console.glances import previews
 from seapost.console.visit import Visit
 from seapost.model.deliveries import ALL_STATES
-from seapost.model.errors import InvalidSetting
 from seapost.runtime import EventFilter, Operator
 from seapost.runtime.call_report import call_states, describe_call
 from seapost.runtime.call_search import find_events, unsearched_note
@@ -21,17 +20,6 @@ _log = get_logger("seapost.console")
 
 async def search(visit: Visit, operator: Operator) -> Response:
     """The newest matching events. An ID opens its event, which may be in an archive."""
-    try:
-        return await _results(visit, operator)
-    except InvalidSetting as error:
-        if visit.get("cursor"):
-            raise
-        response = visit.render("outbox/events.html", error=error, filtered=True)  # keeps what the user typed
-        response.status_code = 400
-        return response
-
-
-async def _results(visit: Visit, operator: Operator) -> Response:
     if visit.get("id"):
         return visit.redirect(visit.url(f"/events/{visit.uuid('id')}"))
     wanted = EventFilter(
