@@ -39,7 +39,7 @@ class Outage(TransactionTestCase):
         self.assertContains(self.client.post(page + "&state=waiting", {"retry_all": ""}), "nothing to retry")
         asked = self.client.post(page, {"retry_all": "", "delivery": f"tasks-default/{min(refused)}"})
         self.assertContains(asked, "Run 5 failed deliveries again now?")
-        self.assertContains(asked, "not only the rows that you ticked")
+        self.assertContains(asked, "whichever rows you ticked")
         self.assertNotContains(asked, "&quot;Reject&quot;")
         self.assertEqual(self.counts(), before)
         self.client.post(page, form_of(asked))

@@ -29,6 +29,15 @@ async def once(answers: Answers, form: object, act: Callable[[], Awaitable[Any]]
         form: the user, the address and all fields, one of which is random for each rendering of the form.
         act: if it raises, the form can be submitted again.
     """
+    task = asyncio.create_task(_once(answers, form, act))
+    try:
+        return await asyncio.shield(task)
+    except asyncio.CancelledError:  # the second click aborts the first request, and Django under ASGI cancels its view
+        _ = await asyncio.gather(asyncio.shield(task), return_exceptions=True)
+        raise
+
+
+async def _once(answers: Answers, form: object, act: Callable[[], Awaitable[Any]]) -> Any:  # noqa: ANN401 - JSON
     key, deadline = UUID(bytes=sha256(repr(form).encode()).digest()[:16]), monotonic() + WAIT_SECONDS
     while (answer := await answers(key, None)) == "":
         if monotonic() >= deadline:

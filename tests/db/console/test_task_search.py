@@ -97,7 +97,7 @@ async def test_a_retirement_explains_those_that_ran_meanwhile(database):
     form = fields(await browser.get("/deliveries/preview", params=QUEUE | {"action": "retire"}))
     await run_until_idle_async(database, jobs)
     done = await browser.post("/deliveries/action", data=form | {"case": "mistake"}, follow_redirects=True)
-    assert "0 of 1 retired. 1 already succeeded.<" in done.text
+    assert "0 of 1 retired. 1 already finished.<" in done.text
 
 
 async def test_arguments_need_the_payloads_permission(database, calls):

@@ -16,8 +16,8 @@ from django.http import HttpResponse, HttpResponseRedirect
 from django.utils.dateparse import parse_datetime
 
 from seapost.django.admin._access import Request, may
-from seapost.model.deliveries import DeliveryFilter
-from seapost.model.errors import InvalidSetting
+from seapost.model.deliveries import WAITING, DeliveryFilter
+from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.runtime import Operator
 from seapost.runtime.operator.arguments import check_uuid
 from seapost.runtime.operator.changes import Change, EventIds, Preview
@@ -31,7 +31,8 @@ class Action:
 
     def __init__(self, request: Request, operator: Operator, where: DeliveryFilter) -> None:
         self._request, self._operator, self._where = request, operator, where
-        named = (one for one in _BUTTONS if one in request.POST or one == request.GET.get("continue"))
+        begun = request.GET.get("continue"), request.POST.get("button")
+        named = (one for one in _BUTTONS if one in request.POST or one in begun)
         self._button = next(named, "retry")
         self._action, _, self._all = self._button.partition("_")
         if not may(request, f"{self._action}_delivery"):
@@ -61,9 +62,7 @@ class Action:
             else:
                 return self._answer(said, self._link(form.get("after")))
         found = async_to_sync(self._preview)()
-        if self._all and self._ticked:
-            found.warnings.insert(0, "This covers all that match, and not only the rows that you ticked.")
-        kept = [("as_of", found.as_of.isoformat()), ("after", found.next or "")]
+        kept = [("button", self._button), ("as_of", found.as_of.isoformat()), ("after", found.next or "")]
         kept += [("single", "1")] if found.overrides_key else []
         kept += [("events", f"{name}/{' '.join(map(str, ids))}") for name, ids in found.event_ids.items()]
         kept += [("delivery", one) for one in form.getlist("delivery") if not self._all]
@@ -72,7 +71,7 @@ class Action:
             status=400 if mistake else 200,
             title=f"{self._action.title()} {'all that match' if self._all else 'deliveries'}",
             action=self._action,
-            button=self._button,
+            is_all=bool(self._all),
             found=found,
             kept=kept,
             mistake=mistake,
@@ -91,7 +90,8 @@ class Action:
     async def _preview(self) -> Preview:
         async with self._operator.session() as session:
             if self._all:
-                return await self._change(session).of_matches(self._where, cursor=self._request.GET.get("after"))
+                cursor, is_mixed = self._request.GET.get("after"), not {*self._where.states} <= {*WAITING}
+                return await self._change(session).of_matches(self._where, cursor=cursor, spares_healthy=is_mixed)
             return await self._change(session).of_ticked(self._ticked)
 
     async def _apply_once(self) -> list[tuple[int, str]]:
@@ -108,7 +108,12 @@ class Action:
         async with self._operator.session() as session:
             change = self._change(session, is_single="single" in form)
             for name, ids in (_event_ids(form.getlist("events")) or self._ticked).items():
-                text, is_whole = await change.apply(name, ids, as_of=as_of, case=case, origin="admin")
+                try:
+                    text, is_whole = await change.apply(name, ids, as_of=as_of, case=case, origin="admin")
+                except SeapostError as error:
+                    if not said:  # nothing has changed, so the form can be submitted again
+                        raise
+                    text, is_whole = str(error), False
                 said.append((messages.SUCCESS if is_whole else messages.WARNING, f"In {name}: {text}"))
         return said
 

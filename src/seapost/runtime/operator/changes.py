@@ -7,6 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from functools import partial
 from typing import Final, NamedTuple
 from uuid import UUID, uuid4
 
@@ -18,6 +19,7 @@ from seapost.model.task_names import task_name
 from seapost.runtime.call_search import InThread, find, read_calls, unsearched_note
 from seapost.runtime.calls import shortened
 from seapost.runtime.operator.brief_jobs import run_briefly
+from seapost.runtime.operator.celery_retries import retries_among, successors
 from seapost.runtime.operator.client import Operator
 from seapost.runtime.operator.deliveries import SELECTION_MAX, cursor_before
 from seapost.store import redelivery as store
@@ -30,13 +32,19 @@ WORK_SECONDS: Final = 8.0
 TICKED_MAX: Final = 1_000
 EXAMPLES_MAX: Final = 3
 REASON_LENGTH_MAX: Final = 200
+ROUNDS_MAX: Final = 4
 _UNCHANGED: Final = {
     "retired": "already retired",
     "cancelled": "already cancelled",
-    "acknowledged": "already succeeded",
+    "acknowledged": "already finished",
     "queued": "already queued or running",
     "quarantined": "quarantined since the preview",
 }
+_INCLUDED: Final = "This includes {:,} that are not failing, but only waiting for their turn."
+_SPARED: Final = (
+    "Left out: {:,} that are only waiting for their turn. This takes what has failed or is running. "
+    "To retire the others, first filter the list to Waiting."
+)
 _log = get_logger("seapost.console")
 
 EventIds = Mapping[str, Sequence[UUID]]
@@ -94,8 +102,14 @@ class Change:
         if self.action not in ACTIONS:
             raise InvalidSetting(f"action: must be one of {', '.join(ACTIONS)}.")
 
-    async def of_matches(self, where: DeliveryFilter, text: str = "", cursor: str | None = None) -> Preview:
-        """Preview up to 10,000 matches. A retrying delivery is retired even if it is running at this moment."""
+    async def of_matches(
+        self, where: DeliveryFilter, text: str = "", cursor: str | None = None, *, spares_healthy: bool = False
+    ) -> Preview:
+        """Preview up to 10,000 matches. A retrying delivery is retired even if it is running at this moment.
+
+        Args:
+            spares_healthy: leave out the waiting deliveries that have not failed.
+        """
         states = [one for one in where.states if one in ACTIONS[self.action]]
         extra = ["running"] if self.action == "retire" and "retrying" in states and "running" not in states else []
         where = replace(where, states=states + extra)
@@ -103,10 +117,14 @@ class Change:
             self.operator, where, text, cursor, may_read=bool(text), limit=SELECTION_MAX, seconds=SELECT_SECONDS
         )
         items = [one for one in found.items if one.state not in extra or one.cause]
-        preview = await self._preview(items)
+        waiting = [one for one in items if one.state in WAITING and not one.cause]
+        retries = await retries_among(self.operator, [one.event_id for one in waiting])
+        healthy = {(one.destination, one.event_id) for one in waiting if one.event_id not in retries}
+        spared = healthy if spares_healthy else ()
+        preview = await self._preview([one for one in items if (one.destination, one.event_id) not in spared])
         preview.next = found.next
-        if self.action == "retire" and (healthy := sum(one.state in WAITING and not one.cause for one in items)):
-            preview.warnings.append(f"This includes {healthy:,} that are not failing, but only waiting for their turn.")
+        if healthy:
+            preview.warnings.append((_SPARED if spares_healthy else _INCLUDED).format(len(healthy)))
         preview.warnings += [unsearched_note(found.unsearched)] if found.unsearched else []
         return preview
 
@@ -180,7 +198,31 @@ class Change:
         """
         if not 1 <= len(case.strip()) <= REASON_LENGTH_MAX:
             raise InvalidSetting(f"reason: must be 1 to {REASON_LENGTH_MAX} characters and not blank.")
-        jobs, is_retry, event_ids = self.operator.redelivery, self.action == "retry", [*dict.fromkeys(event_ids)]
+        run = partial(self._run, destination, keys=[], case=case, origin=origin, authorization=authorization)
+        answer = await run(event_ids := [*dict.fromkeys(event_ids)], as_of)
+        # Celery's retries since the preview are new calls. An approval does not cover them.
+        for _ in range(ROUNDS_MAX if self.action == "retire" and not authorization else 0):
+            states = await self._states(destination, event_ids)
+            finished = [one for one in event_ids if states[one] == "acknowledged"]
+            if not (later := await successors(self.operator, destination, finished)):
+                break
+            event_ids = [*dict.fromkeys(later.get(one, one) for one in event_ids)]
+            answer = await run(event_ids, None)
+        return answer
+
+    async def _run(
+        self,
+        destination: str,
+        event_ids: list[UUID],
+        as_of: datetime | None,
+        *,
+        keys: list[str],
+        case: str,
+        origin: str,
+        authorization: UUID | None,
+    ) -> tuple[str, bool]:
+        """Run a job, and add it to `keys`. The answer counts what all of those jobs have retired."""
+        jobs, is_retry = self.operator.redelivery, self.action == "retry"
         selection, key = self._selection(destination, event_ids, as_of), f"{origin}-{uuid4()}"
         preview = await jobs.preview(self._kind, selection)
         scope = store.Scope(self._kind, selection.to_json(), as_of or preview.as_of)
@@ -191,6 +233,7 @@ class Change:
             job = await run_briefly(
                 jobs, preview, key=key, case=case, authorization=authorization, seconds=WORK_SECONDS
             )
+            keys.append(key)
             done, is_cut_short = job.processed, job.state != "finished"
             lines += [_in_doubt(doubtful.count)] if (doubtful := await jobs.unanswered(job)) else []
         async with self.operator.readers.connection() as connection:
@@ -199,8 +242,8 @@ class Change:
         for one in left:
             del states[one.event_id]
         others = Counter(states.values())
-        if preview.total and not is_retry:  # with the running attempts that have failed by now
-            done = min((await jobs.outcomes(key)).get("retired", 0), others["retired"])
+        if not is_retry:  # with the running attempts that have failed by now
+            done = min(sum([(await jobs.outcomes(one)).get("retired", 0) for one in keys]), others["retired"])
         others -= Counter({"quarantined" if is_retry else "retired": done})
         if is_retry and (waiting := [event_id for event_id, state in states.items() if state == "queued"]):
             due = await self.operator.retry_now(destination, waiting)
