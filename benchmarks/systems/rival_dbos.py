@@ -1,7 +1,7 @@
 """DBOS: one workflow of transactional steps, each of which inserts a row through a SQLAlchemy session."""
 
 # pyright: reportMissingImports=false, reportUnknownMemberType=false, reportUnknownVariableType=false
-# pyright: reportUntypedFunctionDecorator=false
+# pyright: reportUntypedFunctionDecorator=false, reportUnknownArgumentType=false
 # The rival lives in an environment of its own, which the type checker does not see.
 
 from __future__ import annotations
