@@ -47,7 +47,7 @@ where s.definition_id is null
 union all
 select 'append_route is stale; repair it with: update seapost.guard_level set level = level',
     '00000000-0000-0000-0000-000000000000', null
-where exists (select * from seapost.append_route except select * from seapost.derive_append_routes())
+where exists (select r from seapost.append_route as r except select d from seapost.derive_append_routes() as d)
 union all
 select 'columns differ from the envelope', e.event_id, null
 from seapost.event as e
