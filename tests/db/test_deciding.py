@@ -306,6 +306,7 @@ async def test_prepare_must_answer_for_every_event(shared: TestDatabase) -> None
         assert behind.effects(held) == []
 
 
+@pytest.mark.alone
 async def test_a_large_batch_is_divided(shared: TestDatabase) -> None:
     """One transaction takes a bounded number of events, because each costs the server a lock."""
     judge = Judge()

@@ -87,8 +87,10 @@ def test_a_receipt_of_another_projection_version_settles_neither_event(kernel: K
         kernel.register(candidate)
         kernel.activate(f"orders-{version}", candidate)
         kernel.append_new(PLACED)
-    for wrong in ("2", "1"):
+    others = {"1": "2", "2": "1"}
+    while others:  # a claim takes either version's line
         [claim] = kernel.claim(SEARCH)
+        wrong = others.pop(claim.member.projection.version)
         receipt = builders.receipt_for(claim, projectionVersion=wrong)
         unprojected = builders.receipt_for(replace(claim, member=replace(claim.member, projection=None)))
         refusal = (claim.fence.event_id, claim.fence.attempt_id, "invalid")
