@@ -255,7 +255,7 @@ def test_a_claim_doubles_only_if_twice_as_many_would_end_within_a_second(seconds
         pytest.param(False, 0, 2**-10, 0, range(500, 501), id="no priorities"),
         pytest.param(True, 0, 2**-10, 0, range(102, 103), id="declared"),
         pytest.param(False, 346, 2**-10, 0, range(102, 103), id="seen"),
-        pytest.param(True, 0, 2**-3, 0, range(4, 5), id="a claim fills the places"),
+        pytest.param(True, 0, 2**-3, 0, range(16, 17), id="slow calls"),
         pytest.param(True, 0, 2**-10, 2**-6, range(255, 257), id="distant database"),
     ],
 )
@@ -279,4 +279,4 @@ def test_a_few_slow_calls_do_not_cut_the_claims_of_a_queue_with_priorities():
         sizes.append(len((batch := backlog.claim(lane=346)).claims))
         backlog.end(batch, batch.claims, DONE, after=0.01)
     assert sizes[5] > 0.8 * sizes[4] > 75
-    assert sizes[-1] == 10
+    assert sizes[-1] == 16
