@@ -42,7 +42,7 @@ async def test_a_running_and_a_failed_call_show_their_masked_place(site):
     async def check(query):
         [call] = await eventually_async(lambda: connection.execute(query).fetchone(), deadline_seconds=90)
         pages = [await read(browser, one) for one in (f"/events/{call}", "/events", "/deliveries")]
-        for text in *pages, await shown(database, call):
+        for text in *pages, await shown(database, call, "--payload"):
             assert PLACE in text, text
         return call
 
