@@ -44,7 +44,7 @@ def flaky(self):
         raise self.retry(countdown=0)
 """
 USE = """
-import json, threading
+import asyncio, json, threading
 from jobs.tasks import *
 events, ready = [], threading.Event()
 receiver = app.events.Receiver(app.connection_for_read(), handlers={"*": lambda one: (events.append(one), ready.set())})
@@ -59,6 +59,12 @@ with transaction.atomic():
     while not any((app.control.inspect().revoked() or {}).values()):
         pass
 found = [kept.get(), *(type(one.get(propagate=False)).__name__ for one in (revoked, hang.delay()))]
+async def revoke(result):
+    result.revoke()
+for withdraw in (celery.result.AsyncResult.revoke, lambda result: asyncio.run(revoke(result))):
+    withdraw(tomorrow := note.apply_async(["sent", "tomorrow"], countdown=86400))
+    while not any((one["type"], one.get("uuid")) == ("task-revoked", tomorrow.id) for one in events):
+        time.sleep(0.05)
 flaky.delay().get()
 if "redis" in app.conf.result_backend:
     assert celery.chord([total.s([one, 1]) for one in range(3)], total.s())().get() == 6
@@ -142,7 +148,10 @@ def status_with(site, words):
 
 @pytest.mark.scenario
 def test_everything_but_the_commit_is_celerys(site, broker):
-    """Results, `revoke`, `inspect`, time limits, chords, events and beat. A worker stores only inside `atomic`."""
+    """Results, `revoke`, `inspect`, time limits, chords, events and beat. A worker stores only inside `atomic`.
+
+    A revoked task is discarded at once, because no worker would remember its ID after a day's countdown.
+    """
     tick = {"task": "jobs.tasks.record", "args": ["ticks"], "schedule": 1}
     write(
         site, broker[1].format(broker[0]), f"CELERY_TASK_SEND_SENT_EVENT = True\nCELERY_BEAT_SCHEDULE = dict(t={tick})"

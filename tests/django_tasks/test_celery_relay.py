@@ -29,6 +29,7 @@ note, local = shared_task(record), task(record)
 """
 TESTS = """
 import datetime, seapost
+from unittest.mock import patch
 from django.core.exceptions import ImproperlyConfigured
 from django.test import TestCase
 from jobs.tasks import *
@@ -45,6 +46,17 @@ class Relayed(TestCase):
         self.assertEqual(open("ran").read().split(), ["1", "2"])
         run_until_idle(advance=datetime.timedelta(minutes=11))
         self.assertEqual(open("ran").read().split(), ["1", "2", "3"])
+
+    @patch("kombu.pidbox.Mailbox._broadcast")
+    def test_a_revoked_task_does_not_run(self, broadcast):
+        ids = ["one", "many", "twice", "twice"]
+        one, many, *_ = (note.apply_async(["later", key], countdown=600, task_id=key) for key in ids)
+        one.revoke(), one.revoke(), app.control.revoke(["unknown", many.id])
+        with transaction.atomic():
+            transaction.set_rollback(True)
+            app.control.revoke("unknown")
+        run_until_idle(advance=datetime.timedelta(minutes=11))
+        self.assertEqual((open("later").read().split(), broadcast.call_count), (["twice", "twice"], 4))
 
     def test_refusals(self):
         other = app.conf.broker_url + "other"
@@ -76,7 +88,7 @@ def test_tasks_are_stored_or_refused_and_run_in_tests(site):
     """No check objects to the page's settings."""
     write(site)
     output = site.manage("test", "jobs")
-    assert ("Ran 2 tests" in output, "seapost.W" in output) == (True, False)
+    assert ("Ran 3 tests" in output, "seapost.W" in output) == (True, False)
 
 
 @pytest.mark.parametrize(

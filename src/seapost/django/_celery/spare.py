@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable
 from contextlib import suppress
 from math import inf
 from time import monotonic
@@ -15,8 +15,6 @@ from typing import Any, Final
 from django.db import Error, OperationalError, connections, transaction
 from psycopg.errors import ConnectionTimeout, LockNotAvailable
 
-from seapost.adapters.django import _append_anywhere
-from seapost.contracts.envelope import PreparedEvent
 from seapost.database.cancellation import abort_connection
 from seapost.django._queues.entries import is_testing
 
@@ -44,7 +42,7 @@ class SpareConnection:
         self._expires_at = self._idle_at = self._timed_out_at = -inf
         self._cut_at, self._is_cut = inf, False
 
-    def append(self, events: Sequence[PreparedEvent], own: Any) -> None:  # noqa: ANN401 - the caller's wrapper
+    def append(self, write: Callable[[str], None], own: Any) -> None:  # noqa: ANN401 - the caller's wrapper
         """Append outside any transaction, and repeat that until it succeeds or a new connection fails."""
         called_at, seconds = monotonic(), ANSWER_SECONDS
         with self._lock:
@@ -52,14 +50,14 @@ class SpareConnection:
                 raise OperationalError("connection timeout expired")
             is_lone = monotonic() > self._idle_at  # as at start-up, which must leave no thread or socket to a fork
             try:
-                while not self._attempt(events, own, seconds):
+                while not self._attempt(write, own, seconds):
                     seconds = min(2 * seconds, ANSWER_SECONDS_MAX)
             finally:
                 connections[own.alias], self._idle_at, self._cut_at = own, monotonic() + IDLE_SECONDS, inf
                 if is_lone or is_testing() or not self._watcher.is_alive():  # a test runner drops its database
                     self._close()
 
-    def _attempt(self, events: Sequence[PreparedEvent], own: Any, seconds: float) -> bool:  # noqa: ANN401 - as above
+    def _attempt(self, write: Callable[[str], None], own: Any, seconds: float) -> bool:  # noqa: ANN401 - as above
         address = [own.settings_dict[one] for one in ("HOST", "PORT", "NAME")]  # a script may switch databases
         if monotonic() > self._expires_at or address != self._address:
             self._replace(own)
@@ -67,9 +65,9 @@ class SpareConnection:
         is_kept, is_repeated = self._wrapper.connection is not None, seconds > ANSWER_SECONDS
         try:
             if is_repeated:
-                _append_with_lock_timeout(events, own.alias, seconds / 2)
+                _append_with_lock_timeout(write, own.alias, seconds / 2)
             else:
-                _append_anywhere(events, own.alias)
+                write(own.alias)
         except BaseException as error:  # after an interrupt too, the statement may still be running
             self._close()
             if isinstance(error.__cause__, ConnectionTimeout):
@@ -113,8 +111,8 @@ class SpareConnection:
                 abort_connection(driver)
 
 
-def _append_with_lock_timeout(events: Sequence[PreparedEvent], alias: str, seconds: float) -> None:
+def _append_with_lock_timeout(write: Callable[[str], None], alias: str, seconds: float) -> None:
     """A session that is cut while it waits for a lock goes on waiting, so a long migration would pile them up."""
     with transaction.atomic(alias), connections[alias].cursor() as cursor:  # pyright: ignore[reportGeneralTypeIssues]
         cursor.execute(f"set local lock_timeout = {round(seconds * 1000)}")
-        _append_anywhere(events, alias)
+        write(alias)
