@@ -1,4 +1,4 @@
-"""Slows a consumer whose handler fails for every event, so that an outage does not exhaust the deliveries (SDK-20).
+"""Slows a consumer whose handler keeps failing, so that an outage does not exhaust the deliveries (SDK-20).
 
 The consumer then pulls one event, a *probe*, at growing intervals, until a handler succeeds. The server sends the
 oldest event first, so bad events would take every probe and hold up good ones. If more events wait than before, a
@@ -13,7 +13,7 @@ from typing import Final
 
 from orbit.sdk.waiting import Backoff
 
-FAILED_EVENTS_MIN: Final = 3
+FAILURES_MIN: Final = 3
 SWEEPS_MAX: Final = 5
 INTERVAL_SECONDS_FIRST: Final = 1.0
 INTERVAL_SECONDS_MAX: Final = 300.0
@@ -25,7 +25,7 @@ class Throttle:
     """Decides how many events a pull may ask for, from the failures since the last success."""
 
     def __init__(self) -> None:
-        self._failed: set[str] = set()
+        self._failures = 0
         self._intervals = Backoff(first=INTERVAL_SECONDS_FIRST, most=INTERVAL_SECONDS_MAX, draw=lambda: 1.0)
         self._interval = 0.0
         self._probe_at = 0.0
@@ -36,8 +36,8 @@ class Throttle:
 
     @property
     def is_on(self) -> bool:
-        """Whether several different events have failed in a row."""
-        return len(self._failed) >= FAILED_EVENTS_MIN
+        """Whether several calls have failed in a row. They may be of one event, as when no other waits."""
+        return self._failures >= FAILURES_MIN
 
     @property
     def is_sweeping(self) -> bool:
@@ -68,20 +68,19 @@ class Throttle:
         else:
             self._end_round()
 
-    def failed(self, event_id: str) -> None:
+    def failed(self) -> None:
         """An interval counts from the last failure."""
-        if not self.is_on:
-            self._failed.add(event_id)
-            if self.is_on:
-                _log.warning("several events failed in a row; pulling slowly until a handler succeeds")
-                self._lengthen()
+        self._failures += 1
+        if self._failures == FAILURES_MIN:
+            _log.warning("the handler failed several times in a row; pulling slowly until it succeeds")
+            self._lengthen()
         self._probe_at = monotonic() + self._interval
 
     def after_success(self) -> Throttle:
         """The throttle to go on with: any success starts afresh."""
         if self.is_on:
             _log.warning("a handler has succeeded; pulling at full speed again")
-        return Throttle() if self._failed else self
+        return Throttle() if self._failures else self
 
     def _end_round(self) -> None:
         self._tried.clear()

@@ -54,7 +54,7 @@ def simulate(monkeypatch, arrivals, fails, *, capacity=8, duration=0, seconds=2 
     return acked, [number for number, used in attempts.items() if used == 20 and number not in acked]
 
 
-@pytest.mark.parametrize("arrivals", [[0] * 115, range(0, 1150, 10), range(0, 2700, 120), [0] * 3], ids=len)
+@pytest.mark.parametrize("arrivals", [[0] * 115, range(0, 1150, 10), range(0, 2700, 120), [0] * 3, [0, 0], [0]], ids=len)
 @pytest.mark.parametrize(("capacity", "duration"), [(1, 0), (8, 0), (32, 0), (8, 10)])
 @pytest.mark.parametrize("outage", [20, 8 * 60, 20 * 60])
 def test_every_result_arrives_after_an_outage(monkeypatch, arrivals, capacity, duration, outage):
@@ -73,11 +73,20 @@ def test_a_night_exhausts_about_one_result_an_hour(monkeypatch):
 @pytest.mark.parametrize("bad", [1, 2, 3, 40])
 @pytest.mark.parametrize("capacity", [1, 8])
 def test_bad_events_delay_a_good_one_by_one_interval_at_most(monkeypatch, bad, capacity):
-    """One or two do not slow the consumer at all, and are exhausted as before."""
+    """One that arrives with them does not wait for an interval."""
     arrivals = [0] * bad + [0, 400, 1500]
-    acked, exhausted = simulate(monkeypatch, arrivals, lambda one, _: one < bad, capacity=capacity, seconds=1900)
-    assert [acked[one] - arrivals[one] <= (2 if bad < 3 else 305) for one in range(bad, bad + 3)] == [True] * 3
-    assert bad > 2 or exhausted == list(range(bad))
+    acked, _ = simulate(monkeypatch, arrivals, lambda one, _: one < bad, capacity=capacity, seconds=1900)
+    assert [acked[one] - arrivals[one] <= 305 for one in range(bad, bad + 3)] == [True] * 3
+    assert bad > 2 or acked[bad] <= 2
+
+
+@pytest.mark.parametrize(("gap", "delay", "minutes"), [(10, 1, 8), (120, 5, 8), (HOUR, 1, 55)])
+def test_a_bad_event_is_exhausted_and_hardly_delays_a_busy_subscription(monkeypatch, gap, delay, minutes):
+    """A good event arrives every `gap` seconds."""
+    arrivals = [0, *range(0, 60 * minutes - 10, gap)]
+    acked, exhausted = simulate(monkeypatch, arrivals, lambda one, _: one == 0, seconds=60 * minutes)
+    assert (exhausted, len(acked)) == ([0], len(arrivals) - 1)
+    assert max(at - arrivals[one] for one, at in acked.items()) <= delay
 
 
 def test_a_throttled_consumer_still_hears_from_the_server(monkeypatch):
