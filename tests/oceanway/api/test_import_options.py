@@ -72,7 +72,7 @@ def test_daily_totals_of_two_products_are_no_copies(load):
         return [f"date,{heading}", *(f"2026-01-1{day},{count}" for day, count in enumerate(counts))]
 
     assert load(days("n", 1, 2, 3), "--price-book=own --column=prompt=n")[:2] == (0, 18)
-    assert load(days("n", 1, 5, 6), "--price-book=own --column=completion=n")[:2] == (0, 66)
+    assert load(days("n", 1, 5, 6), "--price-book=own --column=completion=n --other-usage")[:2] == (0, 66)
     assert load(days("input_tokens", 1, 2, 3), "--price-book=a")[:2] == (0, 72)
 
 

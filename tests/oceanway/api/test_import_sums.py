@@ -1,4 +1,4 @@
-"""A provider's sums are never billed twice in silence. The rows are made up."""
+"""Sums are never billed twice. The rows are made up."""
 
 import json
 import os
@@ -6,6 +6,7 @@ import random
 from collections import Counter
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
+from functools import partial
 from typing import NamedTuple
 
 import pytest
@@ -16,6 +17,7 @@ from tests.kit.seeds import varied
 
 ANTHROPIC = "usage_date_utc,model,api_key,usage_input_tokens_no_cache,usage_output_tokens"
 OPENAI = "start_time,end_time,num_model_requests,model,api_key_id,input_tokens,output_tokens,input_cached_tokens"
+OWN = "date,model,api_key,input_tokens,output_tokens"
 JANUARY = datetime(2026, 1, 1, tzinfo=UTC)
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
 PRICES = {"large": (2, 10), "small": (1, 3)}
@@ -95,8 +97,10 @@ CASES = {
 
 @pytest.mark.scenario(cases=10)
 @pytest.mark.parametrize("case", CASES)
-def test_an_overlap_stops_and_names_the_earlier_import(client, load, case):
+@pytest.mark.parametrize("header", [ANTHROPIC, OWN], ids=["provider", "own"])
+def test_an_overlap_stops_and_names_the_earlier_import(client, load, case, header):
     """A dry run says the same. Once a file is billed, it is quiet."""
+    load = partial(load, header=header)
     first, second, verdict = CASES[case]
     earlier, charged = load(first), client.account("acme").charged
     tried, result = load(second, "--dry-run"), load(second)
@@ -136,9 +140,9 @@ def test_other_usage_is_billed_unless_a_sign_shows_the_same(client, load):
 
 
 UNNAMED = {
-    "days that pandas has trimmed": ("date,model,input_tokens,input_cached_tokens", ["2026-01-05"], (), "warned"),
-    "hours": ("time,model,input_tokens,output_tokens", ["2026-01-05 10:00"], (), "warned"),
-    "days in India": ("date,model,input_tokens,output_tokens", ["2026-01-05"], ("--timezone=Asia/Kolkata",), "warned"),
+    "days that pandas has trimmed": ("date,model,input_tokens,input_cached_tokens", ["2026-01-05"], (), "stopped"),
+    "hours": ("time,model,input_tokens,output_tokens", ["2026-01-05 10:00"], (), "stopped"),
+    "days in India": ("date,model,input_tokens,output_tokens", ["2026-01-05"], ("--timezone=Asia/Kolkata",), "stopped"),
     "the next day": ("date,model,input_tokens,output_tokens", ["2026-01-06"], (), "quiet"),
     "calls": ("time,model,input_tokens,output_tokens", ["2026-01-05 10:00", "2026-01-05 10:00:07"], (), "quiet"),
     "rows with IDs": ("date,model,input_tokens,id", ["2026-01-05"], (), "quiet"),
@@ -146,12 +150,20 @@ UNNAMED = {
 
 
 @pytest.mark.parametrize("case", UNNAMED)
-def test_rows_without_ids_at_full_hours_may_be_sums_and_only_warn(client, load, case):
-    """They cost exactly what is billed, which would stop a provider's export."""
+def test_rows_without_ids_at_full_hours_may_be_sums(client, load, case):
+    """The others are billed, although they cost exactly as much as that day's usage."""
     header, times, options, verdict = UNNAMED[case]
     load(hours((10, 1)) + hours((10, 2)))
     assert load([f"{time},large,3000000,0" for time in times], *options, header=header).verdict == verdict
-    assert client.account("acme").charged == 6 + 6 * len(times)
+    assert client.account("acme").charged == 6 + 6 * len(times) * (verdict == "quiet")
+
+
+def test_calls_with_only_a_date_stop_only_on_a_day_that_has_others(client, load):
+    """A file that repeats the day's earlier calls needs no option."""
+    load = partial(load, header=OWN)
+    assert load(days((5, 1), (5, 2))).verdict == load(days((5, 1), (5, 2), (5, 4), (6, 1))).verdict == "quiet"
+    assert "pass --other-usage" in load(days((6, 2), (6, 3))).message
+    assert (load(days((6, 2), (6, 3)), "--other-usage").verdict, client.account("acme").charged) == ("quiet", 26)
 
 
 @pytest.mark.parametrize("options", [(), ("--run-per-row",), ("--own-run", "--wait=0")])
@@ -188,30 +200,24 @@ ADVICE = {
     "older": (days((5, 1), (6, 3), (7, 1)), days((4, 1), (5, 1), (6, 2)), "2026-01-05 to 2026-01-07.", {"leave"}),
     "older or corrected": (days((5, 1), (6, 3)), days((5, 1), (6, 2)), "cost 4, and 6 is", {"leave", "undo", "again"}),
     "a part": (days((4, 1), (5, 1)), days((5, 2)), "Nothing was billed", {"undo", "fresh"}),
-    "warned, larger": (days((5, 1)), days((5, 2)), "in addition", {"nothing", "undo", "again"}),
-    "warned, a part": (days((4, 1), (5, 1)), days((5, 2)), "in addition", {"nothing", "take back", "undo", "fresh"}),
-    "warned, older": (days((5, 2), (6, 1)), days((5, 1)), "in addition", {"nothing", "take back"}),
 }
 
 
 @pytest.mark.scenario(cases=5)
 @pytest.mark.parametrize("case", ADVICE)
 def test_the_advice_follows_from_the_amounts_and_the_days(load, case):
-    """Only a stop mentions an option that overrides it. Without a provider's headings, the rows only may be sums."""
+    """It also names the option that overrides the stop."""
     first, second, fact, advice = ADVICE[case]
-    header = "date,model,api_key,input_tokens,output_tokens" if case.startswith("warned") else ANTHROPIC
-    earlier, result = load(first, header=header), load(second, header=header)
+    earlier, result = load(first), load(second)
     phrases = {
         "undo": f"--undo {earlier.import_id}",
         "again": "import this file again",
         "fresh": "one fresh export",
         "leave": "leave that time out",
-        "nothing": "nothing to do",
-        "take back": "undo this import",
     }
     assert fact in result.message
     assert {name for name, phrase in phrases.items() if phrase in result.message} == advice
-    assert ("pass --" in result.message) == (result.verdict == "stopped")
+    assert "pass --" in result.message
 
 
 def test_pandas_totals_are_skipped_and_its_joined_text_is_explained(client, oceanway, tmp_path):

@@ -54,7 +54,9 @@ def simulate(monkeypatch, arrivals, fails, *, capacity=8, duration=0, seconds=2 
     return acked, [number for number, used in attempts.items() if used == 20 and number not in acked]
 
 
-@pytest.mark.parametrize("arrivals", [[0] * 115, range(0, 1150, 10), range(0, 2700, 120), [0] * 3, [0, 0], [0]], ids=len)
+@pytest.mark.parametrize(
+    "arrivals", [[0] * 115, range(0, 1150, 10), range(0, 2700, 120), [0] * 3, [0, 0], [0]], ids=len
+)
 @pytest.mark.parametrize(("capacity", "duration"), [(1, 0), (8, 0), (32, 0), (8, 10)])
 @pytest.mark.parametrize("outage", [20, 8 * 60, 20 * 60])
 def test_every_result_arrives_after_an_outage(monkeypatch, arrivals, capacity, duration, outage):
