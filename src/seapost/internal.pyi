@@ -29,6 +29,7 @@ from .contracts.fields import Count as Count
 from .contracts.fields import Label as Label
 from .contracts.identifiers import check_identifier as check_identifier
 from .contracts.identifiers import write_timestamp as write_timestamp
+from .database.advice import schema_missing as schema_missing
 from .database.doctor import Examination as Examination
 from .database.doctor import Finding as Finding
 from .database.doctor import Manifest as Manifest

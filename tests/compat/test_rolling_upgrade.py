@@ -27,6 +27,7 @@ def _routes(url):
     return {f"{method.upper()} `{path}`" for path, methods in paths.items() for method in methods}
 
 
+@pytest.mark.req("orbit:AUT-16")
 @pytest.mark.parametrize("kind", [Seapost, Orbit, OceanWay, pytest.param(OceanWayApart, marks=pytest.mark.scenario)])
 def test_the_last_release_works_until_post(last_release, kind):
     """Its processes survive the new `migrate`, restart, work beside new ones, and work after its own `migrate`."""
@@ -51,6 +52,10 @@ def test_the_last_release_works_until_post(last_release, kind):
         if kind is Orbit:  # its checker refuses a member that it does not know
             old.run("orbit events export facts.jsonl")
             old.run("orbit events verify facts.jsonl")
+            customer = "orbit bootstrap --namespace shop --application acme --queue billing --event-access"
+            new.run("orbit credentials reach --namespace shop --all-results web")
+            assert "would share queue billing" in old.run(customer, code=1).stderr
+            assert old.run(f"{customer} --own-results").document["own_results"] is True
 
         deployment.migrate(new, "--post")
         with deployment.serving(new) as finished:

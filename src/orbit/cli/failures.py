@@ -13,7 +13,7 @@ import psycopg
 from orbit.cli.exit_codes import ExitCode
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
-from orbit.store.migrations import MigrationRefused
+from orbit.store.migrations import MigrationRefused, for_orbit
 from seapost.internal import ExitCode as KernelExitCode
 from seapost.internal import Failure
 from seapost.internal import failure_of as kernel_failure_of
@@ -46,7 +46,7 @@ def failure_of(error: BaseException) -> Failure:
         case _:
             kernel = kernel_failure_of(error, "orbit")
             code = _OF_KERNEL.get(KernelExitCode(kernel.code), ExitCode.FAILED)
-            return Failure(code, kernel.kind, kernel.message)
+            return Failure(code, kernel.kind, for_orbit(kernel.message))
 
 
 def _code_of(code: ErrorCode) -> ExitCode:

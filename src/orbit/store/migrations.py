@@ -38,6 +38,7 @@ from seapost.internal import (
     read_as_owner,
     read_tree,
     refuse_gap,
+    schema_missing,
     without_roles,
 )
 from seapost.internal import resolve as resolve_marker
@@ -224,8 +225,15 @@ async def schema_faults(connection: psycopg.AsyncConnection[Any]) -> tuple[str, 
     try:
         await check_schema_async(connection, tree=_packaged_bundle())
     except (SchemaMissing, SchemaNewer, MigrationChanged) as error:
-        return (str(error),)
+        return (for_orbit(str(error)),)
     return ()
+
+
+def for_orbit(message: str) -> str:
+    """A message of the installer, with Orbit's remedy for a missing schema."""
+    return message.replace(
+        schema_missing(), "The database has no Orbit schema, or an older one; run `orbit migrate up`."
+    )
 
 
 @lru_cache(maxsize=1)

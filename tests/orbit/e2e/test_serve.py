@@ -35,11 +35,15 @@ def codes(server: Serving, *paths: str) -> list[str]:
         ("update orbit.schema_migration set checksum = repeat('0', 64) where number = 3", "0003"),
         ("update orbit.schema_migration set finished_at = null where number = 13", "0013"),
         ("delete from orbit.schema_migration where number = 13", "0013"),
+        (
+            "delete from orbit.schema_migration where number > 16",
+            "Orbit schema, or an older one; run `orbit migrate up`",
+        ),
         ("update orbit.schema_migration set number = 99 where number = 13", "0099"),
         ("delete from orbit.event_stream_locks", "has no stream row"),
         ("drop function orbit.task_get_v1(bytea, text)", "task_get_v1"),
     ],
-    ids=["checksum", "dirty", "missing", "newer", "stream row", "function"],
+    ids=["checksum", "dirty", "missing", "older", "newer", "stream row", "function"],
 )
 def test_nothing_is_served_from_a_database_that_is_not_as_this_code_needs_it(
     orbit_database: TestDatabase, damage: LiteralString, reason: str

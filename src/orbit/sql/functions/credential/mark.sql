@@ -1,8 +1,9 @@
--- Purpose: stores the reach of a credential that this transaction has issued. Refuses the credential if it would reach
---   another application, or be reached by one, although no operator has said so (AUT-16). Takes and returns its body.
+-- Purpose: if p_own_results, limits a credential that this transaction has issued. Refuses it if it would reach another
+--   application, or be reached by one, although no operator has said so (AUT-16). Takes and returns its body.
+--   The last release's functions call this signature until `migrate up --post`, so they refuse the same.
 -- Locks: the credential; the namespace row, so that concurrent issues see each other.
 -- Errors: OB026.
-create or replace function orbit.credential_set_reach(p_body text, p_reach text)
+create or replace function orbit.credential_mark(p_body text, p_own_results boolean)
 returns text
 language plpgsql
 as $$
@@ -11,7 +12,7 @@ declare
     v_namespace text;
     v_open record;
 begin
-    perform orbit.credential_write_reach(p_body::json ->> 'credential_id', p_reach);
+    perform orbit.credential_write_reach(p_body::json ->> 'credential_id', case when p_own_results then 'own' end);
     select c.* into v_new from orbit.credentials as c where c.credential_id = p_body::json ->> 'credential_id';
     select n.name into v_namespace from orbit.namespaces as n
     where n.namespace_id = v_new.namespace_id for no key update;
@@ -28,5 +29,6 @@ begin
             case when v_open.has_new then ' Repeat this command with --own-results for a customer, or --all-results.'
             end);
     end if;
-    return coalesce(left(p_body, -1) || ',"' || p_reach || '_results":true}', p_body);
+    return left(p_body, -1) || case when v_new.own_results then ',"own_results":true}'
+        when v_new.all_results then ',"all_results":true}' else '}' end;
 end $$;
