@@ -81,7 +81,7 @@ async def history_findings(connection: AsyncConnection, bundle: SchemaBundle, po
         )
         return [Finding(FindingKind.WARNING, NEWER, text)]
     found: list[Finding] = []
-    advice = "; run `seapost migrate`" if bundle.tree.schema == "seapost" else ""
+    advice = f"; run `{post_command.removesuffix(' --post')}`" if bundle.tree.schema == "seapost" else ""
     for one in bundle.migrations:
         applied = state.migrations.get(one.key)
         if applied is not None and applied.dirty:
