@@ -14,6 +14,7 @@ VALUE_BYTES_MAX: Final = 2**20
 """Of a task's return value."""
 _TEXT: Final = "$json"
 _ORDER: Final = "$order"
+_CONTAINERS: Final = frozenset({dict, list})
 _UNSTORABLE: Final = re.compile(r"[\x00\ud800-\udfff]")
 _COMPACT: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
 
@@ -46,4 +47,5 @@ def unpacked(value: JsonValue) -> JsonValue:
         return [unpacked(item) for item in value] if isinstance(value, list) else value
     if _TEXT in value:
         return json.loads(str(value[_TEXT]))
-    return {name: unpacked(value[name]) for name in cast("list[str]", value.get(_ORDER) or sorted(value))}
+    names = cast("list[str]", value.get(_ORDER) or sorted(value))
+    return {name: unpacked(item) if type(item := value[name]) in _CONTAINERS else item for name in names}
