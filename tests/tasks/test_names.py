@@ -284,7 +284,7 @@ def test_a_warning_names_the_queue():
     [handler] = inbox.handlers.values()
     logging.configure("info", stream := io.StringIO())
     try:
-        FunctionQueue(inbox.name, handler, handler.effect)._warn(LogEvent.LOOP_STARVED, "advice")
+        FunctionQueue(inbox.name, handler, handler.effect, print)._warn(LogEvent.LOOP_STARVED, "advice")
         assert json.loads(eventually(stream.getvalue))["function"] == "the tasks of queue-reports"
     finally:
         logging.configure()

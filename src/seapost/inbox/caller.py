@@ -35,7 +35,7 @@ class Caller:
     """When its time is up, by `monotonic`. Waits for a connection move it."""
     is_stopping: Callable[[], bool] = bool
     """Whether its worker has begun a graceful stop."""
-    on_earlier: Callable[[Caller], object] = bool
+    on_earlier: Callable[[float], object] = bool
     """Tells the event loop of an earlier deadline. The loop finds a later one when its timer ends."""
     thread: int = 0
     waited_seconds: float = 0.0
@@ -55,7 +55,7 @@ class Caller:
             self.timeout_seconds, self.is_timeout_default = seconds, False
         before, self.deadline = self.deadline, monotonic() + self.timeout_seconds
         if self.deadline < before:
-            _ = self.on_earlier(self)
+            _ = self.on_earlier(self.deadline)
 
     @contextmanager
     def holding(self, close: Callable[[], None]) -> Generator[None]:
