@@ -253,13 +253,13 @@ def test_a_claim_doubles_only_if_twice_as_many_would_end_within_a_second(seconds
     ("is_declared", "lane", "call_seconds", "claim_seconds", "sizes"),
     [
         pytest.param(False, 0, 2**-10, 0, range(500, 501), id="no priorities"),
-        pytest.param(True, 0, 2**-10, 0, range(102, 103), id="declared"),
-        pytest.param(False, 346, 2**-10, 0, range(102, 103), id="seen"),
+        pytest.param(True, 0, 2**-10, 0, range(286, 287), id="declared"),
+        pytest.param(False, 346, 2**-10, 0, range(286, 287), id="seen"),
         pytest.param(True, 0, 2**-3, 0, range(16, 17), id="slow calls"),
-        pytest.param(True, 0, 2**-10, 2**-6, range(255, 257), id="distant database"),
+        pytest.param(True, 0, 2**-9, 2**-5, range(255, 257), id="distant database"),
     ],
 )
-def test_a_queue_with_priorities_claims_25_ms_of_work(is_declared, lane, call_seconds, claim_seconds, sizes):
+def test_a_queue_with_priorities_claims_70_ms_of_work(is_declared, lane, call_seconds, claim_seconds, sizes):
     """An urgent task is claimed when the next batch ends. One call with a priority is remembered."""
     queue = Queue()
     queue.task(name="job", priority=10 if is_declared else 0)(lambda: None)
@@ -278,5 +278,5 @@ def test_a_few_slow_calls_do_not_cut_the_claims_of_a_queue_with_priorities():
         backlog.occupancy = Occupancy(4, 0, seconds)
         sizes.append(len((batch := backlog.claim(lane=346)).claims))
         backlog.end(batch, batch.claims, DONE, after=0.01)
-    assert sizes[5] > 0.8 * sizes[4] > 75
-    assert sizes[-1] == 16
+    assert sizes[5] > 0.8 * sizes[4] > 200
+    assert sizes[-1] < 32
