@@ -51,7 +51,7 @@ def reference_page() -> str:
 
 def _row(operation: Operation) -> str:
     action = f"`{operation.action}`" if operation.action else "none"
-    answer = f"{operation.status} {operation.answer.__name__}" if operation.answer else f"{operation.status} text"
+    answer = f"{operation.status} {operation.answer.__name__}"
     codes = ", ".join(f"`{code}`" for code in dict.fromkeys(operation.codes))
     path = operation.path + ("?" + "&".join(f"{one.name}=" for one in operation.query) if operation.query else "")
     return f"| `{operation.method} {path}` | {action} | {answer} | {codes} |"

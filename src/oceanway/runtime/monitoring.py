@@ -55,7 +55,8 @@ def exported(
     with ExitStack() as stack:
         reading = stack.enter_context(metrics.PROCESS.reading())
         if port is not None:
-            _ = stack.enter_context(monitoring(settings.monitor.host, port, progress, obstacles))
+            served = monitoring(settings.monitor.host, port, progress, obstacles, setting="--metrics-port")
+            _ = stack.enter_context(served)
         reader = stack.enter_context(HttpReader(settings.owners, signer=signer, limits=ReadLimits(seconds_max=2.0)))
         thread = Thread(target=report, args=(reader,), name="oceanway-metrics", daemon=True)
         thread.start()

@@ -10,7 +10,9 @@ from __future__ import annotations
 import asyncio
 import resource
 import socket
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -25,7 +27,7 @@ from orbit.server.services import POOL_SIZE_DEFAULT, Services, open_services
 from orbit.server.ws.endpoint import EventEndpoint, add_event_endpoint
 from orbit.server.ws.options import ws_options
 from orbit.tasks.fence import CommitMode
-from seapost.internal import BACKLOG, HttpServer, get_logger, listen, url_of
+from seapost.internal import BACKLOG, HttpServer, get_logger, listen, metrics, monitoring, url_of
 
 KEEP_ALIVE_SECONDS: Final = 75
 HTTP_FILES: Final = 1000
@@ -48,6 +50,7 @@ class ServerSettings:
         allowed_origins: browser origins that may open the event connection besides the host itself.
         retention_every_seconds: pause before each round of the retention policy; 0 leaves it to other processes.
         audit_directory: where retention exports audit rows before it deletes them.
+        metrics_port: serves `/metrics`, which customers must not see on `port`.
         metrics_names: label metrics with names instead of IDs.
         recovery_delay_seconds: how long the server must have been ready before it recovers attempts.
     """
@@ -63,6 +66,7 @@ class ServerSettings:
     allowed_origins: tuple[str, ...] = ()
     retention_every_seconds: float = 60.0
     audit_directory: Path | None = None
+    metrics_port: int | None = None
     metrics_names: bool = False
     recovery_delay_seconds: float = RECOVERY_DELAY_SECONDS
 
@@ -131,8 +135,9 @@ class OrbitServer:
                 self._serving = server, services
                 for _ in range(self._early_stops):
                     self.stop()
-                _log.info(LogEvent.SERVER_STARTED, address=self.address)
-                await self._serve(server, listening, services)
+                with _monitored(settings, services):
+                    _log.info(LogEvent.SERVER_STARTED, address=self.address)
+                    await self._serve(server, listening, services)
         if self.abandoned:
             _log.warning(LogEvent.REQUESTS_ABANDONED, count=self.abandoned)
         _log.info(LogEvent.SERVER_STOPPED, address=self.address)
@@ -155,6 +160,21 @@ class OrbitServer:
 
     def _count_abandoned(self, server: HttpServer) -> None:
         self.abandoned = max(self.abandoned, sum(not task.done() for task in server.server_state.tasks))
+
+
+def _monitored(settings: ServerSettings, services: Services) -> AbstractContextManager[object]:
+    """A thread serves the metrics, and asks this loop for them."""
+    if settings.metrics_port is None:
+        return nullcontext()
+    ask = partial(asyncio.run_coroutine_threadsafe, loop=asyncio.get_running_loop())
+    return monitoring(
+        settings.host,
+        settings.metrics_port,
+        tuple,
+        lambda: ask(services.readiness.reasons()).result(),
+        lambda: metrics.exposition() + ask(services.metrics.exposition()).result(),
+        setting="--metrics-port",
+    )
 
 
 def _fit_open_files(events: EventEndpoint, pool_size: int) -> None:

@@ -58,11 +58,13 @@ def monitoring(
     progress: Callable[[], Sequence[LoopStatus]],
     obstacles: Callable[[], Sequence[str]] = tuple,
     exposition: Callable[[], bytes] = metrics.exposition,
+    *,
+    setting: str = "monitor.port",
 ) -> Generator[int]:
     """Serve while the block runs, and yield the port.
 
     Raises:
-        InvalidSetting: the address cannot be listened on.
+        InvalidSetting: the address cannot be listened on. The message names `setting`.
     """
 
     def answer(environ: dict[str, Any], start_response: StartResponse) -> Iterable[bytes]:
@@ -85,7 +87,7 @@ def monitoring(
                     start_response, "404 Not Found", "text/plain; charset=utf-8", b"/livez, /readyz or /metrics\n"
                 )
 
-    server = _Server(listen(host, port, setting="monitor.port"))
+    server = _Server(listen(host, port, setting=setting))
     server.set_app(answer)
     # A daemon, so that a process can exit while a Worker still runs in a daemon thread of its own.
     thread = threading.Thread(target=server.serve_forever, args=(0.1,), name="seapost-monitor", daemon=True)

@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 import tempfile
+from contextlib import contextmanager
 from decimal import Decimal
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from psycopg.conninfo import make_conninfo
 from orbit import sdk
 from orbit.cli import main
 from orbit.model.states import Action
+from seapost.harness.scratch import free_port
 from tests.kit.commands import ORBIT, environment
 from tests.kit.eventually import eventually
 from tests.kit.tree import ROOT
@@ -23,6 +25,13 @@ from tests.orbit.kit.scene import Credential, Scene
 from tests.orbit.kit.server import serving
 
 pytestmark = pytest.mark.req("orbit:OPS-08")
+
+
+@contextmanager
+def monitored(dsn, **settings):
+    """Serve, and yield a function that gets a path from the port of the metrics."""
+    with serving(dsn, metrics_port=(port := free_port()), **settings):
+        yield lambda path: httpx.get(f"http://127.0.0.1:{port}{path}")
 
 
 @pytest.fixture
@@ -208,10 +217,8 @@ def test_the_server_applies_the_policy_and_survives_a_failed_export(orbit_scene,
     orbit_scene.results(2)
     keep(orbit_scene, 0)
     directory = tmp_path / "audit"
-    with serving(orbit_database.dsn, retention_every_seconds=0.05, audit_directory=directory) as server:
-        eventually(
-            lambda: re.search("orbit_retention_failures_total [1-9]", httpx.get(server.base_url + "/metrics").text)
-        )
+    with monitored(orbit_database.dsn, retention_every_seconds=0.05, audit_directory=directory) as get:
+        eventually(lambda: re.search("orbit_retention_failures_total [1-9]", get("/metrics").text))
         assert orbit_scene.value("select count(*) from orbit.tasks") == 0
         directory.mkdir()
         eventually(lambda: orbit_scene.value("select count(*) = 0 from orbit.audit_log"))
@@ -223,8 +230,8 @@ def test_metrics_describe_the_backlog(orbit_database, orbit_scene):
     orbit_scene.results(4)
     orbit_scene.result(outcome="failed", effect="unknown")
     orbit_scene.age_lease(orbit_scene.lease(orbit_scene.subscribe(max_pending=2)).leases[0].delivery_id)
-    with serving(orbit_database.dsn, metrics_names=True) as server:
-        text = httpx.get(server.base_url + "/metrics").text
+    with monitored(orbit_database.dsn, metrics_names=True) as get:
+        text = get("/metrics").text
     for name, value in {"lag": 3, "pending": 2, "overdue_leases": 1, "expired": 0}.items():
         assert f'orbit_subscription_{name}{{namespace="acme",subscription="results"}} {value}.0' in text
     assert 'orbit_result_journal_rows{namespace="acme"} 5.0' in text
@@ -236,8 +243,9 @@ def test_metrics_describe_the_backlog(orbit_database, orbit_scene):
 @pytest.mark.req("orbit:P6-06")
 def test_metrics_answer_without_a_schema(orbit_empty_database):
     """The scrape succeeds and says that the query did not."""
-    with serving(orbit_empty_database.dsn) as server:
-        assert "orbit_database_up 0.0" in httpx.get(server.base_url + "/metrics").text
+    with monitored(orbit_empty_database.dsn) as get:
+        assert "orbit_database_up 0.0" in get("/metrics").text
+        assert get("/readyz").status_code == 503
 
 
 @pytest.mark.slow
@@ -282,11 +290,12 @@ def test_only_its_own_action_reveals_a_stored_input(url, orbit_scene):
 
 
 @pytest.mark.req("orbit:P6-06")
-def test_metrics_hide_names_by_default(url, orbit_scene):
-    """A proxy that forwards every path does not publish the tenants' names."""
+def test_metrics_hide_names_by_default(orbit_database, orbit_scene):
+    """Labels hold IDs instead."""
     orbit_scene.result()
     subscription = orbit_scene.subscribe("payroll")
-    text = httpx.get(url + "/metrics").text
+    with monitored(orbit_database.dsn) as get:
+        text = get("/metrics").text
     assert f'orbit_subscription_lag{{namespace="{orbit_scene.namespace_id}",subscription="{subscription}"}} 1.0' in text
     assert not re.search("acme|orders|payroll", text)
 

@@ -172,7 +172,7 @@ def test_a_client_that_leaves_in_the_middle_of_its_body_changes_nothing(http_sce
 @pytest.mark.req("orbit:API-06")
 def test_every_answer_names_its_request_and_forbids_to_keep_it(one_scene: HttpScene) -> None:
     """Ids are the server's own; one that a client sends is not taken over."""
-    paths = ("/healthz", "/readyz", "/metrics", "/openapi.json", "/nowhere", "/v1/event-subscriptions")
+    paths = ("/healthz", "/readyz", "/openapi.json", "/nowhere", "/v1/event-subscriptions")
     answers = [httpx.get(one_scene.base_url + path, headers={"orbit-request-id": "mine"}) for path in paths]
     ids = {answer.headers["orbit-request-id"] for answer in answers}
     assert len(ids) == len(paths)

@@ -110,13 +110,9 @@ def test_settings_and_bodies_do_not_show_what_they_hold() -> None:
 
 
 @pytest.mark.req("orbit:OPS-03")
-def test_metrics_are_given_and_name_nobody(http_scene: HttpScene) -> None:
-    """The text format of Prometheus, without a token and without ids of tasks."""
-    caller = http_scene.caller()
-    receipt = caller.finish()
-    answer = http_scene.client.get("/metrics")
-    assert answer.headers["content-type"].startswith("text/plain")
-    assert receipt["task_id"] not in answer.text
+def test_customers_see_health_but_no_metrics(http_scene: HttpScene) -> None:
+    """Those show every tenant's backlog."""
+    assert http_scene.client.get("/metrics").status_code == 404
     assert done(http_scene.client.get("/healthz")) == {"status": "ok"}
 
 

@@ -139,7 +139,6 @@ def test_links_include_the_prefix(one_scene, proxy):
             assert caller.get(made.url.join(made.headers["location"])).json() == made.json()
         assert client.get("/openapi.json").json()["servers"] == [{"url": "/orbit"}]
         assert code_of(client.get("/missing")) == "ROUTE_NOT_FOUND"
-        assert client.get("/metrics").status_code == 404
 
 
 def test_a_prefix_must_be_a_plain_path(one_scene):

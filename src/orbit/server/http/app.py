@@ -57,7 +57,7 @@ def _handlers(services: Services) -> Mapping[str, Handler]:
     batches = BatchEndpoints(services.tasks)
     tasks = TaskEndpoints(services.tasks)
     subscriptions = SubscriptionEndpoints(services.subscriptions)
-    health = HealthEndpoints(services.readiness, services.metrics)
+    health = HealthEndpoints(services.readiness)
     queries = TaskQueryEndpoints(services.database, services.tasks.on_disk)
     return {
         "confirmAttempt": tasks.confirm,
@@ -86,7 +86,6 @@ def _handlers(services: Services) -> Mapping[str, Handler]:
         "retryDelivery": subscriptions.retry,
         "getHealth": health.live,
         "getReadiness": health.ready,
-        "getMetrics": health.metrics,
     }
 
 

@@ -1,4 +1,4 @@
-"""Health, readiness and metrics (OPS-05, P6-06)."""
+"""Health and readiness (OPS-05)."""
 
 from __future__ import annotations
 
@@ -7,9 +7,7 @@ from fastapi import Request, Response
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.server.http.answering import ok
-from orbit.server.metrics import Metrics
 from orbit.server.readiness import Readiness
-from seapost.internal import metrics
 
 _OK = '{"status":"ok"}'
 
@@ -17,8 +15,7 @@ _OK = '{"status":"ok"}'
 class HealthEndpoints:
     """The endpoints for monitoring systems."""
 
-    def __init__(self, readiness: Readiness, own_metrics: Metrics | None = None) -> None:
-        self._own_metrics = own_metrics
+    def __init__(self, readiness: Readiness) -> None:
         self._readiness = readiness
 
     async def live(self, _request: Request) -> Response:
@@ -31,8 +28,3 @@ class HealthEndpoints:
         if reasons:
             raise OrbitError(ErrorCode.SERVICE_NOT_READY, reasons=list(reasons))
         return ok(_OK)
-
-    async def metrics(self, _request: Request) -> Response:
-        """Metrics of the process and of the database."""
-        own = b"" if self._own_metrics is None else await self._own_metrics.exposition()
-        return Response(metrics.exposition() + own, headers={"content-type": metrics.CONTENT_TYPE})

@@ -198,10 +198,7 @@ def _success(operation: Operation) -> dict[str, Any]:
         headers.append(REPLAYED)
     if operation.located is not None:
         headers.append("Location")
-    if operation.answer is None:
-        content = {"text/plain": {"schema": {"type": "string"}}}
-    else:
-        content = {"application/json": {"schema": _reference(operation.answer)}}
+    content = {"application/json": {"schema": _reference(operation.answer)}}
     return {"description": operation.summary, "headers": _header_references(headers), "content": content}
 
 

@@ -38,7 +38,7 @@ class Operation:
     path: str
     summary: str
     action: Action | None
-    answer: type[BaseModel] | None
+    answer: type[BaseModel]
     status: int = 200
     body: type[bodies.RequestBody] | None = None
     keyed: bool = False

@@ -330,6 +330,5 @@ OPERATIONS: Final = (
         answers.Health,
         codes=(ErrorCode.SERVICE_NOT_READY,),
     ),
-    Operation("getMetrics", "GET", "/metrics", "Metrics in the Prometheus text format", None, None),
 )
 """In routing order, with the most frequent first."""
