@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import shutil
 from urllib.parse import urlsplit
 
@@ -50,7 +51,7 @@ async def page():
     assert not faults
 
 
-@pytest.fixture(params=["at once", "with latency", "onto the next page"])
+@pytest.fixture(params=["with latency", *(["at once", "onto the next page"] if os.environ.get("FULL") else [])])
 def double_click(request, page):
     """Clicks twice at a button's place, and returns when the page that results has loaded.
 
