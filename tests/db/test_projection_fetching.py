@@ -17,6 +17,7 @@ from seapost.projections.feed import Feed
 from seapost.projections.projection import Projection
 from seapost.store import projection_feed, projections
 from seapost.upkeep.producers import Producers
+from tests.db.test_projection_replay import other, route_others
 from tests.db.test_proof_scope import producers_of, rebuilt, shop
 from tests.kit import accounts as kit
 from tests.kit import builders, cutovers
@@ -97,3 +98,18 @@ def test_a_cutover_fetches_the_revision_that_an_event_of_its_snapshot_waits_for(
 
     cutovers.cutover(database, gather=gather).run()
     assert (cutovers.current(kernel), kit.balances(kernel, "2")) == ("2", kit.fold_of(events[:3]))
+
+
+@pytest.mark.req("ORD-02")
+def test_a_follower_can_apply_a_fetched_event_before_the_fetch_ends(database, kernel, shop, monkeypatch):
+    """It knows the unhandled revisions before the event. Otherwise the events of other aggregates would overtake it."""
+    producer, second, applied = Kernel(shop.connect(autocommit=True)), kit.accounts("2"), []
+    route_others(producer)
+    rebuilt(database, producers_of(shop))
+    producer.append(other("a", 1), other("a", 2), kit.moved("a", 3), kit.moved("b", 1))
+    second.inbox.close()
+    with open_sync_pool(database.dsn, part="test", size_max=1, role=kit.ROLE) as pool:
+        feed = Feed(second, pool, projection_feed.claim(kernel.connection, target=second.target, actor="ada"))
+        monkeypatch.setattr("seapost.upkeep.producers.fill_holes", lambda *_: applied.append(feed.once()))
+        producers_of(shop).gather(kernel.connection, second)
+    assert applied[0] == 2

@@ -20,7 +20,7 @@ from seapost.upkeep.archive.reading import sealed_archive
 from seapost.upkeep.archive.source import marked_envelopes
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Collection, Iterable, Sequence
 
     from psycopg import Connection
 
@@ -49,6 +49,22 @@ def fill_holes(local: Connection[Any], producer: Connection[Any], target: Projec
             with suppress(ArchiveUnreadable):  # the proof then names the awaited revisions
                 envelopes = marked_envelopes(sealed_archive(archive.location, archive.manifest_digest.hex()))
                 _note(local, _within(holes, envelopes))
+
+
+def note_preceding(
+    local: Connection[Any], producer: Connection[Any], handled: Collection[str], envelopes: Iterable[bytes]
+) -> None:
+    """Note the unhandled revisions just before these events, which are about to be copied.
+
+    A follower may read a copy at once. If that had to wait for `fill_holes`, later events would overtake it (ORD-02).
+    """
+    events = [(one.producer, one.aggregate) for one in map(read_envelope, envelopes)]
+    places = {(AggregateKey(name, one.kind, one.id), one.revision) for name, one in events}
+    while gaps := [Gap(key, revision - 1, revision) for key, revision in places if revision > 1]:
+        found = store.revision_types(producer, gaps=gaps, limit=NOTED_TOGETHER)
+        _note(local, unhandled := [one for one in found if one.event_type.partition("@")[0] not in handled])
+        asked = {(gap.key, gap.expected) for gap in gaps}
+        places = asked & {(AggregateKey(one.producer, one.kind, one.id), one.revision) for one in unhandled}
 
 
 def _within(holes: Sequence[Gap], envelopes: Iterable[tuple[bytes, bool]]) -> Iterable[UnroutedRevision]:

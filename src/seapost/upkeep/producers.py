@@ -34,7 +34,7 @@ from seapost.store import projection_feed, projections
 from seapost.store.projection_feed import FIRST
 from seapost.upkeep.archive.reading import sealed_archive
 from seapost.upkeep.archive.source import owed_envelopes
-from seapost.upkeep.holes import fill_holes
+from seapost.upkeep.holes import fill_holes, note_preceding
 from seapost.upkeep.origins import Origins, trace
 
 if TYPE_CHECKING:
@@ -197,7 +197,7 @@ class _Comparison:
     def read_known(self, producer: Connection) -> None:
         """Compare the events that the producer has, or has an index of."""
         purged: defaultdict[NamedArchive, dict[UUID, bytes]] = defaultdict(dict)
-        after = FIRST
+        after, handled = FIRST, {event_type.partition("@")[0] for event_type, _ in self.projection.pairs}
         while page := store.produced(producer, kinds=self.kinds, after=after, limit=PAGE):
             after = page[-1].event_id
             listed = {one.event_id: one for one in page}
@@ -207,7 +207,9 @@ class _Comparison:
                 (live if archive is None else purged[archive])[event_id] = digest
             if self.copies:
                 for part in _batches(live, COPIED_TOGETHER):
-                    _ = projections.accept(self.local, events=store.envelopes(producer, event_ids=part))
+                    events = store.envelopes(producer, event_ids=part)
+                    note_preceding(self.local, producer, handled, (envelope for _, envelope in events))
+                    _ = projections.accept(self.local, events=events)
             self._count(live)
         for archive, digests in purged.items():
             if not store.is_archive_settled(self.local, target=self.projection.target, archive=archive):
