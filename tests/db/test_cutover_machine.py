@@ -20,6 +20,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
 from seapost.database.pool import SyncPool, open_sync_pool
+from seapost.model.delivery import Claim
 from seapost.model.errors import NotReady
 from seapost.model.outcome import Acknowledged
 from seapost.projections.completeness import prove
@@ -60,6 +61,7 @@ class SwitchMachine(RuleBasedStateMachine):
         self.frozen: store.Frozen | None = None
         self.is_stopped = False
         self.seen = 0
+        self.applied: list[Claim] = []
 
     @rule(account=st.sampled_from("abcd"), amount=st.integers(-9, 9))
     def append(self, account: str, amount: int) -> None:
@@ -117,18 +119,28 @@ class SwitchMachine(RuleBasedStateMachine):
             self.abandon()
         while self._delivered(1_000) + sum(self._feed(version).once() for version in OTHER):
             pass
+        assert self.kernel.rows("select event_id from seapost.outbox_deliveries where status <> 'acknowledged'") == []
         for version in OTHER:
             assert kit.balances(self.kernel, version) == kit.fold_of(self.appended)
             assert kit.receipts(self.kernel, version) == len(self.appended)
 
     def _delivered(self, limit: int) -> int:
-        """How many deliveries were due; a version that turns one away gets it again."""
+        """How many deliveries were due; a version that turns one away gets it again.
+
+        The last batch is acknowledged only now, so that any step can fall between its commit and that. Until then
+        its leases hold the line.
+        """
+        if self.applied:
+            assert self.kernel.acknowledge(*self.applied, receipt_type="ProjectionAppliedReceipt") == []
+            self.applied.clear()
         claims = self.kernel.claim(kit.DESTINATION, limit=limit)
         for claim in claims:
             target = claim.member.projection
             assert target is not None
             [outcome] = asyncio.run(kit.deliver(self.database, kit.accounts(target.version), claim))
-            if not isinstance(outcome, Acknowledged):
+            if isinstance(outcome, Acknowledged):
+                self.applied.append(claim)
+            else:
                 _ = self.kernel.retry(claim)
         return len(claims)
 
