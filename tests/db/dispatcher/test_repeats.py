@@ -81,7 +81,8 @@ async def test_a_stop_releases_a_running_function(database, lean_kernel, monkeyp
     async with serving(database, (STRICT, transport := Slow())):
         await all_acknowledged(lean_kernel, 1)
     assert len(transport.calls) == 1
-    assert lean_kernel.rows("select attempt_count, failure_count from seapost.delivery_ready") == [(1, 0)]
+    # A claim that began before the stop may take it again, and releases it without a call.
+    assert lean_kernel.rows("select attempt_count, failure_count from seapost.delivery_ready") in ([(1, 0)], [(2, 0)])
 
 
 async def test_a_consumer_that_is_lost_meanwhile_leaves_a_doubt(database, lean_kernel):
