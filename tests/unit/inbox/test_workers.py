@@ -93,16 +93,20 @@ async def test_a_call_does_not_wait_behind_one_that_hangs():
 
 
 class SlowToClose(Transactions):
-    """The first `idle` waits for `release`."""
+    """The first `idle` after `use` waits for `release`. A new thread can be idle before its first call."""
 
-    threads, open, close = 3, None, None
+    threads, open, close, is_used = 3, None, None, False
 
     def __init__(self) -> None:
         self.entered, self.release = threading.Event(), threading.Event()
 
+    async def use(self):
+        """As a call that opens a connection."""
+        self.is_used = True
+
     def idle(self):
         """As a connection that hangs while it closes."""
-        if not self.entered.is_set():
+        if self.is_used and not self.entered.is_set():
             self.entered.set()
             self.release.wait(60)
 
@@ -111,7 +115,7 @@ async def test_a_thread_that_is_closing_its_connection_holds_up_no_other_call(mo
     """It is the thread that the loop wakes first."""
     monkeypatch.setattr(workers, "IDLE_SECONDS", 0.001)
     pool = workers.Workers(Inbox("any", transactions=(adapter := SlowToClose())))
-    await burst(pool, 1)
+    await pool.start(adapter.use, is_async=False)
     await eventually_async(adapter.entered.is_set)
     calls = [pool.start(nothing, is_async=False) for _ in range(3)]
     try:
