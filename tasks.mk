@@ -50,7 +50,8 @@ NEWEST_TESTS := tests/newest tests/django_tasks tests/e2e/test_django_test_case.
 	$(addprefix tests/unit/,inbox test_spellings.py)
 
 # `make test-slow` runs those cases of these files that are no scenarios.
-NEWEST_IF_FULL := celery_batches.py celery_connections.py celery_setups.py celery_table.py connection_lifetimes.py task_connections.py
+NEWEST_IF_FULL := celery_batches.py celery_brokers.py celery_connections.py celery_setups.py celery_table.py \
+	celery_workers.py connection_lifetimes.py dashboard.py task_connections.py
 
 .PHONY: build/unlocked.txt
 build/unlocked.txt: $(UV)

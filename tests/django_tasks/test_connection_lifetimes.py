@@ -102,6 +102,7 @@ select a ->> 'reference' from seapost.event as e, seapost.task_read_v1(e.event_i
 where r.status = 'acknowledged' and a ->> 'code' <> 'lease_expired'"""
 
 
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("queue", KINDS)
 def test_a_restart_fails_only_the_tasks_that_it_interrupts(tmp_path, queue):
     """Each has one attempt. Four run at once, and a thread whose task has just succeeded may start one more."""

@@ -85,7 +85,7 @@ def relay():
         server.shutdown()
 
 
-@pytest.mark.slow
+@pytest.mark.scenario
 @pytest.mark.timeout(JOB_SECONDS + 240)
 def test_long_jobs_and_a_backlog_of_mails_run_once_beside_quick_events(shop):
     """No attempt fails, and `status` shows the jobs as running and the destination as healthy."""

@@ -48,6 +48,7 @@ assert not [one.name for one in threading.enumerate() if "scheduler" in one.name
 
 
 @pytest.mark.slow
+@pytest.mark.scenario(cases=1)
 @pytest.mark.parametrize("library", ["freezegun", "time-machine"])
 def test_tasks_and_effects_end_under_a_frozen_clock(tmp_path, database, library):
     """Each batch exceeds the concurrency, so the first receipts are written while other calls wait."""
