@@ -1,5 +1,5 @@
 # The commands for contributors; `make help` lists them. Each sets up what it needs in .venv, and needs only
-# Python >= 3.11 and make. The individual checks, benchmarks and generators are in tasks.mk.
+# Python >= 3.14 and make. The individual checks, benchmarks and generators are in tasks.mk.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -7,7 +7,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-builtin-rules
 
 # The first of these that can install the locks. If none can, python3, whose check then says what to do.
-PYTHONS := python3 python3.15 python3.14 python3.13 python3.12 python3.11
+PYTHONS := python3 python3.15 python3.14
 PYTHON ?= $(shell for one in $(PYTHONS); do $(call check_python,$$one) 2>/dev/null && echo $$one && exit; done; echo python3)
 VENV := .venv
 BIN := $(VENV)/bin
@@ -86,10 +86,10 @@ bench: $(if $(WHAT),$(call choose,bench),bench-all) ## Benchmark against other q
 generate: manifest orbit-docs docs ## Regenerate the schema manifests and reference pages
 
 UV := build/uv/bin/uv
-UV_COMPILE = $(UV) pip compile --quiet --universal --python-version 3.11 \
+UV_COMPILE = $(UV) pip compile --quiet --universal --python-version 3.14 \
 	--no-emit-index-url --generate-hashes --no-header
 USER_EXTRAS := alembic all asyncpg celery django kafka rabbitmq sqlalchemy testing
-NEWEST_COMPILE = $(subst 3.11,3.14,$(UV_COMPILE)) $(addprefix --extra ,$(USER_EXTRAS)) --group build --group newest \
+NEWEST_COMPILE = $(UV_COMPILE) $(addprefix --extra ,$(USER_EXTRAS)) --group build --group newest \
 	pyproject.toml requirements/platforms.in
 # For Python 3.15, `lock` checks glibc 2.39 instead; see check_python.
 PLATFORMS := {x86_64,aarch64}-{manylinux_2_28,apple-darwin}
@@ -100,7 +100,7 @@ lock: $(UV) ## Regenerate the pinned, hashed requirement files (UPGRADE=--upgrad
 		--constraint requirements/dev.txt pyproject.toml requirements/platforms.in -o requirements/runtime.txt
 	@$(UV_COMPILE) $(UPGRADE) --no-deps requirements/demo.in -o requirements/demo.txt
 	@for lock in bench bench-arq; do $(UV_COMPILE) $(UPGRADE) requirements/$$lock.in -o requirements/$$lock.txt; done
-	@$(UV_COMPILE) $(UPGRADE) --no-deps requirements/celery.in -o requirements/celery.txt
+	@for lock in celery django; do $(UV_COMPILE) $(UPGRADE) --no-deps requirements/$$lock.in -o requirements/$$lock.txt; done
 	@$(UV_COMPILE) $(UPGRADE) requirements/twine.in -o requirements/twine.txt
 	@$(UV_COMPILE) $(UPGRADE) --group build pyproject.toml requirements/providers.in -o requirements/providers.txt
 	@$(UV_COMPILE) $(UPGRADE) $(addprefix --extra ,console embedded litellm stripe) --group build \
@@ -108,7 +108,7 @@ lock: $(UV) ## Regenerate the pinned, hashed requirement files (UPGRADE=--upgrad
 	@$(UV_COMPILE) $(UPGRADE) --resolution lowest-direct $(addprefix --extra ,$(USER_EXTRAS)) --group build --group lowest \
 		pyproject.toml -o requirements/lowest.txt
 	@$(NEWEST_COMPILE) $(UPGRADE) -o requirements/newest.txt
-	@for platform in $(PLATFORMS); do for python in 3.11 3.12 3.13 3.14 3.15; do for lock in runtime dev; do \
+	@for platform in $(PLATFORMS); do for python in 3.14 3.15; do for lock in runtime dev; do \
 		[[ $$python != 3.15 ]] || platform=$${platform/2_28/2_39}; \
 		$(UV) pip install --quiet --dry-run --target build/wheels --python-platform $$platform --python-version $$python \
 			--require-hashes --no-deps --only-binary :all: -r requirements/$$lock.txt || \
@@ -123,12 +123,12 @@ clean: ## Remove all generated files
 
 NO_VENV := "This Python cannot create a virtual environment. On Debian or Ubuntu, run: sudo apt install python3.%d-venv"
 
-OTHER_PYTHON := Install Python 3.11 to 3.14 if you have none, and run make with PYTHON=python3.x or its path.
+OTHER_PYTHON := Install Python 3.14 if you have none, and run make with PYTHON=python3.14 or its path.
 
 # $(call check_python,PYTHON,FIRST_STEP): fail, and say what to do, unless the locks have wheels for this Python here.
 check_python = $(1) -c 'import platform, sys; libc, version = platform.libc_ver(); \
 	is_old = libc == "glibc" and tuple(map(int, version.split(".")[:2])) < (2, 39); \
-	fault = sys.version_info < (3, 11) and "Seapost needs 3.11 or newer" or sys.version_info >= (3, 15) and is_old and \
+	fault = sys.version_info < (3, 14) and "Seapost needs 3.14 or newer" or sys.version_info >= (3, 15) and is_old and \
 		"the wheel of orjson for it needs glibc 2.39, but this system has " + version; \
 	sys.exit(fault and "%s is Python %d.%d: %s. %s" % ((sys.argv[1],) + sys.version_info[:2] + (fault, sys.argv[2])))' \
 	$(1) "$(strip $(2) $(OTHER_PYTHON))"

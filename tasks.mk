@@ -31,57 +31,55 @@ LOWEST_TESTS := tests/durability tests/compat/test_dependencies.py tests/conform
 	$(addprefix tests/unit/,cli console contracts server telemetry transport)
 
 $(LOWEST)/.installed: requirements/lowest.txt pyproject.toml | $(BIN)/python
-	@$(BIN)/python -c 'import sys; sys.exit(sys.version_info >= (3, 13) and "The lowest versions have wheels for Python 3.11 and 3.12 only")'
+	@$(BIN)/python -c 'import sys; sys.exit(sys.version_info >= (3, 15) and "The lowest versions have wheels for Python 3.14 only")'
 	@echo "setting up $(LOWEST)"
 	@$(BIN)/python -m venv --clear $(LOWEST)
 	@$(LOWEST)/bin/pip -qq install --no-compile --require-hashes --no-deps --only-binary :all: -r requirements/lowest.txt
 	@$(LOWEST)/bin/pip -qq install --no-deps --no-build-isolation --editable .
 	@touch $@
 
-NEWEST := build/newest
-NEWEST_PYTHON ?= python3.14
-NEWEST_LOCK := $(if $(UNLOCKED),build/unlocked.txt,requirements/newest.txt)
-NEWEST_TESTS := tests/newest tests/django_tasks tests/e2e/test_django_test_case.py \
+DJANGO_TESTS := tests/django_tasks tests/e2e/test_django_test_case.py \
 	tests/compat/test_stored_tasks.py::test_pickled_results_load \
 	tests/e2e/test_framework_guides.py::test_the_django_page_sends_and_tests_a_mail \
 	tests/e2e/test_django_app.py::test_migrate_installs_and_upgrades_and_the_worker_delivers \
-	$(addprefix tests/conformance/test_,django.py django_connections.py django_databases.py sqlalchemy.py uncommitted.py) \
-	tests/db/test_quick_replies.py tests/db/test_spans.py tests/orbit/e2e/test_conformance.py \
-	$(addprefix tests/unit/,inbox test_spellings.py)
+	$(addprefix tests/conformance/test_,django.py django_connections.py django_databases.py)
 
 # `make test-slow` runs those cases of these files that are no scenarios.
-NEWEST_IF_FULL := celery_batches.py celery_brokers.py celery_connections.py celery_setups.py celery_table.py \
+DJANGO_IF_FULL := celery_batches.py celery_brokers.py celery_connections.py celery_setups.py celery_table.py \
 	celery_workers.py connection_lifetimes.py dashboard.py task_connections.py
+
+NEWEST := build/newest
+NEWEST_LOCK := $(if $(UNLOCKED),build/unlocked.txt,requirements/newest.txt)
+# The locked libraries are those of .venv, where these tests have run.
+UNLOCKED_TESTS := $(DJANGO_TESTS) $(addprefix tests/conformance/test_,language.py sqlalchemy.py uncommitted.py) \
+	tests/db/test_quick_replies.py tests/db/test_spans.py tests/orbit/e2e/test_conformance.py \
+	$(addprefix tests/unit/,inbox test_spellings.py)
 
 .PHONY: build/unlocked.txt
 build/unlocked.txt: $(UV)
 	@$(NEWEST_COMPILE) --upgrade -o $@
 
 # The stamp has the lock's name, so that a locked run never reuses an unlocked environment.
-$(NEWEST)/.$(notdir $(NEWEST_LOCK)): $(NEWEST_LOCK) pyproject.toml
-	@command -v $(NEWEST_PYTHON) >/dev/null || { echo "$(NEWEST_PYTHON) is not installed; set NEWEST_PYTHON" >&2; exit 2; }
+$(NEWEST)/.$(notdir $(NEWEST_LOCK)): $(NEWEST_LOCK) pyproject.toml | $(BIN)/python
 	@echo "setting up $(NEWEST)"
-	@$(NEWEST_PYTHON) -m venv --clear $(NEWEST)
+	@$(BIN)/python -m venv --clear $(NEWEST)
 	@$(NEWEST)/bin/pip -qq install --no-compile --require-hashes --no-deps --only-binary :all: -r $<
 	@$(NEWEST)/bin/pip -qq install --no-deps --no-build-isolation --editable .
 	@touch $@
 
-OLDEST_CELERY := build/oldest-celery
-
-# These wheels are pure Python, so one folder serves every interpreter.
-$(OLDEST_CELERY)/.installed: requirements/celery.txt | $(BIN)/python
-	@echo "setting up $(OLDEST_CELERY)"
-	@rm -rf $(OLDEST_CELERY)
-	@$(PIP) install --no-compile --require-hashes --no-deps --only-binary :all: --target $(OLDEST_CELERY) -r $<
+# Older versions of a library in pure Python, to put ahead of the packages of .venv.
+build/oldest-%/.installed: requirements/%.txt | $(BIN)/python
+	@echo "setting up $(@D)"
+	@rm -rf $(@D)
+	@$(PIP) install --no-compile --require-hashes --no-deps --only-binary :all: --target $(@D) -r $<
 	@touch $@
 
-# $(call with_oldest_celery,PYTHON,MORE_FILES): fail unless the pinned versions are imported, then run the tests.
-# Without django_celery_results, pytest would skip them.
-with_oldest_celery = export PYTHONPATH="$(CURDIR)/$(OLDEST_CELERY)" PYTEST_ADDOPTS=-pno:ddtrace $(TEST_ENV); \
-	diff <(grep == requirements/celery.in) <($(1) -c 'import billiard, celery, django_celery_results, kombu; \
-		[print(f"{one.__name__}=={one.__version__}") for one in (billiard, celery, kombu)]') || \
-		{ echo "$(1) does not import the versions in requirements/celery.in" >&2; exit 1; }; \
-	$(1) -m pytest -n 2 $(PYTEST_ARGS) $(addprefix tests/django_tasks/test_celery_,tasks.py relay.py $(2))
+# $(call with_oldest,LIBRARY,MODULES): pytest, after checking that the modules are imported in their pinned versions.
+with_oldest = export PYTHONPATH="$(CURDIR)/build/oldest-$(1)" $(TEST_ENV); \
+	diff <(grep == requirements/$(1).in) <($(BIN)/python -c 'import sys; \
+		[print(f"{one}=={__import__(one).__version__}") for one in sys.argv[1:]]' $(2)) || \
+		{ echo "$(BIN)/python does not import the versions in requirements/$(1).in" >&2; exit 1; }; \
+	$(BIN)/python -m pytest
 
 PROVIDERS := build/providers
 
@@ -120,6 +118,9 @@ $(RIVALS_DONE): $(wildcard requirements/bench*.txt) benchmarks/systems/node/pack
 
 rivals: $(RIVALS_DONE)
 
+# A run starts about a hundred processes, which may cache their bytecode.
+BENCH := PYTHONDONTWRITEBYTECODE= $(BIN)/python -m
+
 # Demos -----------------------------------------------------------------------------------------------
 
 seapost-demo: runtime # Deliver a month of flight data to two consumers while killing processes (FLIGHTS=all, SEED=n, TRANSPORT=nats|stream)
@@ -150,21 +151,23 @@ test-lowest: $(LOWEST)/.installed ##verify Run a selection of the tests with the
 	@$(TEST_ENV) $(LOWEST)/bin/python -m pytest -n $(WORKERS) -m 'not alone' $(PYTEST_ARGS) $(LOWEST_TESTS)
 
 # Loading ddtrace's pytest plugin would start its telemetry, also in the runs of pytest that tests start.
-test-newest: $(NEWEST)/.$(notdir $(NEWEST_LOCK)) ##verify Run a selection on Python 3.14 with the newest libraries and two tracers (NEWEST_PYTHON=..., UNLOCKED=1, FULL=1)
+test-newest: $(NEWEST)/.$(notdir $(NEWEST_LOCK)) ##verify Run a worker under two tracers; UNLOCKED=1 takes the latest libraries, and adds a selection of the tests
 	@PYTEST_ADDOPTS=-pno:ddtrace $(TEST_ENV) $(NEWEST)/bin/python -m pytest -n $(WORKERS) -m 'not alone' \
-		--sample=$(if $(FULL),behaviours,tests) $(PYTEST_ARGS) $(NEWEST_TESTS) $(if $(FULL),,$(addprefix --ignore=tests/django_tasks/test_,$(NEWEST_IF_FULL)))
+		--sample=tests $(PYTEST_ARGS) tests/newest $(if $(UNLOCKED),$(UNLOCKED_TESTS))
 
-test-oldest-celery: venv $(OLDEST_CELERY)/.installed ##verify Run Celery's tasks on the oldest Celery, with Django 5.2 if .venv has Python 3.11 (FULL=1 adds the scenarios)
-	@$(call with_oldest_celery,$(BIN)/python,brokers.py batches.py callers.py) $(if $(FULL),,-m 'not scenario')
+test-oldest-celery: venv build/oldest-celery/.installed ##verify Run Celery's tasks on the oldest Celery (FULL=1 adds the scenarios)
+	@$(call with_oldest,celery,billiard celery kombu) -n 2 $(PYTEST_ARGS) $(if $(FULL),,-m 'not scenario') \
+		$(addprefix tests/django_tasks/test_celery_,tasks.py relay.py brokers.py batches.py callers.py)
 
-test-oldest-celery-on-newest: $(NEWEST)/.$(notdir $(NEWEST_LOCK)) $(OLDEST_CELERY)/.installed ##verify The same on Python 3.14 with the newest Django (NEWEST_PYTHON=...)
-	@$(call with_oldest_celery,$(NEWEST)/bin/python)
+test-oldest-django: venv build/oldest-django/.installed ##verify Run a selection on the oldest Django, with the backport of its tasks (FULL=1)
+	@$(call with_oldest,django,django) -n $(WORKERS) -m 'not alone' --sample=$(if $(FULL),behaviours,tests) $(PYTEST_ARGS) \
+		$(DJANGO_TESTS) $(if $(FULL),,$(addprefix --ignore=tests/django_tasks/test_,$(DJANGO_IF_FULL)))
 
 test-install: venv $(TWINE)/.installed ##verify Build and check dist/, install the wheel, the sdist and with FULL=1 a git URL, and run the first tutorial or `seapost demo` on each
 	@.ci/install
 
 build/axe/.installed:
-	@npm install --silent --no-save --no-audit --no-fund --ignore-scripts --prefix build/axe axe-core@4.14.1
+	@npm install --silent --no-save --no-audit --no-fund --ignore-scripts --prefix build/axe axe-core@4.14.2
 	@touch $@
 
 test-browser: docs build/axe/.installed ##verify Test the console and the manual in Chromium (Debian: apt-get install chromium)
@@ -248,14 +251,14 @@ orbit-week: venv ##verify Run 200 slow Orbit tasks through deployments, an outag
 
 # Benchmarks ------------------------------------------------------------------------------------------
 
-bench-all: ##bench Benchmark Seapost and other queues; 45 min (SECTIONS="handlers large", BENCH_PYTHON=..., BENCH_DSN=...)
-	@benchmarks/run benchmarks $(SECTIONS)
+bench-all: venv rivals ##bench Benchmark Seapost and other queues; 45 min (SECTIONS="handlers large", BENCH_DSN=...)
+	@$(BENCH) benchmarks $(SECTIONS)
 
-bench-quick: ##bench Run shorter, less precise benchmarks
-	@benchmarks/run benchmarks --quick
+bench-quick: venv rivals ##bench Run shorter, less precise benchmarks
+	@$(BENCH) benchmarks --quick
 
-bench-handlers: ##bench Benchmark realistic handlers against PgQueuer (WORKLOADS="insert http")
-	@benchmarks/run $(if $(WORKLOADS),benchmarks.pair $(WORKLOADS),benchmarks handlers)
+bench-handlers: venv rivals ##bench Benchmark realistic handlers against PgQueuer (WORKLOADS="insert http")
+	@$(BENCH) $(if $(WORKLOADS),benchmarks.pair $(WORKLOADS),benchmarks handlers)
 
 bench-ordering: venv ##bench Compare ordered with unordered delivery; fail below 0.7 times the rate (BENCH_DSN=...)
 	@$(BIN)/python -m benchmarks.ordering

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import platform
 import shutil
 import subprocess
 import sys
@@ -13,9 +12,7 @@ from pathlib import Path
 from typing import Final
 
 ROOT: Final = Path(__file__).resolve().parents[1]
-_OWN_RIVALS: Final = Path(sys.prefix, "rivals")
-"""Where `benchmarks/run` installs them for a newer Python."""
-RIVAL_PYTHON: Final = (_OWN_RIVALS if _OWN_RIVALS.is_dir() else ROOT / "build" / "bench-venv") / "bin" / "python"
+RIVAL_PYTHON: Final = ROOT / "build" / "bench-venv" / "bin" / "python"
 ARQ_FOLDER: Final = RIVAL_PYTHON.parents[1] / "arq"
 """arq and its older `redis`. Only its own processes have this first on their path."""
 RIVAL_NODE: Final = ROOT / "build" / "bench-node"
@@ -49,7 +46,6 @@ class Entrant:
         target: module and class, or the file of a Node system.
         arguments: of its constructor.
         package: what must be installed for a rival.
-        python: lowest Python version of a rival, `(major, minor)`.
         workloads: what is measured.
         drain_jobs_min: the smallest backlog of a drain. High if it records completions with a delay.
     """
@@ -59,7 +55,6 @@ class Entrant:
     target: str
     arguments: tuple[str, ...] = ()
     package: str = ""
-    python: tuple[int, int] = (3, 11)
     workloads: tuple[str, ...] = (*APPENDS, DRAIN, LATENCY)
     drain_jobs_min: int = 3_000
 
@@ -104,8 +99,6 @@ class Entrant:
             return "the rivals' environment does not exist"
         if mismatch := interpreter_mismatch():
             return mismatch
-        if sys.version_info < self.python:
-            return f"needs Python ≥ {self.python[0]}.{self.python[1]}, and this run used {platform.python_version()}"
         found = _ask_rivals(f"import importlib.util as u; print(bool(u.find_spec({self.package.replace('-', '_')!r})))")
         return None if found == "True" else f"the package {self.package} is not installed"
 
@@ -163,9 +156,7 @@ RIVALS: Final = (
     PGQUEUER,
     FASTSTREAM,
     PROCRASTINATE,
-    Entrant(
-        name="oban", kind=Kind.PYTHON, target="rival_oban:Oban", package="oban", python=(3, 12), drain_jobs_min=1_000
-    ),
+    Entrant(name="oban", kind=Kind.PYTHON, target="rival_oban:Oban", package="oban", drain_jobs_min=1_000),
     Entrant(name="chancy", kind=Kind.PYTHON, target="rival_chancy:Chancy", package="chancy", drain_jobs_min=5_000),
     Entrant(
         name="graphile-worker",

@@ -93,8 +93,7 @@ class Relay:
         answers = asyncio.create_task(_pass_on(backend_reader, writer, None))
         self._tasks.add(answers)
         answers.add_done_callback(self._tasks.discard)
-        with suppress(asyncio.CancelledError):  # Python 3.11 would log it for each client that outlives the loop
-            await _pass_on(reader, backend_writer, trips)
+        await _pass_on(reader, backend_writer, trips)
 
 
 async def _pass_on(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, trips: Trips | None) -> None:

@@ -22,7 +22,6 @@ permissions:
 env:
   FULL: ${{ inputs.full && '1' || '' }}
   FRESH: ${{ inputs.fresh && '1' || '' }}
-  PYTHON: python # the job's own; .ci/run would otherwise prefer /usr/bin/python3
 
 defaults:
   run:
@@ -45,7 +44,7 @@ jobs:
         env:
           BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
         run: |
-          parts=$(.ci/run --list | grep -vxE 'trace|newest' | jq -Rnc '[inputs]')
+          parts=$(.ci/run --list | grep -vx trace | jq -Rnc '[inputs]')
           pythons=$(grep -oP 'Programming Language :: Python :: \K3\.\d+' pyproject.toml | jq -Rnc '[inputs]')
           printf 'parts=%s\npythons=%s\n' "$parts" "$pythons" >>"$GITHUB_OUTPUT"
 
@@ -59,9 +58,6 @@ jobs:
         part: ${{ fromJSON(needs.plan.outputs.parts) }}
         exclude:
           - { python: "3.15", part: pg } # its image has no PostgreSQL 15
-        include:
-          - { python: "3.14", part: newest }
-          - { python: "3.11", part: newest } # only the oldest Celery on Django 5.2; the rest needs 3.14
     runs-on: ubuntu-latest
     timeout-minutes: 120
     # Debian 12 packages PostgreSQL 15 and every program that .ci/run installs, which it does only as root.
@@ -78,7 +74,7 @@ jobs:
         run: git config --system --add safe.directory '*'
       - uses: actions/setup-node@v6
         with:
-          node-version: 22
+          node-version: 26
       - name: Install PostgreSQL 15
         if: matrix.part == 'pg'
         run: apt-get update && apt-get install --yes --no-install-recommends postgresql-15

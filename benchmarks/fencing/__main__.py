@@ -28,7 +28,6 @@ SECONDS_MAX: Final = 120
 ERROR_MAX: Final = 300
 OWN: Final = "seapost"
 PACKAGE: Final = "benchmarks.fencing.rivals"
-PYTHON_MIN: Final = {"oban": (3, 12)}
 RIVALS: Final = {
     "procrastinate": ("procrastinate_manager", "Procrastinate"),
     "pgqueuer": ("pgqueuer_queries", "PgQueuer"),
@@ -70,19 +69,7 @@ def main() -> int:
 def _ask_rival(name: str, python: Path, scenario: tuple[str, str], dsn: str) -> Row:
     if not python.exists():
         return Row(name, {}, None, "absent: the rivals' environment does not exist")
-    row = _ask(name, str(python), scenario, dsn)
-    if row.observation is None and name in PYTHON_MIN:
-        version = _version(python)
-        if version < PYTHON_MIN[name]:
-            needs, has = (".".join(map(str, numbers)) for numbers in (PYTHON_MIN[name], version))
-            return Row(name, {}, None, f"absent: needs Python {needs} or newer, and the environment has {has}")
-    return row
-
-
-def _version(python: Path) -> tuple[int, ...]:
-    code = "import sys; print(*sys.version_info[:2])"
-    done = subprocess.run([str(python), "-c", code], capture_output=True, text=True, check=True, timeout=SECONDS_MAX)
-    return tuple(map(int, done.stdout.split()))
+    return _ask(name, str(python), scenario, dsn)
 
 
 def _ask(name: str, python: str, scenario: tuple[str, str], dsn: str) -> Row:

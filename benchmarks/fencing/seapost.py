@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import asyncio
 from hashlib import sha256
-from typing import Any, Final
+from typing import Any, Final, override
 
 import psycopg
-from typing_extensions import override
 
 from benchmarks.events import Measured, install, prepare
 from benchmarks.fencing.scenario import GONE, Scenario, Worker

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Any, Final, override
 
 import psycopg
-from typing_extensions import override
 
 from benchmarks.systems.system import Drained, Handler, System, payload_text, timed
 from seapost.store.arrays import ByteaArray, Int8Array

@@ -10,13 +10,12 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 from importlib.metadata import version
-from typing import Any, Final
+from typing import Any, Final, override
 
 from chancy import Chancy as App
 from chancy import Queue, Worker, job
 from psycopg import AsyncConnection
 from psycopg.rows import dict_row
-from typing_extensions import override
 
 from benchmarks.systems.system import Drained, Handler, System, payload, timed
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import time
 from importlib.metadata import version
-from typing import Any, Final
+from typing import Any, Final, override
 
 import psycopg
 from eventsourcing.application import Application
@@ -18,7 +18,6 @@ from eventsourcing.domain import Aggregate, event
 from eventsourcing.postgres import PostgresTrackingRecorder
 from eventsourcing.projection import Projection, ProjectionRunner
 from psycopg import conninfo, sql
-from typing_extensions import override
 
 from benchmarks.systems.system import Drained, System
 

@@ -9,14 +9,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from importlib.metadata import version
-from typing import Any, Final
+from typing import Any, Final, override
 
 from oban import Oban as Instance
 from oban import worker
 from oban.schema import install as install_schema
 from psycopg import AsyncConnection
 from psycopg_pool import AsyncConnectionPool
-from typing_extensions import override
 
 from benchmarks.systems.system import Drained, Handler, System, payload, timed
 

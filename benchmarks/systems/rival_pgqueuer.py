@@ -10,13 +10,12 @@ import asyncio
 from collections.abc import Sequence
 from datetime import timedelta
 from importlib.metadata import version
-from typing import Any, Final
+from typing import Any, Final, override
 
 import asyncpg
 from pgqueuer import PgQueuer as Queue
 from pgqueuer import Queries
 from pgqueuer.db import AsyncpgDriver
-from typing_extensions import override
 
 from benchmarks.handlers.workloads import ENTRYPOINT
 from benchmarks.systems.system import Drained, Handler, System, payload_text, timed

@@ -10,11 +10,10 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 from importlib.metadata import version
-from typing import Any, Final
+from typing import Any, Final, override
 
 import procrastinate
 from psycopg import AsyncConnection
-from typing_extensions import override
 
 from benchmarks.systems.system import Drained, Handler, System, payload, timed
 

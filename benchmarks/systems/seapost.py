@@ -5,11 +5,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from importlib.metadata import version
-from typing import Any, Final, cast
+from typing import Any, Final, cast, override
 
 import asyncpg
 import psycopg
-from typing_extensions import override
 
 import seapost
 from benchmarks import events

@@ -200,7 +200,7 @@ def _parameters(arguments: ast.arguments) -> Iterator[str]:
             yield "/"
     if arguments.vararg or arguments.kwonlyargs:
         yield "*" + (ast.unparse(arguments.vararg) if arguments.vararg else "")
-    yield from map(_parameter, arguments.kwonlyargs, arguments.kw_defaults)
+    yield from map(_parameter, arguments.kwonlyargs, arguments.kw_defaults, strict=False)
     if arguments.kwarg:
         yield "**" + ast.unparse(arguments.kwarg)
 

@@ -12,7 +12,7 @@ ENDING: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 @contextmanager
-def held_back() -> Generator[None, None, None]:
+def held_back() -> Generator[None]:
     """Let the block come to its end before an interrupt is heard; works in the main thread, where signals arrive.
 
     Raises:

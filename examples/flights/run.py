@@ -182,7 +182,7 @@ class _Standstill:
 
 
 @contextmanager
-def _folder() -> Generator[Path, None, None]:
+def _folder() -> Generator[Path]:
     """A folder for this run: open at the top, so that the server's own user can pass, private where secrets lie."""
     folder = Path(tempfile.mkdtemp(prefix="seapost-flights-"))
     try:
@@ -194,7 +194,7 @@ def _folder() -> Generator[Path, None, None]:
 
 
 @contextmanager
-def _databases(settings: DemoSettings, folder: Path) -> Generator[Databases, None, None]:
+def _databases(settings: DemoSettings, folder: Path) -> Generator[Databases]:
     """The run's databases on the user's server, or on one made for the run and as durable as any."""
     is_stream = settings.transport == "stream"
     with ExitStack() as stack:

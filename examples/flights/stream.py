@@ -146,7 +146,9 @@ class StreamRun:
             environment = {"SEAPOST_DATABASE_DSN": self._databases.source}
             self._supervisor.start("republish", *SEAPOST, *command, environment=environment, restarts=False)
             self._say(f"running: seapost {' '.join(command)}")
-        _ = self._until("repair", self._standing, lambda rows: all(map(is_done, rows, SUBSCRIBERS)), (*SUBSCRIBERS,))
+        _ = self._until(
+            "repair", self._standing, lambda rows: all(map(is_done, rows, SUBSCRIBERS, strict=False)), (*SUBSCRIBERS,)
+        )
         _ = self._until("republishing", self._unpublished, lambda rows: rows == [(0, expected.events)], ())
         self._say("every subscriber has every event")
 

@@ -1,5 +1,5 @@
 # One image for both services. Build it from the root of the repository, as compose.yaml does.
-FROM python:3.13-slim
+FROM python:3.15-slim
 
 COPY pyproject.toml README.md LICENSE /build/
 COPY src /build/src

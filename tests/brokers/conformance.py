@@ -179,7 +179,7 @@ async def a_subscription_starts_where_it_says(stream):
         expected |= {"beginning": range(20, 30), middle: range(20, 30)}
     subscriptions = [await stream.subscribe("time" if start is middle else start, start) for start in expected]
     await stream.publish(numbered(range(20, 30)))
-    arrived = await asyncio.gather(*map(read, subscriptions, expected.values()))
+    arrived = await asyncio.gather(*map(read, subscriptions, expected.values(), strict=False))
     assert list(map(numbers, arrived)) == list(map(set, expected.values()))
 
 

@@ -62,8 +62,6 @@ def _inherited_internals(cls, imported):
     for base in cls.bases:
         head, dot, rest = ast.unparse(base).partition("[")[0].partition(".")
         module, _, name = (imported.get(head, "") + dot + rest).rpartition(".")
-        if module.startswith("django.tasks"):  # it needs Django 6.0, and so Python 3.12
-            continue
         if module.partition(".")[0] not in {"", "litellm", *PACKAGES, *sys.stdlib_module_names}:  # LiteLLM is absent
             library, own = getattr(import_module(module), name), set(_defined(cls))
             used = {node.attr for node in ast.walk(cls) if _is_on_self(node)}

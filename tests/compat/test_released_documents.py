@@ -51,7 +51,7 @@ def _pages(tree):
 def _imports(module, name):
     try:
         pkgutil.resolve_name(f"{module}.{name}")
-    except (AttributeError, ImportError):
+    except AttributeError, ImportError:
         return False
     return True
 

@@ -25,7 +25,7 @@ def _released_part(current, released):
     if isinstance(current, dict) and isinstance(released, dict):
         return {name: _released_part(value, released[name]) for name, value in current.items() if name in released}
     if isinstance(current, list) and isinstance(released, list) and len(current) == len(released):
-        return [*map(_released_part, current, released)]
+        return [*map(_released_part, current, released, strict=False)]
     return current
 
 

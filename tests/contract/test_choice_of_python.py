@@ -24,7 +24,7 @@ elif sys.argv[2] == "venv":
 """
 OLD, NEW, OTHER = ("glibc", "2.36"), ("glibc", "2.39"), ("", "")
 NO_WHEEL = "is Python 3.15: the wheel of orjson for it needs glibc 2.39, but this system has 2.36."
-REMEDY = "Install Python 3.11 to 3.14 if you have none, and run make with PYTHON="
+REMEDY = "Install Python 3.14 if you have none, and run make with PYTHON="
 
 
 @pytest.fixture
@@ -50,16 +50,16 @@ def make(tmp_path):
 @pytest.mark.parametrize(
     ("libc", "pythons", "arguments", "chosen"),
     [
-        (OLD, {"python3": 11, "python3.14": 14}, [], 11),
+        (NEW, {"python3": 14, "python3.15": 15}, [], 14),
         (NEW, {"python3": 15, "python3.14": 14}, [], 15),
         (("glibc", "2.100"), {"python3": 15}, [], 15),
         (OTHER, {"python3": 15, "python3.14": 14}, [], 15),
-        (OLD, {"python3": 15, "python3.15": 15, "python3.11": 11, "python3.13": 13}, [], 13),
-        (("glibc", "2.4"), {"python3": 15, "python3.11": 11}, [], 11),
-        (NEW, {"python3": 10, "python3.15": 15, "python3.12": 12}, [], 15),
-        (OLD, {"python3.12": 12}, [], 12),
-        (OLD, {"python3": 14, "python3.12": 12}, ["PYTHON=python3.12"], 12),
-        (OLD, {"python3": 15, "../.venv/bin/python": 12}, [], 12),
+        (OLD, {"python3": 15, "python3.15": 15, "python3.14": 14}, [], 14),
+        (("glibc", "2.4"), {"python3": 15, "python3.14": 14}, [], 14),
+        (NEW, {"python3": 13, "python3.15": 15, "python3.14": 14}, [], 15),
+        (OLD, {"python3.14": 14}, [], 14),
+        (NEW, {"python3": 15, "python3.14": 14}, ["PYTHON=python3.14"], 14),
+        (OLD, {"python3": 15, "../.venv/bin/python": 14}, [], 14),
     ],
 )
 def test_it_takes_python3_or_else_the_newest_that_fits(make, libc, pythons, arguments, chosen):
@@ -72,7 +72,7 @@ def test_it_takes_python3_or_else_the_newest_that_fits(make, libc, pythons, argu
     ("pythons", "arguments", "message"),
     [
         ({"python3": 15, "python3.15": 15}, [], f"python3 {NO_WHEEL}"),
-        ({"python3": 10}, [], "python3 is Python 3.10: Seapost needs 3.11 or newer."),
+        ({"python3": 13}, [], "python3 is Python 3.13: Seapost needs 3.14 or newer."),
         ({"python3": 14, "python3.15": 15}, ["PYTHON=python3.15"], f"python3.15 {NO_WHEEL}"),
         ({"python3": 14, "../.venv/bin/python": 15}, [], f".venv/bin/python {NO_WHEEL} Delete the folder .venv."),
     ],

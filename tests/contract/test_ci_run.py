@@ -9,14 +9,14 @@ import pytest
 from tests.kit.tree import ROOT
 
 SERVERS = ("nginx", "nats-server", "rabbitmq-server", "redis-server", "chromium", "prometheus", "pgbouncer")
-MAKE = 'shift; echo "$*" >>calls; echo "$PYTHON" >python; [ "$1" != "$FAILING" ]'
+MAKE = 'shift; echo "$*" >>calls; [ "$1" != "$FAILING" ]'
 SLOW = "test-slow PYTEST_ARGS=--sample=behaviours --durations=40"
 
 
 @pytest.fixture
 def run(tmp_path):
     """Run the script; give the finished process and the recorded calls."""
-    programs = {f"bin/{name}": "" for name in (*SERVERS, "python3.14", "micromamba")}
+    programs = {f"bin/{name}": "" for name in SERVERS}
     programs |= {"bin/make": MAKE, ".venv/bin/python": "", ".ci/orbit-typescript": "echo typescript >>calls"}
     for name, code in programs.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
@@ -79,30 +79,3 @@ def test_an_unknown_part_is_refused_before_anything_runs(run, part):
     """It would otherwise pass without a step."""
     done, calls = run("fast", part)
     assert (done.returncode, calls, "the parts are: checks fast" in done.stderr) == (2, [], True)
-
-
-def test_a_missing_python_3_14_is_a_named_skip(run, tmp_path):
-    """A version manager's shim may exist without that version."""
-    always = ["venv", "test-oldest-celery"]
-    on_newest = [f"{name} NEWEST_PYTHON=python3.14" for name in ("test-newest", "test-oldest-celery-on-newest")]
-    assert run("newest")[1] == always + on_newest
-    (tmp_path / "bin/python3.14").write_text("#!/bin/sh\nexit 127\n")
-    (tmp_path / "bin/micromamba").unlink()
-    for name in ("bash", "cat", "dirname", "grep", "mktemp", "rm", "sed", "tee", "touch"):
-        (tmp_path / "bin" / name).symlink_to(shutil.which(name))
-    done, calls = run("newest", PATH=f"{tmp_path}/bin")
-    assert (done.returncode, calls, "skipped: test-newest (Python 3.14 is not" in done.stdout) == (0, always, True)
-
-
-def test_a_python_3_14_that_micromamba_cannot_install_fails_the_run(run, tmp_path):
-    """Only that part tests Django 6."""
-    for name in ("python3.14", "micromamba"):
-        (tmp_path / "bin" / name).write_text("#!/bin/sh\nexit 1\n")
-    done, _ = run("newest")
-    assert (done.returncode, "\nfailed: python3.14" in done.stdout) == (1, True)
-
-
-def test_a_named_python_is_used(run, tmp_path):
-    """Otherwise every job of the workflow would test the distribution's Python."""
-    run("trace", PYTHON="python3.13")
-    assert (tmp_path / "python").read_text() == "python3.13\n"

@@ -35,7 +35,7 @@ SERVER_COPY: Final = "seapost-postgres-*"
 
 
 @contextmanager
-def demo(**variables: str) -> Generator[subprocess.Popen[str], None, None]:
+def demo(**variables: str) -> Generator[subprocess.Popen[str]]:
     """The demo as `make demo` starts it; ended in order if the test fails on the way."""
     process = subprocess.Popen(
         [sys.executable, "-m", "examples.flights"],

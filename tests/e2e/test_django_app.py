@@ -6,7 +6,6 @@ import signal
 import sys
 from pathlib import Path
 
-import django
 import psycopg
 import pytest
 from psycopg.conninfo import make_conninfo
@@ -165,7 +164,6 @@ def test_a_run_without_a_test_database_leaves_the_real_events_alone(database, ma
 
 
 @pytest.mark.scenario
-@pytest.mark.skipif(django.VERSION < (5, 1), reason="Django has no pool")
 def test_parallel_tests_do_not_inherit_a_pool(empty_database, tmp_path):
     """The system checks run before the test processes fork."""
     (tmp_path / "parallel.py").write_text(PARALLEL_TESTS)

@@ -103,7 +103,7 @@ async def make(client, key, number, kind, heard):
             await _send(client.with_options(api_key=key), f"<<{number} {kind.fate}>>", kind, heard)
     except openai.APIStatusError as error:
         return error.status_code
-    except (openai.APIError, httpx.TransportError, OSError):
+    except openai.APIError, httpx.TransportError, OSError:
         return 0
     return 200
 

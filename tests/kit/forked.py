@@ -13,12 +13,8 @@ from seapost.harness.forking import ForkedProcess, start_fork_server
 
 PRELOAD = ["tests.kit.preload"]
 ENTRY_POINT = """
-import atexit
 from {}.cli.main import main
-try:
-    main()
-finally:
-    atexit._run_exitfuncs()  # multiprocessing skips them before Python 3.13
+main()
 """
 
 

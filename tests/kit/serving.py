@@ -44,8 +44,7 @@ async def peer(script: Script, tls: ssl.SSLContext | None = None) -> AsyncGenera
         server.close()
         for task, writer in answering.items():
             task.cancel()
-            with suppress(AttributeError):  # Python 3.11.2 raises it for a TLS transport that is already closed
-                writer.transport.abort()
+            writer.transport.abort()
         for result in await asyncio.gather(*answering, return_exceptions=True):
             if isinstance(result, Exception):
                 raise result

@@ -14,5 +14,5 @@ def amount(reported, prices):
     try:
         body = json.loads(operations.close_run("call", reported).content, parse_float=Decimal)
         return reading.cost(sources.read(body["usage"], prices, reading.WHOLE_RESPONSE, is_assumed=False), prices)
-    except (InvalidRequest, InvalidValue):
+    except InvalidRequest, InvalidValue:
         return None

@@ -7,7 +7,7 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Any, Final
+from typing import Any, Final, override
 
 from chancy import Chancy as App
 from chancy import Queue, job
@@ -15,7 +15,6 @@ from chancy import Worker as ChancyWorker
 from chancy.executors.asyncex import AsyncExecutor
 from chancy.plugins.recovery import Recovery
 from psycopg.rows import dict_row
-from typing_extensions import override
 
 from benchmarks.fencing.scenario import GONE, Scenario, Worker
 

@@ -8,13 +8,12 @@ from __future__ import annotations
 
 import asyncio
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import Any, Final, override
 
 from faststream_outbox import OutboxBroker, make_outbox_table
 from faststream_outbox.client import OutboxClient
 from sqlalchemy import MetaData, text
 from sqlalchemy.ext.asyncio import create_async_engine
-from typing_extensions import override
 
 from benchmarks.fencing.scenario import GONE, Scenario, Worker
 

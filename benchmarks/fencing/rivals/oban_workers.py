@@ -7,13 +7,12 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Any, Final
+from typing import Any, Final, override
 
 from oban import Oban as Instance
 from oban import worker as oban_worker
 from oban.schema import install
 from psycopg_pool import AsyncConnectionPool
-from typing_extensions import override
 
 from benchmarks.fencing.scenario import GONE, Scenario, Worker
 

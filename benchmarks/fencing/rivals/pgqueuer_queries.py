@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from datetime import timedelta
-from typing import Any, Final
+from typing import Any, Final, override
 from uuid import uuid4
 
 import asyncpg
@@ -16,7 +16,6 @@ from pgqueuer import Queries
 from pgqueuer.db import AsyncpgDriver
 from pgqueuer.models import TracebackRecord
 from pgqueuer.queries import EntrypointExecutionParameter
-from typing_extensions import override
 
 from benchmarks.fencing.scenario import GONE, Scenario, Worker
 

@@ -6,11 +6,10 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, override
 
 import procrastinate
 from procrastinate.jobs import Status
-from typing_extensions import override
 
 from benchmarks.fencing.scenario import GONE, Scenario, Worker
 

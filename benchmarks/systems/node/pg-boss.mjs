@@ -5,7 +5,7 @@ import { createRequire } from "node:module";
 import { Handler, committing, sleep, timed } from "./measuring.mjs";
 
 const require = createRequire(`${process.env.BENCH_NODE_MODULES}/`);
-const PgBoss = require("pg-boss");
+const { PgBoss } = require("pg-boss");
 const { Pool } = require("pg");
 
 const BATCH = 500;
@@ -35,13 +35,13 @@ export const system = {
     boss = new PgBoss({ connectionString: dsn, supervise: false, schedule: false });
     boss.on("error", (error) => console.error(error));
     await boss.start();
-    if (install) await boss.createQueue(QUEUE);
+    if (install) await boss.createQueue(QUEUE, { partition: true });
     connection = await pool.connect();
     const db = { executeSql: (text, values) => connection.query(text, values) };
     commit = committing(connection, (payloads) => {
       if (payloads.length === 1) return boss.send(QUEUE, payloads[0], { db });
-      const jobs = payloads.map((data) => ({ name: QUEUE, data }));
-      return boss.insert(jobs, { db });
+      const jobs = payloads.map((data) => ({ data }));
+      return boss.insert(QUEUE, jobs, { db });
     });
   },
 

@@ -70,7 +70,7 @@ def read_json(content: bytes) -> object:
     """A request's body. Its numbers never pass through a float."""
     try:
         return json.loads(content, parse_float=Decimal)
-    except (ValueError, ArithmeticError, RecursionError):
+    except ValueError, ArithmeticError, RecursionError:
         raise HTTPException(400, "The body must be valid JSON.") from None
 
 

@@ -92,7 +92,7 @@ def read_trace(files: Sequence[Path]) -> list[TraceRow]:
                 rows += [
                     (row[COLUMNS[0]], int(row[COLUMNS[1]]), int(row[COLUMNS[2]])) for row in csv.DictReader(stream)
                 ]
-        except (OSError, KeyError, TypeError, ValueError):
+        except OSError, KeyError, TypeError, ValueError:
             raise InvalidSetting(f"--trace: {file} must be a CSV file with the columns {', '.join(COLUMNS)}.") from None
     if not rows:
         raise InvalidSetting("--trace: must have at least one row.")

@@ -135,7 +135,7 @@ class Operator:
                     caller=GATEWAY_WORKLOAD,
                     keys=[self._key.public_key()],
                 )
-        except (Stale, OwnerConflict):  # billing charges a case itself once the balance covers it
+        except Stale, OwnerConflict:  # billing charges a case itself once the balance covers it
             return 0
         return 1
 

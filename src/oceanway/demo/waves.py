@@ -296,7 +296,7 @@ def _declare(declare: Callable[[Connection[Any], FactT], None], connection: Conn
     try:
         with connection.transaction():
             declare(connection, fact)
-    except (NotFound, OwnerConflict):
+    except NotFound, OwnerConflict:
         return
 
 

@@ -38,6 +38,6 @@ def _number(text: str, mark: DecimalMark | None) -> str:
         return ""
     try:
         number = float(values.number(text, mark))
-    except (ValueError, values.Ambiguous):
+    except ValueError, values.Ambiguous:
         return ""
     return f"{number:.0f}".lstrip("0") if number.is_integer() else f"{number:.6g}"

@@ -101,7 +101,7 @@ def _array(text: str) -> Iterator[tuple[int, object]]:
         return enumerate(cast("list[object]", _JSON.decode(text)), start=1)
     except json.JSONDecodeError as error:
         raise UnreadableFile(f"The array must be valid JSON. {error}.") from None
-    except (ValueError, ArithmeticError, RecursionError):
+    except ValueError, ArithmeticError, RecursionError:
         raise UnreadableFile("The array must be valid JSON, without repeated keys.") from None
 
 
@@ -111,7 +111,7 @@ def _lines(text: str) -> Iterator[tuple[int, object]]:
             continue
         try:
             document = _JSON.decode(content)
-        except (ValueError, ArithmeticError, RecursionError):
+        except ValueError, ArithmeticError, RecursionError:
             document = None
         yield line, document
 

@@ -74,7 +74,7 @@ def beside_columns(
 def _decoded(name: str, text: str) -> dict[str, Any]:
     try:
         return {name: json.loads(text, parse_float=Decimal)}
-    except (ValueError, ArithmeticError, RecursionError):
+    except ValueError, ArithmeticError, RecursionError:
         if (_CALLS if name == "output" else _COUNTED).search(text):  # an output can be any text
             raise InvalidValue(name, f"seems to hold usage, but is not JSON; fix it, or pass --ignore {name}") from None
         return {}

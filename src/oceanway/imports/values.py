@@ -81,7 +81,7 @@ def instant(text: str, order: DateOrder | None, zone: tzinfo) -> datetime:
         try:
             found = datetime.fromisoformat(text)
             return (found if found.tzinfo else found.replace(tzinfo=zone)).astimezone(UTC)
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             pass
     if match := re.fullmatch(r"\d{10}(?P<milliseconds>\d{3})?(\.\d+)?", text):
         return _EPOCH + timedelta(microseconds=int(Decimal(text).scaleb(3 if match["milliseconds"] else 6)))
@@ -90,7 +90,7 @@ def instant(text: str, order: DateOrder | None, zone: tzinfo) -> datetime:
     try:
         found = _datetime(" ".join(text.upper().split()), order)
         return found.replace(tzinfo=found.tzinfo or zone).astimezone(UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise ValueError("must be a date or time, such as 2026-01-31 14:30:00") from None
 
 

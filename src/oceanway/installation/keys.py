@@ -65,7 +65,7 @@ def _key_id_of(head: str) -> str:
     """The key that a header names; the tokens of one workload all begin with the same header."""
     try:
         header: object = json.loads(base64url_decode(head))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise InvalidToken("The workload token is malformed") from None
     return str(cast("dict[str, object]", header).get("kid")) if isinstance(header, dict) else ""
 

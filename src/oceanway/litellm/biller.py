@@ -183,7 +183,7 @@ class Biller:
             await self._client.close_run(call.id, call.usage)
         except InvalidRequest as error:
             return str(error)
-        except (NotFound, Conflict):  # it was served without a hold, or the hold has expired
+        except NotFound, Conflict:  # it was served without a hold, or the hold has expired
             return await self._record(call)
         return None
 

@@ -159,7 +159,7 @@ def _count(value: object) -> int:
     """Providers also accept a number as text."""
     try:
         return max(0, int(cast("int", value)))
-    except (TypeError, ValueError, OverflowError):
+    except TypeError, ValueError, OverflowError:
         return 0
 
 

@@ -142,7 +142,7 @@ class RunPurge:
             place.write(name, gzip.compress(lines, compresslevel=6, mtime=0))
         try:
             stored = gzip.decompress(place.read(name))
-        except (gzip.BadGzipFile, EOFError, zlib.error):
+        except gzip.BadGzipFile, EOFError, zlib.error:
             stored = b""
         if stored != lines:
             raise ArchiveUnreadable(f"{name} in {place.location} is damaged. Its rows were not purged; remove it.")

@@ -85,7 +85,7 @@ class Platform:
 
 
 @contextmanager
-def open_database(folder: Path, server_dsn: str | None) -> Generator[str, None, None]:
+def open_database(folder: Path, server_dsn: str | None) -> Generator[str]:
     """Yield a temporary migrated database, on the given server or on a durable embedded one."""
     name = f"orbit_demo_{secrets.token_hex(4)}"
     if server_dsn is None:

@@ -78,7 +78,7 @@ async def main(base_url: str, subscription_id: str, file: Path, capacity: int, p
         while True:
             try:
                 return await _consume(AsyncEventConsumer(base_url, token, subscription_id, handler, capacity=capacity))
-            except (ConnectionClosed, Unauthenticated):
+            except ConnectionClosed, Unauthenticated:
                 await asyncio.sleep(TOKEN_WAIT_SECONDS)
                 if not rotated.exists() or token == (token := rotated.read_text(encoding="utf-8")):
                     raise

@@ -12,13 +12,10 @@ from __future__ import annotations
 import json
 import re
 import secrets
-import threading
-from collections.abc import Callable
-from concurrent.futures import Future
 from dataclasses import dataclass, field
 from decimal import Decimal, InvalidOperation
 from itertools import accumulate
-from typing import Any, Final, NoReturn, TypeVar, cast
+from typing import Any, Final, NoReturn, cast
 
 from orbit.model.limits import JSON_DEPTH_MAX, RESULT_BYTES_MAX
 
@@ -30,8 +27,6 @@ DEPTH_AROUND_INPUT: Final = 3
 
 INT_DIGITS_MAX: Final = 4300
 """Python's default limit for converting text to int; the conversion also takes quadratic time."""
-
-ValueT = TypeVar("ValueT")
 
 _SPACE: Final = re.compile(r"[ \t\r\n]*+")
 _NAME: Final = re.compile(r'"([^"\\\x00-\x1f]*+)"[ \t\r\n]*+:[ \t\r\n]*+')
@@ -116,10 +111,7 @@ def raw_members(text: str, *, around: int = DEPTH_AROUND_RESULT) -> dict[str, st
     member, NaN, Infinity, or nesting deeper than `JSON_DEPTH_MAX` plus `around` levels.
     """
     _check_depth(text, around)
-    try:
-        return _members(text)
-    except RecursionError:
-        return _on_a_fresh_stack(lambda: _members(text))
+    return _members(text)
 
 
 def single_value(text: str) -> str:
@@ -136,24 +128,17 @@ def raw_elements(text: str, most: int) -> list[str]:
 
     Raises ValueError for another kind of value, or for more than `most` elements.
     """
-
-    def elements() -> list[str]:
-        found: list[str] = []
-        at = _after(_SPACE, text, 1)
-        while at < len(text) - 1:
-            if len(found) == most:
-                raise ValueError(f"at most {most} elements are expected")
-            end = _end_of_value(text, at)
-            found.append(text[at:end])
-            at = _after(_SPACE, text, _after(_SPACE, text, end) + 1)
-        return found
-
     if not text.startswith("["):
         raise ValueError("a JSON array is expected")
-    try:
-        return elements()
-    except RecursionError:
-        return _on_a_fresh_stack(elements)
+    found: list[str] = []
+    at = _after(_SPACE, text, 1)
+    while at < len(text) - 1:
+        if len(found) == most:
+            raise ValueError(f"at most {most} elements are expected")
+        end = _end_of_value(text, at)
+        found.append(text[at:end])
+        at = _after(_SPACE, text, _after(_SPACE, text, end) + 1)
+    return found
 
 
 def value_of(text: str) -> Any:  # noqa: ANN401 - any JSON value
@@ -164,10 +149,7 @@ def value_of(text: str) -> Any:  # noqa: ANN401 - any JSON value
     `JSON_DEPTH_MAX` plus `DEPTH_AROUND_INPUT` levels.
     """
     _check_depth(text, DEPTH_AROUND_INPUT)
-    try:
-        return _VALUES.decode(text)
-    except RecursionError:
-        return _on_a_fresh_stack(lambda: _VALUES.decode(text))
+    return _VALUES.decode(text)
 
 
 def text_of(value: object) -> str:
@@ -267,22 +249,3 @@ def _scan(text: str, start: int) -> tuple[object, int]:
 def _after(pattern: re.Pattern[str], text: str, at: int) -> int:
     match = pattern.match(text, at)
     return at if match is None else match.end()
-
-
-def _on_a_fresh_stack(work: Callable[[], ValueT]) -> ValueT:
-    """Run `work` in a new thread, because up to Python 3.11 the scanner shares the caller's recursion limit.
-
-    Otherwise the depth of the caller's stack would decide whether a text is accepted.
-    """
-    outcome: Future[ValueT] = Future()
-
-    def run() -> None:
-        try:
-            outcome.set_result(work())
-        except BaseException as error:  # noqa: BLE001 - is raised again in the caller
-            outcome.set_exception(error)
-
-    thread = threading.Thread(target=run, name="orbit-exact-json")
-    thread.start()
-    thread.join()
-    return outcome.result()

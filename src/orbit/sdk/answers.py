@@ -50,7 +50,7 @@ def value_in(
         raise error_in(status, headers, body)
     try:
         return read(RawAnswer(body.decode(), headers) if raw else value_of(body.decode()))
-    except (ValidationError, ValueError, KeyError, TypeError):
+    except ValidationError, ValueError, KeyError, TypeError:
         # The messages of these exceptions may quote the response.
         raise OrbitApiError(
             status,
@@ -66,7 +66,7 @@ def error_in(status: int, headers: Mapping[str, str], body: bytes) -> OrbitApiEr
     try:
         members = {name: value_of(text) for name, text in raw_members(body.decode()).items()}
         code, detail = str(members["code"]), str(members.get("detail") or members["title"])
-    except (ValueError, KeyError):
+    except ValueError, KeyError:
         return api_error(status, f"HTTP_{status}", "the error response is not an Orbit problem document", request_id)
     extensions = {name: value for name, value in members.items() if name not in _MEMBERS_OF_A_PROBLEM}
     return api_error(status, code, detail, members.get("request_id") or request_id, extensions)

@@ -100,7 +100,7 @@ class BaseConsumer(ABC):
     def _guarding_on_error(self) -> Generator[None]:
         try:
             yield
-        except (Exception, asyncio.CancelledError):  # noqa: BLE001 - the user's code
+        except Exception, asyncio.CancelledError:  # noqa: BLE001 - the user's code
             _log.exception("on_error failed")
         except BaseException as error:  # noqa: BLE001 - `run` raises it
             self._exit_with(error)

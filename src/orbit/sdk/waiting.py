@@ -59,5 +59,5 @@ def retry_after(headers: Mapping[str, str]) -> float:
         return float(text)
     try:
         return max(0.0, parsedate_to_datetime(text).timestamp() - time.time())
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return 0.0

@@ -97,7 +97,7 @@ def read_members(data: bytes, *, around: int = DEPTH_AROUND_RESULT) -> dict[str,
         raise OrbitError(ErrorCode.MALFORMED_REQUEST, "The body is not valid UTF-8.") from None
     try:
         return raw_members(text, around=around)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         _refuse(text)
 
 
@@ -168,7 +168,7 @@ def _refuse(text: str) -> Never:
             "object",
             json.loads(text, parse_int=str, parse_float=str, parse_constant=_no_number, object_pairs_hook=keep),
         )
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise malformed from None
     if value is not None or not pairs:
         raise invalid_member("", "a JSON object is expected")

@@ -10,10 +10,8 @@ import asyncio
 from collections.abc import AsyncGenerator, Iterable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
-from typing import Any, Protocol, Unpack
+from typing import Any, Protocol, Unpack, override
 from uuid import UUID
-
-from typing_extensions import override
 
 from seapost.contracts.envelope import PreparedEvent
 from seapost.contracts.events import Event

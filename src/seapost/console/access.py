@@ -90,7 +90,7 @@ class Access:
         self.token_is_random = token is None and authenticate is None
         self.token = token or secrets.token_urlsafe(24)
         self._user = User(actor_name(actor), actions=actions, payloads=payloads)
-        self._key = hmac.digest(self.token.encode(), b"seapost console session", "sha256")
+        self._key = jwt.Key.from_secret(hmac.digest(self.token.encode(), b"seapost console session", "sha256"), "HS256")
 
     def allow_address(self, address: str) -> None:
         """Accept the listener's own IP address as a host; DNS rebinding cannot produce one."""
@@ -108,7 +108,7 @@ class Access:
 
     def new_session(self) -> str:
         """A session cookie's value. It is valid in every process that has the same token."""
-        return jwt.encode({"exp": int(time.time()) + SESSION_SECONDS}, self._key, "HS256")
+        return jwt.encode({"exp": int(time.time()) + SESSION_SECONDS}, self._key)
 
     async def identify(self, request: Request, prefix: str = "") -> User | Response | None:
         """The request's user, the hook's own response, or None. `prefix` is the console's path."""
@@ -125,7 +125,7 @@ class Access:
         if scheme.lower() == "bearer" and self.accepts(token):
             return self._user
         try:
-            jwt.decode(request.cookies.get(cookie_name(request, "session", prefix), ""), self._key, ["HS256"])
+            jwt.decode(request.cookies.get(cookie_name(request, "session", prefix), ""), self._key)
         except jwt.InvalidTokenError:
             return None
         return self._user

@@ -93,7 +93,7 @@ class Visit:
         try:
             parsed = datetime.fromisoformat(value)
             return parsed.astimezone(UTC) if parsed.tzinfo else parsed.replace(tzinfo=UTC)
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             raise InvalidSetting(f"{name}: must be a timestamp such as 2026-01-31T09:30.") from None
 
     def require(self, permission: Literal["actions", "payloads"]) -> None:

@@ -188,7 +188,7 @@ def read_plain(text: bytes, limits: Limits = DEFAULT_LIMITS) -> JSONValue:
         value = orjson.loads(text)
         if orjson.dumps(value, option=_SORTED) != text:
             return None
-    except (orjson.JSONDecodeError, orjson.JSONEncodeError):
+    except orjson.JSONDecodeError, orjson.JSONEncodeError:
         return None
     if not _is_plain(value, limits):
         return None
@@ -202,7 +202,7 @@ def _parse(text: bytes | str, limits: Limits) -> JSONValue:
     document = _decoded(text, limits)
     try:
         value: JSONValue = _PARSER.decode(document)
-    except (_SlowPathRequired, ValueError, RecursionError):
+    except _SlowPathRequired, ValueError, RecursionError:
         examine_text(document, limits)
         raise  # unreachable: `examine_text` rejects everything that the parser rejects
     if _needs_validation(document, limits):

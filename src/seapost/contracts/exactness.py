@@ -108,7 +108,7 @@ def _have_identical_fields(sent: Sequence[object], read: Sequence[object]) -> bo
     model = cast("type[BaseModel]", kind)
     columns = (attrgetter(name) for name, _ in _doubtful_fields(model, False))  # noqa: FBT003
     is_closed = model.model_config.get("extra") != "allow"
-    return is_closed and all(all(map(is_, map(column, sent), map(column, read))) for column in columns)
+    return is_closed and all(all(map(is_, map(column, sent), map(column, read), strict=False)) for column in columns)
 
 
 def _both(sent: object, read: object, kinds: tuple[type, ...]) -> bool:

@@ -90,7 +90,7 @@ def _equal(sent: object, read: object) -> bool:
         if isinstance(sent, datetime) and isinstance(read, datetime):
             return sent - read == timedelta(0)  # across zones, `==` is false in the hour of a clock change (PEP 495)
         return bool(sent == read)
-    except (TypeError, ValueError, ArithmeticError):
+    except TypeError, ValueError, ArithmeticError:
         return False
 
 

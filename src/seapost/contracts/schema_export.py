@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, cast, override
 
 from pydantic.json_schema import GenerateJsonSchema
-from typing_extensions import override
 
 from seapost.contracts.contract_set import ContractSet, kernel_contracts
 

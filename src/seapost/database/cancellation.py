@@ -32,8 +32,8 @@ def abort_connection(connection: BaseConnection[Any]) -> None:
 def keeping_cancellation() -> Generator[None]:
     """Raise `CancelledError` after a block that ended normally although its task was cancelled.
 
-    psycopg, its pool and the NATS client wait with `asyncio.wait_for`. Before Python 3.12, that drops a
-    cancellation which arrives together with the awaited result.
+    The NATS client swallows a cancellation during a flush, and older versions of psycopg's pool swallow one that
+    arrives together with a connection.
     """
     task = asyncio.current_task()
     requested = task.cancelling() if task else 0

@@ -176,7 +176,7 @@ class Listener:
         # Shielded: interrupting the query on cancellation would leave the session's state unknown.
         try:
             return await asyncio.shield(running)
-        except (OSError, psycopg.OperationalError, TimeoutError):
+        except OSError, psycopg.OperationalError, TimeoutError:
             return False  # the session is lost; `run` detects that too and reconnects
 
     async def _listen(self) -> None:

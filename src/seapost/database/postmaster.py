@@ -72,7 +72,7 @@ def _arguments(process_id: int) -> list[str]:
     if (PROCESSES / "self").exists():
         try:
             return (PROCESSES / str(process_id) / "cmdline").read_text(errors="surrogateescape").split("\0")
-        except (FileNotFoundError, ProcessLookupError, PermissionError):
+        except FileNotFoundError, ProcessLookupError, PermissionError:
             return [""]
     listed = subprocess.run(  # noqa: S603 - a fixed program and a number
         ["/bin/ps", "-ww", "-o", "args=", "-p", str(process_id)], check=False, capture_output=True, text=True

@@ -15,7 +15,7 @@ __all__ = ["KILL", "ChaosLoop", "Deadline", "Fault", "Incident", "Steps", "sched
 
 KILL: Final = "SIGKILL"
 
-Steps = Generator[None, None, None]
+Steps = Generator[None]
 """An activity that yields whenever it has to wait."""
 
 

@@ -46,7 +46,7 @@ class EndpointLookup:
         """Check the functions now, not at the first delivery."""
         try:
             _ = count_arguments(self.find)
-        except (InvalidSetting, TypeError):
+        except InvalidSetting, TypeError:
             rule = "must be a function of (transaction, event) or (transaction, event, received)"
             raise InvalidSetting(f"find: {rule}.") from None
         if self.on_gone is not None:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import inspect
-import sys
 import warnings
+from annotationlib import Format
 from collections.abc import Callable
 
 from seapost.contracts.events import Event
@@ -13,11 +13,7 @@ from seapost.model.errors import InvalidSetting
 
 def signature_of(function: Callable[..., object], *, follow_wrapped: bool = True) -> inspect.Signature:
     """The signature, even if its deferred annotations name types that do not exist at run time."""
-    if sys.version_info >= (3, 14):
-        from annotationlib import Format  # noqa: PLC0415 - new in that version
-
-        return inspect.signature(function, follow_wrapped=follow_wrapped, annotation_format=Format.FORWARDREF)
-    return inspect.signature(function, follow_wrapped=follow_wrapped)
+    return inspect.signature(function, follow_wrapped=follow_wrapped, annotation_format=Format.FORWARDREF)
 
 
 def require_event_class(given: object) -> None:

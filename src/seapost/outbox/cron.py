@@ -37,7 +37,7 @@ class Cron:
         """Raise ContractError for what is not."""
         try:
             _ = ZoneInfo(self.timezone)
-        except (ZoneInfoNotFoundError, ValueError, TypeError, OSError):
+        except ZoneInfoNotFoundError, ValueError, TypeError, OSError:
             message = (
                 f"timezone must be an IANA name such as 'Europe/Berlin', not {self.timezone!r:.100}; "
                 "a system without time zone data needs the package tzdata"

@@ -92,7 +92,7 @@ class Follower:
             if time.monotonic() >= self._renew_at:
                 self._renew()
             applied = self._once()
-        except (ClaimFenced, SwitchUnderWay):
+        except ClaimFenced, SwitchUnderWay:
             self._feed = None
         except Exception as error:  # noqa: BLE001 - the process goes on serving, and this is tried again
             self._feed, self._renew_at = None, time.monotonic() + BACKOFF_SECONDS_MAX

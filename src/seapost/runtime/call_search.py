@@ -10,10 +10,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import lru_cache
 from time import monotonic
-from typing import TYPE_CHECKING, Final, Generic, TypeAlias
+from typing import TYPE_CHECKING, Final, Generic, TypeAlias, TypeVar
 from uuid import UUID
-
-from typing_extensions import TypeVar
 
 from seapost.model.deliveries import DeliveryFilter, DeliverySummary
 from seapost.model.inspection import EventFilter, EventSummary

@@ -49,7 +49,8 @@ def run_worker(main: Coroutine[Any, Any, ResultT], loop: Loop) -> ResultT:
             timers.append(exit_after(CLEANUP_SECONDS, "a handler's task or thread did not end"))
 
     try:
-        if loop is Loop.AUTO and _is_asyncio_untouched() and find_spec("uvloop") is not None:
+        is_unpatched = asyncio.run.__module__.startswith("asyncio.")  # nest_asyncio replaces it, and refuses uvloop
+        if loop is Loop.AUTO and is_unpatched and find_spec("uvloop") is not None:
             import uvloop  # noqa: PLC0415 - not available on every platform
 
             return uvloop.run(bounded())
@@ -89,11 +90,3 @@ async def _collect_garbage() -> None:
         started_at = thread_time()
         gc.collect()
         seconds = thread_time() - started_at
-
-
-def _is_asyncio_untouched() -> bool:
-    """False if the application installed a loop policy or patched `asyncio.run`, as nest_asyncio does."""
-    parts: list[object] = [asyncio.run]
-    if sys.version_info < (3, 14):  # loop policies are deprecated from there on
-        parts.append(type(asyncio.get_event_loop_policy()))  # pyright: ignore[reportDeprecated]
-    return all(part.__module__.startswith("asyncio.") for part in parts)

@@ -12,5 +12,5 @@ def actor_name(given: str | None) -> str:
         return given
     try:
         return getpass.getuser()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         return f"user-{os.getuid()}"

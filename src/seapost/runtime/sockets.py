@@ -23,7 +23,7 @@ def listen(host: str = "127.0.0.1", port: int = 0, *, setting: str = "port") -> 
         found = socket.getaddrinfo(host.strip("[]") or "0.0.0.0", 0, type=socket.SOCK_STREAM)  # noqa: S104 - as in bind()
         family, *_, address = min(found, key=lambda one: one[0] != socket.AF_INET)
         listener = socket.create_server((address[0], port, *address[2:]), family=family, backlog=BACKLOG)
-    except (socket.gaierror, UnicodeError):
+    except socket.gaierror, UnicodeError:
         raise InvalidSetting(f"{refusal}: the host is neither an IP address nor a known name") from None
     except OSError as error:
         raise InvalidSetting(f"{refusal}: {os.strerror(error.errno or 0)}") from error

@@ -136,7 +136,7 @@ class Reader:
         name, _, signature = message.headers.get(SIGNATURE, "").partition(".")
         try:
             self._keys[name].verify(urlsafe_b64decode(signature), _covered(self._stream, kind, body))
-        except (KeyError, ValueError, InvalidSignature):
+        except KeyError, ValueError, InvalidSignature:
             return "signature"
         try:
             if kind == "event":
@@ -151,7 +151,7 @@ class Reader:
                 batch.manifests.append(body)
             else:
                 return "unreadable"
-        except (SeapostError, ValidationError):
+        except SeapostError, ValidationError:
             return "unreadable"
         return None
 

@@ -237,7 +237,7 @@ class Steps:
             self.refuse("A place cannot be None, which would start again. Add whether it is the end: [cursor, done].")
         try:
             text = json.dumps(place, allow_nan=False)
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             text = "null"
         if repr(json.loads(text)) != repr(place):
             self.refuse("A place must be plain JSON. Make a UUID or a date a str, and a tuple a list.")

@@ -10,9 +10,7 @@ from __future__ import annotations
 import logging
 import sys
 import time
-from typing import Final
-
-from typing_extensions import override
+from typing import Final, override
 
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, message_of, shows_messages

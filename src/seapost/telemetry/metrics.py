@@ -10,9 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Generator, Hashable, Iterable
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final
-
-from typing_extensions import override
+from typing import TYPE_CHECKING, Final, override
 
 from seapost.model.outcome import NON_RETRYABLE_CODES, RETRYABLE_CODES, ErrorCode
 from seapost.telemetry import catalog

@@ -108,7 +108,7 @@ def _send(stream: TextIO, data: bytes) -> int:
                 data = data[os.write(stream.fileno(), data) :]
             except BlockingIOError:
                 _ = select.select([], [stream], [])
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return data.count(b"\n")
     return 0
 

@@ -5,8 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
-
-from typing_extensions import override
+from typing import override
 
 from seapost.model.delivery import Claim
 from seapost.model.outcome import OUTCOMES, Outcome

@@ -16,10 +16,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
 from datetime import UTC, datetime
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Final, Self
+from typing import TYPE_CHECKING, Final, Self, override
 from urllib.parse import urlsplit
-
-from typing_extensions import override
 
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
 from seapost.model.causes import SKIPPED, holds_line
@@ -199,7 +197,7 @@ class HttpTransport(BaseTransport):
                 for position, answer in zip(parcel.positions, answers, strict=True):
                     outcomes[position] = answer
                 attempts = (one.attempt_number for one in parcel.request.deliveries)
-                if claims[0].member.is_in_line and any(map(holds_line, answers, attempts)):
+                if claims[0].member.is_in_line and any(map(holds_line, answers, attempts, strict=False)):
                     for position in (position for later in waiting for position in later.positions):
                         outcomes[position] = SKIPPED
                     break

@@ -53,7 +53,7 @@ def presence_in(result: bytes) -> bool | None:
     """Interpret the body of a result; None if it is something else. A conflicting receipt has not been lost."""
     try:
         return {"found": True, "conflicting": True, "not_found": False}[orjson.loads(result)["result"]]
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return None
 
 

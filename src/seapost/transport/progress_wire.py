@@ -44,7 +44,7 @@ def decode_progress(line: bytes, request: DeliveryRequest) -> Progress:
         positions: dict[str, list[int]] = orjson.loads(head)
         started = [request.deliveries[position].event_id for position in positions["started"]]
         share = replace(request, deliveries=tuple(request.deliveries[position] for position in positions["finished"]))
-    except (LookupError, TypeError, ValueError):
+    except LookupError, TypeError, ValueError:
         raise ContractError("A progress report must list positions of the request", rule="progress") from None
     outcomes = decode_response(response, share, body_bytes_max=len(line)) if share.deliveries else []
     return Progress({one.event_id: outcome for one, outcome in zip(share.deliveries, outcomes, strict=True)}, started)

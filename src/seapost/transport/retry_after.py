@@ -29,7 +29,7 @@ def parse_retry_after(text: str | None, now: datetime) -> float | None:
         return None
     try:
         date = parsedate_to_datetime(text)
-    except (ValueError, OverflowError, TypeError, IndexError):
+    except ValueError, OverflowError, TypeError, IndexError:
         return None
     if date.tzinfo is None:
         date = date.replace(tzinfo=UTC)

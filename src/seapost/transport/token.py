@@ -83,7 +83,7 @@ class TokenSigner:
     """
 
     def __init__(self, private_key: Ed25519PrivateKey, *, issuer: str, workload: str) -> None:
-        self._private_key = private_key
+        self._private_key = jwt.Key.load(private_key, SIGNATURE_ALGORITHM)
         self._headers = {"kid": key_id(private_key.public_key())}
         self.issuer = issuer
         self.workload = workload
@@ -122,7 +122,7 @@ class TokenSigner:
             "jti": uuid4().hex,
             "bindings": dict(bindings),
         }
-        return jwt.encode(claims, self._private_key, algorithm=SIGNATURE_ALGORITHM, headers=self._headers)
+        return jwt.encode(claims, self._private_key, headers=self._headers)
 
 
 class TokenVerifier:
@@ -136,7 +136,7 @@ class TokenVerifier:
     def __init__(
         self, public_keys: Iterable[Ed25519PublicKey], *, issuer: str, workloads: Iterable[str] | None = None
     ) -> None:
-        self._keys = {key_id(key): key for key in public_keys}
+        self._keys = {key_id(key): jwt.Key.load(key, SIGNATURE_ALGORITHM) for key in public_keys}
         if not self._keys:
             raise InvalidSetting("A token verifier needs at least one public key.")
         self.issuer = issuer
@@ -172,7 +172,7 @@ class TokenVerifier:
             bindings=_read_bindings(claims["bindings"]),
         )
 
-    def _key_of(self, token: str) -> Ed25519PublicKey:
+    def _key_of(self, token: str) -> jwt.Key:
         try:
             header = jwt.get_unverified_header(token)
         except jwt.PyJWTError:
@@ -183,13 +183,12 @@ class TokenVerifier:
         return key
 
 
-def _read_claims(token: str, key: Ed25519PublicKey, issuer: str) -> dict[str, Any]:
+def _read_claims(token: str, key: jwt.Key, issuer: str) -> dict[str, Any]:
     try:
         # The audience is compared by `TokenClaims.require`, exactly: PyJWT would also accept a list.
         return jwt.decode(
             token,
             key,
-            algorithms=[SIGNATURE_ALGORITHM],
             issuer=issuer,
             leeway=LEEWAY_SECONDS,
             options={"require": list(_REQUIRED), "verify_aud": False},
@@ -204,7 +203,7 @@ def _read_claims(token: str, key: Ed25519PublicKey, issuer: str) -> dict[str, An
         reason = f"The workload token lacks {error.claim}"
     except jwt.InvalidSignatureError:
         reason = "The workload token's signature is invalid"
-    except (jwt.PyJWTError, ValueError, TypeError):
+    except jwt.PyJWTError, ValueError, TypeError:
         reason = "The workload token is malformed"
     raise InvalidToken(reason)
 
@@ -244,7 +243,7 @@ def load_private_key(pem: bytes, password: bytes | None = None) -> Ed25519Privat
     """Read an Ed25519 private key (PKCS #8, PEM); raise InvalidSetting without quoting it."""
     try:
         key = serialization.load_pem_private_key(pem, password)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise InvalidSetting("The signing key cannot be read; it must be an Ed25519 key in PEM format.") from None
     if not isinstance(key, Ed25519PrivateKey):
         raise InvalidSetting("The signing key must be an Ed25519 key.")

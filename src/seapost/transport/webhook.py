@@ -11,10 +11,8 @@ from collections import deque
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
-from typing import Final, Self, TypeVar
+from typing import Final, Self, TypeVar, override
 from uuid import UUID
-
-from typing_extensions import override
 
 from seapost.contracts.receipt_registry import WEBHOOK_RECEIPT
 from seapost.model.delivery import Claim

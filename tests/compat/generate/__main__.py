@@ -1,7 +1,6 @@
 """`python -m tests.compat.generate RELEASE [PART...]`: run the writers in an export of a release.
 
-Needs git, and faketime. `pickles_data`, and `tasks_data` for 0.6.0, need Django 6, and use the
-environment of `make verify WHAT=newest`.
+Needs git, and faketime.
 """
 
 import os
@@ -60,9 +59,7 @@ def main(release="", *parts):
         for part in parts or known:
             folder = COMPAT / "stored" / release
             folder.mkdir(exist_ok=True)
-            needs_newest = part == "pickles_data" or (release, part) == ("0.6.0", "tasks_data")
-            python = COMPAT.parents[1] / "build/newest/bin/python" if needs_newest else sys.executable
-            writer = [python, "-m", f"tests.compat.generate.{part}", folder]
+            writer = [sys.executable, "-m", f"tests.compat.generate.{part}", folder]
             subprocess.check_call(writer, cwd=export, env=env | _backdated())
 
 

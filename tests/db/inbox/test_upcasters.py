@@ -59,7 +59,7 @@ def test_a_chain_of_upcasters_reaches_one_handler(database, kind):
     if kind == "consumer":
         inbox.consumer(Cents)(lambda _transaction, event, received: note(event, received))
     elif kind == "batch":
-        inbox.batch(Cents)(lambda _transaction, events, received: list(map(note, events, received)))
+        inbox.batch(Cents)(lambda _transaction, events, received: list(map(note, events, received, strict=False)))
     elif kind == "effect":
         inbox.effect(Cents)(note)
     else:

@@ -26,7 +26,7 @@ async def return_in_a_transaction(pool):
 
 
 async def wait_for_a_connection(pool):
-    """Before Python 3.12, psycopg drops a cancellation that arrives together with the connection."""
+    """Older versions of psycopg's pool drop a cancellation that arrives together with the connection."""
 
     async def hold():
         async with pool.connection():

@@ -82,7 +82,7 @@ def test_a_chain_ends_in_a_grant_that_names_every_step(session: Connection[Any],
     until_decided(session, case_ref)
     granted = commands.mint_grant(session, case_ref, key=KEY, bound_workload=GATEWAY, now=NOW)
     claims = jwt.decode(
-        granted.token, KEY.public_key(), algorithms=["EdDSA"], options={"verify_exp": False, "verify_aud": False}
+        granted.token, jwt.Key.load(KEY.public_key(), "EdDSA"), options={"verify_exp": False, "verify_aud": False}
     )
     assert jwt.get_unverified_header(granted.token)["kid"] == key_id(KEY.public_key())
     grant = FinalizationReconciliationGrant.decode(claims)
@@ -205,7 +205,7 @@ def test_a_late_command_is_asked_for_approved_by_another_and_granted(
     _ = commands_late.approve(session, case_ref, approver="bob", now=NOW)
     granted = commands_late.mint_grant(session, case_ref, key=KEY, bound_workload=GATEWAY, now=NOW)
     claims = jwt.decode(
-        granted.token, KEY.public_key(), algorithms=["EdDSA"], options={"verify_exp": False, "verify_aud": False}
+        granted.token, jwt.Key.load(KEY.public_key(), "EdDSA"), options={"verify_exp": False, "verify_aud": False}
     )
     assert LateSettlementGrant.decode(claims) == granted.grant
     assert granted.grant.command_digest == command.quad().digest

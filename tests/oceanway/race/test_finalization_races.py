@@ -177,7 +177,7 @@ def test_admissions_that_meet_never_spend_the_same_money(billing: Billing, twin:
         try:
             with bench.pool.connection() as connection:
                 return admission.admit(connection, run.admission())
-        except (OceanWayError, psycopg.Error):
+        except OceanWayError, psycopg.Error:
             return False
 
     def both(first: Run, second: Run) -> list[bool]:

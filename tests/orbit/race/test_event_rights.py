@@ -113,7 +113,7 @@ async def test_a_revocation_ends_every_busy_connection(orbit_database: TestDatab
                 while True:
                     for delivery in (await client.pull(4))[0]:
                         await client.ack(delivery)
-            except (ConnectionClosed, AssertionError):
+            except ConnectionClosed, AssertionError:
                 await client.connection.wait_closed()
             return client.connection.close_code
 

@@ -25,24 +25,3 @@ def test_a_failed_installation_is_tried_again(tmp_path, pip, npm, is_done):
     environment = {"PATH": f"{programs}:{os.environ['PATH']}"}
     done = subprocess.run(["make", "rivals"], cwd=tmp_path, env=environment, capture_output=True, check=False)
     assert (done.returncode == 0, (tmp_path / "build/.rivals").exists()) == (is_done, is_done)
-
-
-@pytest.mark.parametrize(
-    ("on_path", "given", "said"),
-    [
-        (["python3.12", "python3.13"], "", "RIVALS=build/bench-python3.13/rivals"),
-        (["python3.12", "python3.13"], "python3.12", "RIVALS=build/bench-python3.12/rivals"),
-        ([], "", "using .venv: there is no python3.13 or python3.12 on PATH"),
-        (["python3.13"], "absent", "BENCH_PYTHON must name a Python interpreter, not absent"),
-    ],
-)
-def test_the_run_takes_the_newest_python_unless_one_is_named(tmp_path, on_path, given, said):
-    """The real script, with interpreters that print their version and a make that prints its arguments."""
-    for name in ("bash", "dirname"):
-        (tmp_path / name).symlink_to(shutil.which(name))
-    for name, code in {"make": 'echo "$@"; exit 1', **{one: f"echo {one[6:]}" for one in on_path}}.items():
-        (tmp_path / name).write_text(f"#!/bin/sh\n{code}\n")
-        (tmp_path / name).chmod(0o755)
-    environment = {"PATH": str(tmp_path), "BENCH_PYTHON": given}
-    done = subprocess.run([ROOT / "benchmarks/run"], env=environment, capture_output=True, text=True, check=False)
-    assert said in done.stdout + done.stderr

@@ -28,7 +28,7 @@ from seapost.harness.percentiles import percentile
 
 def _rounds(ours: list[float], theirs: float) -> Rounds:
     samples = {"seapost": [Sample(value, 412.0, 301.0) for value in ours], "pgqueuer": [Sample(theirs, 200, 100)] * 4}
-    return Rounds("pgqueuer", samples=samples, failures={"oban": "not run: needs Python ≥ 3.12"})
+    return Rounds("pgqueuer", samples=samples, failures={"oban": "not run: the package oban is not installed"})
 
 
 def _of(contestant: str, ours: list[float], theirs: float) -> Rounds:
@@ -72,7 +72,7 @@ def test_the_page_has_cpu_beside_rates_and_names_who_did_not_run() -> None:
     """Figures have two significant digits."""
     page = report.page(_results())
     assert "| seapost | 600/s | 0.86 × | 0.86, 0.86 | 4 | 410 µs | 300 µs |" in page
-    assert "| oban | not run: needs Python ≥ 3.12 |" in page
+    assert "| oban | not run: the package oban is not installed |" in page
 
 
 def test_the_lone_event_is_a_time_and_django_names_its_own_rival() -> None:

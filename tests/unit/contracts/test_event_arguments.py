@@ -18,7 +18,7 @@ class Address(BaseModel):
 
     city: str
     floor: int | None = None
-    forward: "Address | None" = None
+    forward: Address | None = None
 
     @model_validator(mode="after")
     def _has_city(self):

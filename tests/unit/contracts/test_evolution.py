@@ -23,7 +23,7 @@ class Closed(Event, closed=True):
 class Tree(BaseModel):
     """A recursive plain model."""
 
-    parent: "Tree | None" = None
+    parent: Tree | None = None
 
 
 def part(base=EventPart, **fields):

@@ -6,7 +6,7 @@ from collections import OrderedDict
 from datetime import UTC, datetime
 from decimal import Decimal
 from functools import reduce
-from typing import Annotated, Any, Generic, NewType, TypeVar
+from typing import Annotated, Any, Generic, NewType, TypeAliasType, TypeVar
 from uuid import UUID, uuid4
 
 import pydantic
@@ -15,7 +15,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import BaseModel, Field
 from pydantic_core import MISSING
-from typing_extensions import TypeAliasType
 
 from seapost.contracts.events import EventPart
 from seapost.contracts.evolution import incompatibilities, payload_schema

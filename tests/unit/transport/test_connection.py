@@ -274,7 +274,7 @@ async def test_a_long_header_does_not_hide_a_success():
 
 def test_a_tls_proxy_and_the_endpoint_have_their_own_authorities(tmp_path, monkeypatch):
     """`ssl_context` verifies only the endpoint, and the proxy's credentials stay outside the tunnel."""
-    uvloop.run(_through_tls_proxy(tmp_path, monkeypatch))  # asyncio of Python 3.11.7 mishandles failures of TLS in TLS
+    uvloop.run(_through_tls_proxy(tmp_path, monkeypatch))
 
 
 async def _through_tls_proxy(tmp_path, monkeypatch):

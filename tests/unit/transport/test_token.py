@@ -67,7 +67,8 @@ def forge(
         **changes,
     }
     present = {name: value for name, value in claims.items() if value is not None}
-    return jwt.encode(present, key, algorithm=algorithm, headers=headers or {"kid": key_id(KEY.public_key())})
+    signing = None if algorithm == "none" else jwt.Key.load(key, algorithm)
+    return jwt.encode(present, signing, algorithm=algorithm, headers=headers or {"kid": key_id(KEY.public_key())})
 
 
 @pytest.mark.req("REF-11")

@@ -53,7 +53,7 @@ def test_a_signature_alone_is_not_enough(changes: dict[str, Any]) -> None:
     times = {name: now + value for name, value in changes.items() if name in {"iat", "exp"} and value is not True}
     claims = {"iss": "house", "sub": "dispatcher-1", "aud": "a", "scope": "b", "purpose": "c", "jti": "one"}
     claims |= {"iat": now, "exp": now + 30, "bindings": {}, **changes, **times}
-    token = jwt.encode(claims, KEY, algorithm="EdDSA", headers={"kid": key_id(KEY.public_key())})
+    token = jwt.encode(claims, jwt.Key.load(KEY, "EdDSA"), headers={"kid": key_id(KEY.public_key())})
     assert isinstance(verdict(VERIFIER, token), TokenClaims) == (changes in VALID)
 
 

@@ -139,7 +139,7 @@ def _documents(file: Path) -> dict[str, Any]:
     try:
         text = file.read_bytes()
         read: object = json.loads(text) if len(text) <= FILE_BYTES_MAX else None
-    except (OSError, ValueError):
+    except OSError, ValueError:
         read = None
     documents = cast("dict[str, Any]", read) if isinstance(read, dict) else {}
     is_complete = set(documents) in ({"request", "candidate", "decision", "grant"}, {"command", "grant"})

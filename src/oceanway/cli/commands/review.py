@@ -113,7 +113,7 @@ def _warn_of_zeros(client: Client, output: Output, run: str, counts: dict[str, s
         units = set(call.units).difference(tiers.tiered_units(call.units))
         given = [unit for unit, count in reading.parse(counts, units).items() if count]
         omitted = ", ".join(sorted(units.difference(counts, given)))
-    except (ApiError, errors.InvalidValue):  # a key can bill without the scope `read`; the API judges the usage
+    except ApiError, errors.InvalidValue:  # a key can bill without the scope `read`; the API judges the usage
         output.note("Warning: every unit that --usage leaves out is billed as zero.")
         return True
     if not omitted:

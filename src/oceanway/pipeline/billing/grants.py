@@ -41,7 +41,8 @@ _SIGNATURE_ONLY: Final[Any] = {
 
 def sign_grant(claims: ContentAddressed, key: Ed25519PrivateKey) -> str:
     """Sign a grant. Its claims are the contract's complete document."""
-    return jwt.encode(claims.to_json(), key, algorithm=SIGNATURE_ALGORITHM, headers={"kid": key_id(key.public_key())})
+    headers = {"kid": key_id(key.public_key())}
+    return jwt.encode(claims.to_json(), jwt.Key.load(key, SIGNATURE_ALGORITHM), headers=headers)
 
 
 def caller_token(signer: TokenSigner, grant: str) -> str:
@@ -102,8 +103,8 @@ def read_grant(token: str, keys: Iterable[Ed25519PublicKey], *, contract: type[G
         key = known.get(str(jwt.get_unverified_header(token).get("kid")))
         if key is None:
             raise InvalidToken("The grant is signed with an unknown key")
-        claims = jwt.decode(token, key, algorithms=[SIGNATURE_ALGORITHM], options=_SIGNATURE_ONLY)
-    except (jwt.PyJWTError, ValueError, TypeError):
+        claims = jwt.decode(token, jwt.Key.load(key, SIGNATURE_ALGORITHM), options=_SIGNATURE_ONLY)
+    except jwt.PyJWTError, ValueError, TypeError:
         raise InvalidToken("The grant is malformed or its signature is wrong") from None
     try:
         return contract.decode(claims)

@@ -7,9 +7,7 @@ transaction locks the fence and the lane, compares the event with its watermark,
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
-
-from typing_extensions import override
+from typing import TYPE_CHECKING, Any, Final, override
 
 from oceanway.contracts.events import AttemptEligibilityFinalized, GatewayEvidenceAvailabilityCurrentChanged
 from oceanway.contracts.receipts.metering import MeteringInputProcessorConsumerReceipt

@@ -114,8 +114,7 @@ def sign_grant(grant: ContentAddressed, key: Ed25519PrivateKey) -> str:
     """Sign a token whose claims are the grant's document. The same grant and key give the same token."""
     return jwt.encode(
         dict(grant.to_json()),  # pyright: ignore[reportArgumentType] - a document is an object
-        key,
-        algorithm=SIGNATURE_ALGORITHM,
+        jwt.Key.load(key, SIGNATURE_ALGORITHM),
         headers={"kid": key_id(key.public_key())},
     )
 

@@ -130,7 +130,7 @@ def _reason(content: bytes) -> str:
     """The reason in a problem document, as one printable line for logs."""
     try:
         detail = json.loads(content).get("detail", "")
-    except (ValueError, AttributeError, RecursionError):
+    except ValueError, AttributeError, RecursionError:
         return ""
     text = "".join(one for one in str(detail)[:REASON_CHARACTERS_MAX] if one.isprintable())
     return f", {text}" if text else ""

@@ -48,7 +48,7 @@ class CursorScope:
             data = base64.b64decode(cursor + "=" * (-len(cursor) % 4), altchars=b"-_", validate=True)
             code, text = data[:_CODE_BYTES], data[_CODE_BYTES:]
             key = json.loads(text)
-        except (ValueError, binascii.Error, RecursionError):
+        except ValueError, binascii.Error, RecursionError:
             raise OrbitError(ErrorCode.INVALID_CURSOR) from None
         if not isinstance(key, list) or not hmac.compare_digest(code, self._code(cast("list[Any]", key))):
             raise OrbitError(ErrorCode.INVALID_CURSOR)
@@ -65,7 +65,7 @@ def read_time_key(scope: CursorScope, cursor: str) -> tuple[datetime, str]:
         case [str(at), str(row_id)] if len(row_id) <= _ID_LENGTH_MAX and row_id.isprintable():
             try:
                 return datetime.fromisoformat(at).astimezone(UTC), row_id
-            except (ValueError, OverflowError):
+            except ValueError, OverflowError:
                 pass
         case _:
             pass

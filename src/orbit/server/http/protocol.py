@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import asyncio
 import json
+from typing import override
 
-from typing_extensions import override
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from orbit.model.codes import ErrorCode

@@ -20,11 +20,10 @@ import asyncio
 import logging
 import secrets
 from http import HTTPStatus
-from typing import Any, Final, cast
+from typing import Any, Final, cast, override
 from urllib.parse import unquote
 
 from starlette.types import Message, Scope
-from typing_extensions import override
 from uvicorn import Config
 from uvicorn.server import ServerState
 from websockets.datastructures import Headers
@@ -255,7 +254,7 @@ class EventSocketProtocol(asyncio.Protocol):
             self._end()
             try:
                 self.transport.write_eof()
-            except (NotImplementedError, OSError):  # TLS has no half-close; or the client has reset the connection
+            except NotImplementedError, OSError:  # TLS has no half-close; or the client has reset the connection
                 self.transport.close()
 
     def _schedule_ping(self) -> None:

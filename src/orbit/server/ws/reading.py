@@ -97,7 +97,7 @@ def _read_slowly(text: str, *, allows_nack: bool = False) -> ClientMessage:
         members = json.loads(text, object_pairs_hook=_unique, parse_constant=_no_number)
     except FrameRefused:
         raise
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise FrameRefused("the frame must be a single JSON value") from None
     if not isinstance(members, dict):
         raise FrameRefused("the frame must be a JSON object")

@@ -209,7 +209,7 @@ async def _producer_definition(
                 if one.delivery_set_version == version:
                     return DeliverySetDefinition.from_candidate(one.candidate)
             return (await registry.plan(connection, routed, version=version, exclusive=exclusive)).definition
-    except (psycopg.Error, SeapostError):
+    except psycopg.Error, SeapostError:
         return None
 
 

@@ -130,7 +130,7 @@ async def _guard_level(connection: AsyncConnection, tree: SqlTree, findings: lis
         text = "this role cannot read the guard level; the closest matching level was assumed"
         findings.append(Finding(FindingKind.UNSEEN, "guard level", text))
         return None
-    except (psycopg.errors.UndefinedTable, psycopg.errors.UndefinedColumn):
+    except psycopg.errors.UndefinedTable, psycopg.errors.UndefinedColumn:
         return None  # the view is missing or altered, which is reported as drift
     level = None if row is None else str(row[0])
     if level in set(GuardLevel):

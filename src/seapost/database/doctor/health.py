@@ -65,7 +65,7 @@ async def history_findings(connection: AsyncConnection, bundle: SchemaBundle, po
     try:
         async with connection.transaction():
             state = await read_history_async(connection, bundle.tree)
-    except (psycopg.errors.UndefinedTable, psycopg.errors.UndefinedColumn):
+    except psycopg.errors.UndefinedTable, psycopg.errors.UndefinedColumn:
         return []  # the view is missing or altered, which is reported as drift
     except psycopg.errors.InsufficientPrivilege:
         return [Finding(FindingKind.UNSEEN, "migrations", "this role cannot read the migration history")]

@@ -22,7 +22,7 @@ async def role_mode(connection: AsyncConnection, tree: SqlTree, owner: str) -> t
     try:
         async with connection.transaction():
             row = await (await connection.execute(query)).fetchone()
-    except (psycopg.errors.InsufficientPrivilege, psycopg.errors.UndefinedTable):
+    except psycopg.errors.InsufficientPrivilege, psycopg.errors.UndefinedTable:
         row = None
     if row == (SINGLE_ROLE_CHECKSUM,):
         text = f"single-role mode: {owner} owns the schema {tree.schema}, so every process can change its tables"

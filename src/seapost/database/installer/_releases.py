@@ -61,7 +61,7 @@ def parse(row: tuple[str | None, ...] | None) -> Served | None:
     try:
         found = json.loads(row[0] if row and row[0] else "")
         return Served(*(Release(found[end]["number"], found[end]["version"]) for end in ("oldest", "newest")))
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return None
 
 

@@ -67,7 +67,7 @@ def _run_roles(connection: Connection, roles: Roles) -> None:
         try:
             with connection.transaction():
                 execute_text(connection, roles.text, "roles.sql")
-        except (psycopg.errors.UniqueViolation, psycopg.errors.DuplicateObject, psycopg.errors.InternalError_):
+        except psycopg.errors.UniqueViolation, psycopg.errors.DuplicateObject, psycopg.errors.InternalError_:
             if attempt == ROLE_TRIES_MAX:
                 raise
         else:

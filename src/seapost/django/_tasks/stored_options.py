@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import json
 from functools import partial
-from typing import Any, Final, TypedDict, cast
-
-from typing_extensions import override
+from typing import Any, Final, TypedDict, cast, override
 
 from seapost.contracts.envelope import Envelope
 from seapost.model.task_names import NO_POLICY, OPTIONS, TYPE_PREFIX, Policies, TaskPolicy
@@ -52,7 +50,7 @@ class StoredPolicies(Policies):
         try:
             text = envelope[start + len(_START) : envelope.rindex(b'},"producer":"')].decode()
             return self.known.get(text) or self.known.setdefault(text, _policy(json.loads(text)))
-        except (ValueError, TypeError, LookupError, AttributeError):  # a damaged call must still reach the quarantine
+        except ValueError, TypeError, LookupError, AttributeError:  # a damaged call must still reach the quarantine
             return NO_POLICY
 
 

@@ -123,7 +123,7 @@ def run_program(
             _silence_stdout()
             return DONE
         return DONE if exit_.code in {None, 0} else FAILED
-    except (KeyboardInterrupt, typer.Abort):
+    except KeyboardInterrupt, typer.Abort:
         write_stderr(f"{name}: interrupted")
         return INTERRUPTED
     except BaseException as error:  # noqa: BLE001 - report every failure without a traceback

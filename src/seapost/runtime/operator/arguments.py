@@ -67,7 +67,7 @@ def parse_quarantine_cursor(cursor: str) -> QuarantineKey:
     try:
         at, event_id, destination = cursor.split("/", 2)
         return QuarantineKey(datetime.fromisoformat(at).astimezone(UTC), UUID(event_id), destination)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise InvalidSetting(BAD_CURSOR) from None
 
 
@@ -86,5 +86,5 @@ def parse_gap_cursor(cursor: str | None) -> tuple[datetime, str, str, str, int]:
     try:
         at, revision, producer, kind, key = cursor.split("/", 4)
         return datetime.fromisoformat(at).astimezone(UTC), producer, kind, key, parse_id_cursor(revision)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise InvalidSetting(BAD_CURSOR) from None

@@ -33,7 +33,7 @@ async def growth_findings(connection: Session, given: MaintenanceSettings) -> li
     """At most one warning. A damaged schema or a role that may not inspect is reported anyway."""
     try:
         found, notices = await store.growth(connection), await unmaintained(connection, given)
-    except (psycopg.ProgrammingError, psycopg.errors.InvalidFunctionDefinition):
+    except psycopg.ProgrammingError, psycopg.errors.InvalidFunctionDefinition:
         return []
     if notices:
         [text] = notices

@@ -194,7 +194,7 @@ class KafkaBroker:
             while None in results and time.monotonic() < deadline and not self._problems.is_down:
                 await asyncio.sleep(POLL_SECONDS)
                 producer.poll(0)
-        except (KafkaException, SystemError):  # the client raises a fatal error from within its callback
+        except KafkaException, SystemError:  # the client raises a fatal error from within its callback
             self._problems.is_down = True
         return [result or Unconfirmed("unavailable", self._problems.explain(), is_sent=True) for result in results]
 

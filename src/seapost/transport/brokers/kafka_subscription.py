@@ -257,7 +257,7 @@ def _message(record: confluent_kafka.Message) -> Message:
     try:
         for name, value in dict(record.headers() or ()).items():
             headers[f"ce-{name[3:].lower()}" if name.lower().startswith("ce_") else name.lower()] = _text(value)
-    except (UnicodeDecodeError, SystemError):  # a header's name is not UTF-8; the body is still kept
+    except UnicodeDecodeError, SystemError:  # a header's name is not UTF-8; the body is still kept
         headers = {}
     return Message.of(record.value() or b"", headers)
 

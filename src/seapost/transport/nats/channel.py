@@ -116,7 +116,7 @@ class Channels:
             await client.flush(PROBE_SECONDS)  # is the peer silent, or the server?
         except errors.NoRespondersError:
             return None
-        except (errors.Error, OSError):
+        except errors.Error, OSError:
             self.connection.interruptions += 1
         return _OPEN if self.connection.is_open else None
 

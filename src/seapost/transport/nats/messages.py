@@ -102,7 +102,7 @@ class Keys:
         try:
             numbers = [int(claims.bindings[name]) for name in ("timeoutMs", "offset", "remaining")]
             message = Message(Kind(claims.purpose), subject, str(claims.bindings["sender"]), body, *numbers)
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             raise InvalidToken("The workload token is not for a NATS message") from None
         claims.require(audience=self.destination, scope=SCOPE, purpose=claims.purpose, bindings=message.bindings())
         return message

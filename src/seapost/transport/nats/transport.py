@@ -6,10 +6,9 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final
+from typing import Final, override
 
 import orjson
-from typing_extensions import override
 
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
 from seapost.model.delivery import Claim

@@ -136,7 +136,7 @@ class Export:
             archive = self._begin()
         try:
             return self._write(archive)
-        except (FileTaken, ArchiveUnreadable):
+        except FileTaken, ArchiveUnreadable:
             unusable = self._begin()
             _ = self._named(unusable, unusable=unusable.source_id)
             return self._write(self._begin())

@@ -6,11 +6,9 @@ import errno
 import os
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol, override
 from urllib.parse import urlsplit
 from uuid import uuid4
-
-from typing_extensions import override
 
 from seapost.model.errors import ArchiveUnreadable, InvalidSetting
 from seapost.model.extras import needs
@@ -89,14 +87,14 @@ class Folder(Place):
     def read(self, name: str) -> bytes:
         try:
             return (self._path / name).read_bytes()
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             raise _missing(self, name) from None
 
     @override
     def size(self, name: str) -> int | None:
         try:
             return (self._path / name).stat().st_size
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return None
 
     @override

@@ -5,10 +5,8 @@ from __future__ import annotations
 import heapq
 from hashlib import sha256
 from itertools import groupby, islice
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, override
 from uuid import UUID
-
-from typing_extensions import override
 
 from seapost.contracts.envelope import open_envelope
 from seapost.model.errors import ArchiveUnreadable

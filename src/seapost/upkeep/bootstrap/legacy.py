@@ -204,7 +204,7 @@ class LegacyOutbox:
     def _read_zone(self) -> ZoneInfo | None:
         try:
             return None if self.time_zone is None else ZoneInfo(self.time_zone)
-        except (ZoneInfoNotFoundError, ValueError):
+        except ZoneInfoNotFoundError, ValueError:
             raise self._wrong("time_zone", f"must be an IANA time zone, not {self.time_zone!r}") from None
 
     def _wrong(self, attribute: str, why: str) -> InvalidSetting:

@@ -269,7 +269,7 @@ def _time(source: LegacyOutbox, text: str | None, name: str) -> datetime:
             moment = moment.replace(tzinfo=source.zone)
         if moment.tzinfo is not None:
             return moment.astimezone(UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise ContractError(f"{name} must be a timestamp", rule="timestamp") from None
     raise ContractError(f"{name} has no time zone; set time_zone on the LegacyOutbox", rule="time_without_zone")
 

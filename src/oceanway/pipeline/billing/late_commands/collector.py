@@ -48,7 +48,7 @@ class DebtCollector:
                 with self._pool.connection() as connection, connection.transaction():
                     _charge(connection, case_ref, revision)
                 charged += 1
-            except (NotCovered, OwnerConflict, Stale):  # the balance or the case changed after it was listed
+            except NotCovered, OwnerConflict, Stale:  # the balance or the case changed after it was listed
                 stopped[account] = None
             except Exception as error:
                 if is_connection_lost(error):

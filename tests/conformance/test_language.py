@@ -1,6 +1,4 @@
-"""Python 3.14's deferred annotations and template strings. They are quoted, so that older versions can skip them."""
-
-import sys
+"""Deferred annotations and template strings."""
 
 import pytest
 
@@ -10,19 +8,12 @@ from seapost.inbox.stray_writes import is_write
 from tests.conformance.inbox_rig import rig_of
 from tests.kit.consumer import Ordered
 
-pytestmark = pytest.mark.skipif(sys.version_info < (3, 14), reason="`make verify WHAT=newest` runs it on Python 3.14")
-
 ANNOTATED = """
 def handle(transaction: psycopg.Connection[Row], event: Ordered) -> Absent | None: ...
 def effect(event: Ordered, received: Received): ...
 def prepared(transaction: Connection, event: Ordered, prepared: Quote): ...
 def swapped(order: Ordered, transaction: Connection): return order.note
 """
-
-
-def template(text):
-    """The template string with this source."""
-    return eval(f't"{text}"')  # noqa: S307
 
 
 def test_annotations_may_name_types_that_do_not_exist_at_run_time():
@@ -41,14 +32,14 @@ def test_annotations_may_name_types_that_do_not_exist_at_run_time():
 async def test_a_template_string_counts_as_any_other_query(kind, database):
     """Plain ones share a transaction, and a parameter reaches no other event."""
     async with rig_of(kind, database) as rig, rig.started(concurrency=1):
-        rig.acts["apply"] = lambda handle: handle.sql(template("select {'; commit'}"))
+        rig.acts["apply"] = lambda handle: handle.sql(t"select {'; commit'}")
         state = await rig.warm_up()
         for text in (
-            "select set_config('app.tenant', {'acme'}, false)",
-            "select set_config({'app.tenant'}, 'acme', {False})",
-            "{t'set':q} {'app':i}.tenant = {'acme':l}",
+            t"select set_config('app.tenant', {'acme'}, false)",
+            t"select set_config({'app.tenant'}, 'acme', {False})",
+            t"{t'set':q} {'app':i}.tenant = {'acme':l}",
         ):
-            rig.acts["set"] = lambda handle, text=text: handle.sql(template(text))
+            rig.acts["set"] = lambda handle, text=text: handle.sql(text)
             claims = [rig.claim("set") for _ in range(6)]
             assert await rig.deliver(claims) == ["applied"] * 6
             assert rig.effects(claims, "state") == [state] * 6, text
@@ -56,5 +47,5 @@ async def test_a_template_string_counts_as_any_other_query(kind, database):
 
 def test_values_stay_out_of_the_observed_text():
     """Django's guard of other databases reads the same text."""
-    assert text_of(template("select {'secret'}, {1:b} from {'a':i}")) == 'select %s, %s from "a"'
-    assert [is_write(template(text)) for text in ("select {'into'}", "delete from {'a':i}")] == [False, True]
+    assert text_of(t"select {'secret'}, {1:b} from {'a':i}") == 'select %s, %s from "a"'
+    assert [is_write(text) for text in (t"select {'into'}", t"delete from {'a':i}")] == [False, True]
