@@ -43,9 +43,17 @@ class Deletion(Retention):
     def _applied_now(self) -> set[tuple[str, int]]:
         return set(self.site.rows("consumer", "select role, step from public.applied"))
 
-    def _pass(self, days: int) -> None:
+    def verify_end(self) -> None:
+        """The last maintenance deletes too."""
+        self._set_policy()
+        super().verify_end()
+
+    def _set_policy(self) -> None:
         for flag in ("", "--consumer") * self._deletes:  # a restore may have brought back the archive policy
             self.site.succeed(f"retention set --delete-after-days {KEEP_DAYS} {flag}")
+
+    def _pass(self, days: int) -> None:
+        self._set_policy()
         super()._pass(days)
         if self._deletes:
             late = {step for step in self._stored() if self.oracle.events[step].day + KEEP_DAYS < self.site.day}

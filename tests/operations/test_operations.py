@@ -137,6 +137,14 @@ HISTORIES = {
         ("pass_days", {"days": 70}),
         ("tick", {"then": [DELIVER]}),
     ],
+    "a tick drops the one that waits, and a restore undoes the deletion policy": [
+        ("back_up", {"side": "consumer"}),
+        ("delete_instead", {}),
+        ("pause_or_resume", {"role": "search", "command": "pause"}),
+        ("tick", {"then": [DELIVER]}),
+        ("tick", {"then": [DELIVER]}),
+        ("restore_consumer", {"lost": []}),
+    ],
     "both sides of a stream are restored, and then again without the broker": [
         ("add_stream", {"then": [A, DELIVER]}),
         ("restore_both", {"lost": [A, A], "then": [A, DELIVER]}),

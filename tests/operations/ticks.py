@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, time
+from uuid import UUID
 
 import seapost
 from seapost.database.pool import open_pool
@@ -18,6 +19,8 @@ _IS_AHEAD = "select next_at > seapost.clock_now() from seapost.schedule"
 
 class Ticks(Streams):
     """Two processes run one schedule, after whatever restores, purges and deployments came before."""
+
+    _ticks: tuple[int, ...] = ()
 
     @action(1, when=lambda self: not hasattr(self, "proofs"))
     def tick(self):
@@ -49,10 +52,20 @@ class Ticks(Streams):
             step,
         )
         assert [at for _, at in found] == [datetime.combine(site.now(), time(), UTC)], f"ticks: {found}"
-        self.step = step
+        self._drop_previous()
+        self.step, self._ticks = step, (*self._ticks, step)
         self.oracle.commit(Event(step, str(found[0][0]), found[0][0], site.day, site.day), self.release.routed)
         self.oracle.unnumbered |= {(one, step) for one in self.unreconciled["producer"]}
         if self._subscriber:
             self._feed.outbox.owed.add((ROLE, step))
             if self._was_restored:
                 self._feed.unnumbered.add((ROLE, step))
+
+    def _drop_previous(self) -> None:
+        """A tick retires the previous one where that still waits. Any other retirement counts as a loss."""
+        for step in [one for one in self._ticks if one in self.oracle.outbox.steps][-1:]:
+            for role in self.release.routed:
+                command = f"delivery list --state retired --destination {self.destination(role)} --limit 1000"
+                listed = {one["eventId"] for one in self.site.succeed(command)["deliveries"]}
+                if self.oracle.events[step].event_id in map(UUID, listed):
+                    self.oracle.retire([(role, step)])
