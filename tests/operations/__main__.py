@@ -11,6 +11,7 @@ import traceback
 import warnings
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
+from multiprocessing import get_context
 
 from seapost.telemetry.logging import configure
 from seapost.testing.databases import serve_databases
@@ -31,7 +32,7 @@ def main() -> int:
     if min(options.seeds, options.steps, options.jobs) < 1:
         parser.error("--seeds, --steps and --jobs must be at least 1")
     seeds, jobs = range(options.seed, options.seed + options.seeds), min(options.jobs, options.seeds)
-    with ProcessPoolExecutor(jobs) as pool:
+    with ProcessPoolExecutor(jobs, get_context("fork")) as pool:  # a new interpreter cannot import this module
         shares = pool.map(partial(_play_all, options), [seeds[job::jobs] for job in range(jobs)])
         failed = sorted(number for share in shares for number in share)
     _say(f"{len(seeds) - len(failed)} of {len(seeds)} seeds passed" + (f"; failed: {failed}" if failed else ""))

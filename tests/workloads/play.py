@@ -34,8 +34,9 @@ def _free_port():
 
 
 def _fork(stack, function, *, waits=False):
-    may_start = multiprocessing.Event()
-    process = multiprocessing.get_context("fork").Process(target=lambda: may_start.wait() and function())
+    context = multiprocessing.get_context("fork")
+    may_start = context.Event()
+    process = context.Process(target=lambda: may_start.wait() and function())
     process.start()
     stack.callback(process.kill)
     if not waits:

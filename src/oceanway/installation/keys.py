@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final, cast
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
+from jwt import Key
 from jwt.utils import base64url_decode
 
 from oceanway.installation.layout import PROCESSES, Kind
@@ -47,7 +48,7 @@ class WorkloadVerifier(TokenVerifier):
             raise InvalidToken("The workload token is signed with the key of another workload")
         return claims
 
-    def _key_of(self, token: str) -> Ed25519PublicKey:
+    def _key_of(self, token: str) -> Key:
         """The key that the token's header names; only the header is read, because a read's token is long."""
         key = self._keys.get(_key_id_in(token))
         if key is None:
