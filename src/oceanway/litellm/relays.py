@@ -36,8 +36,9 @@ class Relay:
     async def __anext__(self) -> object:
         if self._draining:
             raise StopAsyncIteration
-        self._reading = self._reading or asyncio.create_task(self._read())
-        chunk = await asyncio.shield(self._reading)
+        reading = self._reading = self._reading or asyncio.create_task(self._read())
+        await asyncio.wait([reading])  # after a hang-up, `shield` would log the provider's error
+        chunk = reading.result()
         if chunk is _END:
             raise StopAsyncIteration
         self._reading = None

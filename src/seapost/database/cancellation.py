@@ -42,6 +42,13 @@ def keeping_cancellation() -> Generator[None]:
         raise asyncio.CancelledError
 
 
+async def shielded(work: asyncio.Future[ResultT]) -> ResultT:
+    """Await work without passing a cancellation on. `asyncio.shield` would log its later exception, secrets and all."""
+    work.add_done_callback(lambda _: work.cancelled() or work.exception())
+    _ = await asyncio.wait([work])
+    return work.result()
+
+
 async def abort_on_cancel(connection: AsyncConnection[Any], statements: Coroutine[Any, Any, ResultT]) -> ResultT:
     """Run statements on an unshared connection, and shut its socket down if the caller is cancelled."""
     return await to_completion(statements, partial(abort_connection, connection))
@@ -51,12 +58,11 @@ async def to_completion(work: Coroutine[Any, Any, ResultT], hurry: Callable[[], 
     """Run work that must not be interrupted. A cancellation calls `hurry`, and is raised when the work has ended."""
     running = asyncio.ensure_future(work)
     try:
-        return await asyncio.shield(running)
+        return await shielded(running)
     except asyncio.CancelledError:
         if not running.done():
             hurry()
         while not running.done():
             with suppress(asyncio.CancelledError):
                 _ = await asyncio.wait([running])
-        _ = running.cancelled() or running.exception()
         raise

@@ -26,7 +26,7 @@ from typing import Final, TypeVar
 import psycopg
 from psycopg import AsyncConnection, Notify, sql
 
-from seapost.database.cancellation import abort_on_cancel
+from seapost.database.cancellation import abort_on_cancel, shielded
 from seapost.database.parameters import is_read_only
 from seapost.database.pool import (
     DEFAULT_TIMEOUTS,
@@ -172,10 +172,9 @@ class Listener:
         if session is None:
             return False
         running = asyncio.ensure_future(session.execute(lambda connection: query(connection, destination)))
-        running.add_done_callback(_retrieve_exception)
         # Shielded: interrupting the query on cancellation would leave the session's state unknown.
         try:
-            return await asyncio.shield(running)
+            return await shielded(running)
         except OSError, psycopg.OperationalError, TimeoutError:
             return False  # the session is lost; `run` detects that too and reconnects
 
@@ -310,12 +309,6 @@ async def _watched(
         finally:
             session.end()
             connection.remove_notify_handler(handle)
-
-
-def _retrieve_exception(running: asyncio.Future[bool]) -> None:
-    """Retrieve the query's exception, since its caller may have been cancelled."""
-    if not running.cancelled():
-        running.exception()
 
 
 def _duplicate(connection: AsyncConnection) -> int:

@@ -14,6 +14,7 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Final
 
+from seapost.database.cancellation import shielded
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.settings import ResolvedSettings
 from seapost.model.causes import is_in_doubt
@@ -67,7 +68,7 @@ class ReceiptCheck:
     async def obstacle(self, seconds: float) -> Retryable | None:
         """Why an ordered key must not be delivered to now, or None."""
         while self._is_due and self._is_ordered:  # twice if an idle check is running
-            obstacle = await asyncio.shield(self._start(seconds))
+            obstacle = await shielded(self._start(seconds))
             if obstacle is not None and self._is_ordered:
                 return obstacle
         return None

@@ -11,6 +11,7 @@ from time import monotonic
 from typing import Any, Final
 from uuid import UUID
 
+from seapost.database.cancellation import shielded
 from seapost.model.errors import SeapostError
 from seapost.runtime.databases import acting
 from seapost.runtime.settings import Settings
@@ -31,9 +32,9 @@ async def once(answers: Answers, form: object, act: Callable[[], Awaitable[Any]]
     """
     task = asyncio.create_task(_once(answers, form, act))
     try:
-        return await asyncio.shield(task)
+        return await shielded(task)
     except asyncio.CancelledError:  # the second click aborts the first request, and Django under ASGI cancels its view
-        _ = await asyncio.gather(asyncio.shield(task), return_exceptions=True)
+        _ = await asyncio.gather(shielded(task), return_exceptions=True)
         raise
 
 

@@ -10,6 +10,7 @@ from typing import Final
 import orjson
 
 from seapost.contracts.digest import ALGORITHM
+from seapost.database.cancellation import shielded
 from seapost.model.failure import Blame, Failure
 from seapost.model.latest_receipt import LatestReceipt
 from seapost.model.outcome import ErrorCode, Retryable
@@ -64,7 +65,7 @@ def local_lookup(read: ReceiptReader) -> ReceiptLookup:
         reading = asyncio.ensure_future(read(orjson.dumps(read_request(receipt))))
         try:
             async with asyncio.timeout(timeout_seconds):
-                return presence_in(await asyncio.shield(reading))
+                return presence_in(await shielded(reading))
         except Exception as error:  # noqa: BLE001 - becomes the outcome
             name, reference = receipt.member.destination, new_reference("inbox_unavailable")
             _LOG.warning(LogEvent.RECEIPT_CHECK_FAILED, destination=name, reference=reference, exc_info=error)

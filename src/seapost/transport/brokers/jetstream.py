@@ -23,6 +23,7 @@ from nats.aio.msg import Msg
 from nats.js.api import ConsumerConfig, DeliverPolicy
 from nats.js.errors import APIError, NotFoundError
 
+from seapost.database.cancellation import shielded
 from seapost.transport.brokers.interface import (
     CONTENT_TYPE,
     Broker,
@@ -92,7 +93,7 @@ class JetStreamBroker:
                         raise
                     if not trimming or (trimming[-1].done() and trimming[-1].result()):
                         trimming.append(asyncio.create_task(self._stream.trim()))
-                    if not await asyncio.shield(trimming[-1]):
+                    if not await shielded(trimming[-1]):
                         raise
 
         try:

@@ -21,6 +21,7 @@ from aio_pika import exceptions
 from aio_pika.abc import AbstractChannel, AbstractConnection, AbstractExchange, AbstractIncomingMessage, AbstractQueue
 from yarl import URL
 
+from seapost.database.cancellation import shielded
 from seapost.model.errors import InvalidSetting
 from seapost.transport.brokers.interface import (
     CONTENT_TYPE,
@@ -108,7 +109,7 @@ class _Link:
                 self._address.urls.append(self._address.urls.pop(0))  # the next attempt goes to the next server
                 # A task of its own: the client keeps a connection open if it is cancelled just as the login ends.
                 self._connection = asyncio.create_task(aio_pika.connect(url, ssl_context=self._address.context))
-                connection = await asyncio.shield(self._connection)
+                connection = await shielded(self._connection)
                 self._channel = await connection.channel(publisher_confirms=True, on_return_raises=True)
             return self._channel
 
