@@ -186,7 +186,7 @@ def _is_public(module):
     contracts = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["tool"]["importlinter"][
         "contracts"
     ]
-    [allowed] = (one["ignore_imports"] for one in contracts if one["id"] == "public")
+    [allowed] = (one["ignored_imports"] for one in contracts if one["id"] == "public")
     if module == "seapost.internal":
         return False
     return not fnmatch(module, "seapost.*.*") or any(fnmatch(module, line.split()[-1]) for line in allowed)
