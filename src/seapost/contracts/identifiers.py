@@ -35,7 +35,12 @@ TIMESTAMP_PATTERN: Final = r"^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]
 TRACEPARENT_PATTERN: Final = r"^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$"
 
 # Cc: control, Cf: format (zero-width space, direction marks), Cs: surrogate.
-_FORBIDDEN_CATEGORIES: Final = frozenset({"Cc", "Cf", "Cs"})
+_FORBIDDEN: Final = re.compile(
+    r"[\x00-\x1f\x7f-\x9f\xad\u0600-\u0605\u061c\u06dd\u070f\u0890\u0891\u08e2\u180e\u200b-\u200f\u202a-\u202e"
+    r"\u2060-\u2064\u2066-\u206f\ud800-\udfff\ufeff\ufff9-\ufffb\U000110bd\U000110cd\U00013430-\U00013438"
+    r"\U0001bca0-\U0001bca3\U0001d173-\U0001d17a\U000e0001\U000e0020-\U000e007f]"
+)
+"""Cc, Cf and Cs of Unicode 14, as in `outbox_is_identifier`. A newer Python must not refuse a stored identifier."""
 _SAFETY: Final = SafeUUID.unknown
 _set: Final = object.__setattr__
 
@@ -86,7 +91,7 @@ def identifier_problem(value: str) -> str | None:
         return "An identifier must not start or end with whitespace"
     if value.isascii() and value.isprintable():
         return None
-    if any(unicodedata.category(character) in _FORBIDDEN_CATEGORIES for character in value):
+    if _FORBIDDEN.search(value):
         return "An identifier must not contain control or format characters"
     if not unicodedata.is_normalized("NFC", value):
         return "An identifier must be in Unicode normalization form C (NFC)"
