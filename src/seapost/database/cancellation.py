@@ -32,8 +32,7 @@ def abort_connection(connection: BaseConnection[Any]) -> None:
 def keeping_cancellation() -> Generator[None]:
     """Raise `CancelledError` after a block that ended normally although its task was cancelled.
 
-    The NATS client swallows a cancellation during a flush, and older versions of psycopg's pool swallow one that
-    arrives together with a connection.
+    The NATS client swallows a cancellation during a flush.
     """
     task = asyncio.current_task()
     requested = task.cancelling() if task else 0

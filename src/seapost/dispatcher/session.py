@@ -15,7 +15,7 @@ from typing import Any, Final
 import psycopg
 from psycopg_pool import AsyncConnectionPool
 
-from seapost.database.cancellation import abort_connection, keeping_cancellation
+from seapost.database.cancellation import abort_connection
 from seapost.database.sessions import with_parameters
 
 Pool = AsyncConnectionPool[Any]
@@ -44,18 +44,17 @@ async def session(pool: Pool, seconds_max: float, in_use: set[Connection]) -> As
 
     It is listed in `in_use` during the block.
     """
-    with keeping_cancellation():
-        async with asyncio.timeout(seconds_max):
-            connection = await pool.getconn()
-            in_use.add(connection)
-            try:
-                if not connection.autocommit:
-                    await connection.set_autocommit(True)
-                async with with_parameters(connection):
-                    yield connection
-            finally:
-                in_use.discard(connection)
-                await pool.putconn(connection)
+    async with asyncio.timeout(seconds_max):
+        connection = await pool.getconn()
+        in_use.add(connection)
+        try:
+            if not connection.autocommit:
+                await connection.set_autocommit(True)
+            async with with_parameters(connection):
+                yield connection
+        finally:
+            in_use.discard(connection)
+            await pool.putconn(connection)
 
 
 async def hang_up(in_use: set[Connection], timeout_seconds: float) -> None:

@@ -26,7 +26,7 @@ async def return_in_a_transaction(pool):
 
 
 async def wait_for_a_connection(pool):
-    """Older versions of psycopg's pool drop a cancellation that arrives together with the connection."""
+    """The cancellation can arrive together with the connection."""
 
     async def hold():
         async with pool.connection():
@@ -91,4 +91,4 @@ async def test_a_cancelled_caller_does_not_raise_the_minimum_size(empty_database
 
     monkeypatch.setattr(pool, "resize", contended)
     async with pool:
-        assert await cancel_at_each_await(pool._grow, is_restored)
+        assert await cancel_at_each_await(lambda: pool._grow(pool.min_size + 1), is_restored)
