@@ -6,6 +6,7 @@ import { Handler, committing, timed } from "./measuring.mjs";
 
 const require = createRequire(`${process.env.BENCH_NODE_MODULES}/`);
 const { Logger, makeWorkerUtils, run } = require("graphile-worker");
+const { version } = require("./node_modules/graphile-worker/package.json"); // the package does not export it
 const { Pool } = require("pg");
 
 const CONCURRENCY = 24;
@@ -51,10 +52,11 @@ async function left() {
 export const system = {
   settings: `concurrency ${CONCURRENCY}, local queue ${LOCAL_QUEUE}, completions in batches`,
 
-  versions: () => ({ "graphile-worker": require("graphile-worker/package.json").version, node: process.version }),
+  versions: () => ({ "graphile-worker": version, node: process.version }),
 
   async setup(dsn, install) {
     pool = new Pool({ connectionString: dsn, max: CONCURRENCY + 4 });
+    pool.on("error", console.error).on("connect", (client) => client.on("error", console.error));
     utils = await makeWorkerUtils({ pgPool: pool, logger });
     if (install) await utils.migrate();
     connection = await pool.connect();
