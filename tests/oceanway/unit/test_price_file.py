@@ -52,6 +52,7 @@ def planned(entry, published=(), **options):
             {IN: 1, SEARCH: 5, "litellm_provider": "gemini", "web_search_billing_unit": "per_query"},
             {"input_tokens": 1, "web_search_requests": 5},
         ),
+        ({IN: 1, "cache_read_input_token_cost_batches": 0.0}, {"input_tokens": 1}),
         ({IN: 0, "input_cost_per_query": 2}, {"search_units": 2}),
         ({"input_cost_per_second": 0, "output_cost_per_second": 2}, {"seconds": 2}),
     ],
