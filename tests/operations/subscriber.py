@@ -263,7 +263,8 @@ class Subscriber(Model):
             if (self._was_copied or self._has_ended_producer) and self._query(_SILENT):
                 self._dismiss("orders", "silent")
             rows = self._query(_IDLE)
-            return [] if any(row[1] == "stopped" for row in rows) else rows  # on a busy machine, a check can be late
+            # The query reads the clock at each use of the view, so these states can begin after its own test of them.
+            return [] if any(row[1] in {"stopped", "silent"} for row in rows) else rows
 
         rows = eventually(is_idle, what="an idle subscriber")
         self.check()
