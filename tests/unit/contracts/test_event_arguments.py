@@ -18,7 +18,7 @@ class Address(BaseModel):
 
     city: str
     floor: int | None = None
-    forward: Address | None = None
+    forward: "Address | None" = None  # noqa: UP037 - programs still quote a forward reference
 
     @model_validator(mode="after")
     def _has_city(self):

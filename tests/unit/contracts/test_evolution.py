@@ -23,7 +23,7 @@ class Closed(Event, closed=True):
 class Tree(BaseModel):
     """A recursive plain model."""
 
-    parent: Tree | None = None
+    parent: "Tree | None" = None  # noqa: UP037 - programs still quote a forward reference
 
 
 def part(base=EventPart, **fields):
