@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Callable, Coroutine, Generator
-from contextlib import closing, contextmanager, suppress
+from collections.abc import Callable, Coroutine
+from contextlib import closing, suppress
 from functools import partial
 from typing import Any, TypeVar
 
@@ -26,19 +26,6 @@ def abort_connection(connection: BaseConnection[Any]) -> None:
         closing(socket.SocketType(fileno=socket.dup(connection.pgconn.socket))) as duplicate,
     ):
         duplicate.shutdown(socket.SHUT_RDWR)
-
-
-@contextmanager
-def keeping_cancellation() -> Generator[None]:
-    """Raise `CancelledError` after a block that ended normally although its task was cancelled.
-
-    The NATS client swallows a cancellation during a flush.
-    """
-    task = asyncio.current_task()
-    requested = task.cancelling() if task else 0
-    yield
-    if task and task.cancelling() > requested:
-        raise asyncio.CancelledError
 
 
 async def shielded(work: asyncio.Future[ResultT]) -> ResultT:

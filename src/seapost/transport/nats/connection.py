@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
+from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import Any, Final
 
 from nats import errors
@@ -13,7 +13,6 @@ from nats.aio.client import Client
 from nats.js import JetStreamContext
 from nats.js.errors import APIError, NoStreamResponseError
 
-from seapost.database.cancellation import keeping_cancellation
 from seapost.model.failure import Blame, Failure
 from seapost.model.marks import SENT
 from seapost.model.outcome import ErrorCode, Retryable
@@ -104,7 +103,7 @@ class Connection:
         try:
             async with asyncio.timeout(OPEN_SECONDS):
                 await self.opened()
-            with keeping_cancellation():
+            with _keeping_cancellation():
                 yield
         except (errors.Error, OSError) as error:
             raise BrokerUnavailable(self.explain(error)) from None
@@ -239,3 +238,16 @@ def describe(error: BaseException) -> str:
 def is_refusal(error: Exception | None) -> bool:
     """Whether the server has answered that it did not store a message."""
     return isinstance(error, APIError | NoStreamResponseError)
+
+
+@contextmanager
+def _keeping_cancellation() -> Generator[None]:
+    """Raise `CancelledError` after a block that ended normally although its task was cancelled.
+
+    The NATS client swallows a cancellation during a flush.
+    """
+    task = asyncio.current_task()
+    requested = task.cancelling() if task else 0
+    yield
+    if task and task.cancelling() > requested:
+        raise asyncio.CancelledError
