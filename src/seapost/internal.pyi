@@ -37,7 +37,9 @@ from .database.doctor import packaged_manifest as packaged_manifest
 from .database.doctor.examine import examine as examine
 from .database.embedded import is_reachable as is_reachable
 from .database.installer import SqlTree as SqlTree
+from .database.installer import check_schema as check_schema
 from .database.installer import check_schema_async as check_schema_async
+from .database.installer import packaged_tree as packaged_tree
 from .database.installer.migrations import MigrationKey as MigrationKey
 from .database.installer.objects import changes as changes
 from .database.installer.ownership import SINGLE_ROLE_CHECKSUM as SINGLE_ROLE_CHECKSUM

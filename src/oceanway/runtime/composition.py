@@ -10,14 +10,16 @@ from typing import TYPE_CHECKING, Final
 
 from oceanway.contracts.alerts import WEBHOOK, BalanceLow
 from oceanway.contracts.payments import PaymentReported
-from oceanway.installation.layout import DESTINATIONS, OWNERS, Database
+from oceanway.installation.layout import DESTINATIONS, OWNERS, Database, Kind
 from oceanway.installation.schemas import api_tree, owner_tree
 from seapost import Destination, ProjectionTarget
+from seapost.internal import packaged_tree
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
     from datetime import timedelta
 
+    from oceanway.installation.layout import Process
     from oceanway.pipeline.reads.client import Reader
     from oceanway.pipeline.reads.server import Serving
     from oceanway.pipeline.works.loop import Step
@@ -32,6 +34,17 @@ def trees_of(database: Database) -> list[SqlTree]:
     """The schemas of one database, in order of installation."""
     trees = [owner_tree(owner) for owner in OWNERS[database]]
     return [*trees, api_tree()] if database is Database.BILLING else trees
+
+
+def trees_used_by(process: Process) -> list[SqlTree]:
+    """The schemas whose functions a process calls. Its login can read their migration history."""
+    match process.kind:
+        case Kind.DISPATCH:
+            return [packaged_tree()]
+        case Kind.SERVE:
+            return [packaged_tree(), owner_tree(process.subject)]
+        case _:
+            return trees_of(process.database)
 
 
 def release(view: str | None = None, *, has_webhook: bool = False, has_stripe: bool = False) -> Application:

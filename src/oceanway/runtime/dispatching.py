@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import math
 from codecs import BOM_UTF8
 from collections.abc import AsyncGenerator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -16,6 +17,7 @@ from oceanway.installation.keys import load_signer
 from oceanway.installation.layout import DESTINATIONS, Kind, process_of
 from oceanway.runtime.composition import events_of, receipts
 from oceanway.runtime.monitoring import exported
+from oceanway.runtime.starting import wait_for_release_async
 from seapost.dispatcher import DestinationSettings, DispatcherSettings
 from seapost.errors import AddressRefused, InvalidSetting
 from seapost.internal import AddressPolicy, Destination, Dispatcher, WebhookTransport, assemble_dispatcher, metrics
@@ -46,6 +48,8 @@ async def run(settings: Settings, database: Database, *, metrics_port: int | Non
 async def _dispatch(
     settings: Settings, process: Process, port: int | None, passed_to: Callable[[Callable[[], None]], None]
 ) -> bool:
+    _ = load_signer(settings.trust.source, process.workload, issuer=settings.trust.issuer)  # fail before waiting
+    await wait_for_release_async(settings.process_dsn(process), process, (), wait_seconds=math.inf)
     async with dispatcher(settings, process.database) as (running, obstacles):
         with exported(settings, process, port, running.progress, obstacles):
             gc.freeze()  # full collections would otherwise pause the process to scan the loaded code

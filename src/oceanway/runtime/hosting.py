@@ -21,14 +21,13 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from oceanway.api.app import create_app
 from oceanway.api.forwarder import DATABASES, Forwarder
-from oceanway.api.keys import find_key
 from oceanway.api.stripe_endpoint import StripeEndpoint
 from oceanway.installation.layout import WORKS, Database, Kind, process_of
 from oceanway.installation.settings import Settings
 from oceanway.pipeline.works.activity import Activity
 from oceanway.pipeline.works.loop import Pace, WorkLoop, run_loops
 from oceanway.runtime import dispatching, serving, working
-from oceanway.runtime.composition import events_of, release
+from oceanway.runtime.composition import events_of, release, trees_used_by
 from oceanway.runtime.monitoring import exported
 from oceanway.runtime.starting import wait_for_release
 from oceanway.upkeep import retention
@@ -58,12 +57,13 @@ class _Pipeline:
 
 
 def wait_for_databases(settings: Settings, wait_seconds: float) -> None:
-    """Wait until the databases that the API writes to are reachable, and check their release."""
+    """Wait until the databases that the API writes to are reachable and migrated, and check their release."""
+    has_stripe = bool(settings.stripe.secrets)
+    routes = release(has_stripe=has_stripe)
     for database in DATABASES:
-        dsn = settings.process_dsn(process_of(Kind.DRIVE, database))
-        has_stripe = bool(settings.stripe.secrets)
-        written = events_of(database, has_stripe=has_stripe)
-        wait_for_release(dsn, release(has_stripe=has_stripe), written, wait_seconds=wait_seconds, stop=Event())
+        process, written = process_of(Kind.DRIVE, database), events_of(database, has_stripe=has_stripe)
+        dsn, trees = settings.process_dsn(process), trees_used_by(process)
+        wait_for_release(dsn, trees, routes, written, wait_seconds=wait_seconds, stop=Event())
 
 
 async def run(
@@ -170,8 +170,6 @@ async def _open_api(settings: Settings) -> AsyncGenerator[tuple[FastAPI, list[Wo
             )
 
         requests = pool(Database.BILLING, "api", settings.serve.pool_size)
-        with requests.connection() as connection:
-            find_key(connection, "")  # fails at startup if `oceanway init` has not installed the schema
         fast = open_pool(
             settings.process_dsn(process_of(Kind.DRIVE, Database.BILLING)),
             part="api-calls",

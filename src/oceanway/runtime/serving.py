@@ -7,7 +7,6 @@ import gc
 import socket
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
-from threading import Event
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
@@ -20,9 +19,9 @@ from oceanway.pipeline.reads.endpoint import ReadsEndpoint
 from oceanway.pipeline.reads.http import HttpReader
 from oceanway.pipeline.reads.server import Serving
 from oceanway.runtime import relay
-from oceanway.runtime.composition import CONSUMERS, events_of, inboxes_of, register_reads, release
+from oceanway.runtime.composition import CONSUMERS, events_of, inboxes_of, register_reads
 from oceanway.runtime.health import Health
-from oceanway.runtime.starting import wait_for_release
+from oceanway.runtime.starting import wait_for_release_async
 from seapost.errors import InvalidSetting
 from seapost.internal import (
     AsyncPool,
@@ -89,12 +88,7 @@ async def run(settings: Settings, owner: str, *, wait_seconds: float) -> dict[st
 async def _serve(settings: Settings, process: Process, wait_seconds: float, orders: StopSignals) -> bool:
     dsn = settings.process_dsn(process)
     _ = load_signer(settings.trust.source, process.workload, issuer=settings.trust.issuer)  # fail before waiting
-    written = events_of(process.database)
-    waiting = Event()
-    try:
-        _ = await asyncio.to_thread(wait_for_release, dsn, release(), written, wait_seconds=wait_seconds, stop=waiting)
-    finally:
-        waiting.set()
+    await wait_for_release_async(dsn, process, events_of(process.database), wait_seconds=wait_seconds)
     async with application(settings, process.subject) as served:
         drain = Drain(served.receivings)
         with _listening(settings.address(process.subject)) as listening:

@@ -15,7 +15,7 @@ from oceanway.installation.keys import load_signer
 from oceanway.installation.layout import Kind, process_of
 from oceanway.pipeline.reads.http import HttpReader
 from oceanway.pipeline.works.loop import Pace, WorkLoop, run_loops
-from oceanway.runtime.composition import events_of, release, steps_of
+from oceanway.runtime.composition import events_of, release, steps_of, trees_used_by
 from oceanway.runtime.monitoring import exported
 from oceanway.runtime.starting import wait_for_release
 from oceanway.upkeep.unbilled import counting_unbilled
@@ -42,7 +42,7 @@ def run(settings: Settings, loop: str, *, wait_seconds: float, metrics_port: int
     running: list[WorkLoop] = []
     has_webhook = settings.webhook.url is not None
     routes, written = release(has_webhook=has_webhook), events_of(process.database, has_webhook=has_webhook)
-    if wait_for_release(dsn, routes, written, wait_seconds=wait_seconds, stop=stop):
+    if wait_for_release(dsn, trees_used_by(process), routes, written, wait_seconds=wait_seconds, stop=stop):
         with (
             loops(settings, loop) as running,
             exported(

@@ -46,15 +46,15 @@ def test_a_producer_starts_when_its_release_is_active_and_ends_when_it_is_not(sh
     """An incomplete release is no outage: there is nothing to wait for."""
     other = Application("shop")
     other.route(OrderPlaced, "search", "billing")
-    assert wait_for_release(shop.dsn, routes(), [OrderPlaced], wait_seconds=0, stop=Event())
+    assert wait_for_release(shop.dsn, [], routes(), [OrderPlaced], wait_seconds=0, stop=Event())
     with pytest.raises(ReleaseIncomplete):
-        _ = wait_for_release(shop.dsn, other, [OrderPlaced], wait_seconds=60, stop=Event())
+        _ = wait_for_release(shop.dsn, [], other, [OrderPlaced], wait_seconds=60, stop=Event())
 
 
 def test_a_database_that_does_not_come_up_ends_the_wait(capsys: pytest.CaptureFixture[str]) -> None:
     """What the database said last is raised after the time; one line on standard error says what is waited for."""
     with pytest.raises(psycopg.OperationalError):
-        _ = wait_for_release(NOWHERE, routes(), [], wait_seconds=0.1, stop=Event())
+        _ = wait_for_release(NOWHERE, [], routes(), [], wait_seconds=0.1, stop=Event())
     assert capsys.readouterr().err.count("waiting for the database") == 1
 
 
@@ -63,7 +63,7 @@ def test_a_waiting_process_stops_at_once() -> None:
     stop, answers = Event(), list[bool]()
 
     def wait() -> None:
-        answers.append(wait_for_release(NOWHERE, routes(), [], wait_seconds=600, stop=stop))
+        answers.append(wait_for_release(NOWHERE, [], routes(), [], wait_seconds=600, stop=stop))
 
     thread = Thread(target=wait)
     thread.start()
