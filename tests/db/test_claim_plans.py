@@ -78,7 +78,7 @@ def measure(server, layout, lost, count):
     kernel.run(sql.SQL(SPREAD).format(destination=destination, lane=lane, lost=lost))
     assert kernel.claim(limit=16, lease=timedelta(seconds=0.1), suspects=bool(lost))
     kernel.run("select pg_sleep(0.1)")  # until these leases have expired
-    kernel.run("vacuum full seapost.delivery_ready")  # the same size and order whatever other sessions can see
+    kernel.run("vacuum full seapost.delivery_ready")  # the same size and order in every run
     kernel.run("analyze")
     found = {}
     for name, call in (BOUNDED | CAPPED | COUNTING).items():

@@ -13,7 +13,6 @@ import sys
 import tempfile
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
 
@@ -21,7 +20,6 @@ from rich.console import Console
 from rich.progress import Progress
 from rich.table import Table
 
-from seapost.database.embedded import EmbeddedServer
 from tests.mutants.catalogue import ROOT, SOURCE, Mutant, load
 from tests.mutants.verdict import Verdict, judge
 
@@ -37,15 +35,13 @@ def main() -> int:
         print(f"no such mutant: {', '.join(sorted(unknown))}", file=sys.stderr)  # noqa: T201
         return 2
     console = Console(width=150)
-    with ExitStack() as stack:
-        work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="seapost-mutants-")))
-        work.chmod(0o755)  # as root, the server runs as a user of its own and must get in
-        server = stack.enter_context(EmbeddedServer(work / "data", settings={"fsync": "off", "max_connections": "200"}))
-        baseline = _baseline(work, server.dsn(), mutants, options.jobs)
+    with tempfile.TemporaryDirectory(prefix="seapost-mutants-") as folder:
+        work = Path(folder)
+        baseline = _baseline(work, mutants, options.jobs)
         if baseline.word != "survived":
             console.print(f"the tests do not pass on the unchanged source: {baseline.killer}\n{baseline.output}")
             return 1
-        verdicts = _run(work, server.dsn(), mutants, options.jobs)
+        verdicts = _run(work, mutants, options.jobs)
     _report(console, verdicts, verbose=options.verbose)
     return 0 if all(verdict.word == "killed" for _, verdict in verdicts) else 1
 
@@ -64,16 +60,16 @@ def _copy(work: Path, name: str) -> Path:
     return target
 
 
-def _baseline(work: Path, dsn: str, mutants: Iterable[Mutant], jobs: int) -> Verdict:
+def _baseline(work: Path, mutants: Iterable[Mutant], jobs: int) -> Verdict:
     tests = sorted({killer for mutant in mutants for killer in mutant.killers})
-    return judge(_copy(work, "unchanged"), [f"-n{jobs}", *tests], dsn, work / "unchanged.xml")
+    return judge(_copy(work, "unchanged"), [f"-n{jobs}", *tests], work / "unchanged.xml")
 
 
-def _run(work: Path, dsn: str, mutants: list[Mutant], jobs: int) -> list[tuple[Mutant, Verdict]]:
+def _run(work: Path, mutants: list[Mutant], jobs: int) -> list[tuple[Mutant, Verdict]]:
     def one(mutant: Mutant) -> Verdict:
         source = _copy(work, mutant.name)
         mutant.apply(source)
-        verdict = judge(source, mutant.killers, dsn, work / f"{mutant.name}.xml")
+        verdict = judge(source, mutant.killers, work / f"{mutant.name}.xml")
         shutil.rmtree(source)
         progress.advance(task)
         return verdict

@@ -42,12 +42,12 @@ class Verdict:
     output: str
 
 
-def judge(source: Path, tests: Sequence[str], dsn: str, report: Path) -> Verdict:
-    """Run tests with the copy in front of the installed package."""
+def judge(source: Path, tests: Sequence[str], report: Path) -> Verdict:
+    """Run tests with the copy in front of the installed package, on servers of their own."""
     environment = os.environ | {
         "PYTHONPATH": str(source),
         "PYTHONDONTWRITEBYTECODE": "1",
-        "SEAPOST_TEST_DSN": dsn,
+        "SEAPOST_TEST_DSN": "",  # on a shared server, another run's transactions could fail a test
     }
     command = [
         sys.executable, "-m", "pytest", "-x", "-q", "-p", "no:cacheprovider", "--no-header", "--tb=short",
