@@ -88,17 +88,30 @@ def ended_cpu_seconds(connection: Connection) -> float | None:
 
 def children(process_id: int) -> set[int]:
     """The running children of a process; empty without /proc."""
-    running = (int(path.name) for path in Path("/proc").glob("[0-9]*"))
-    return {one for one in running if (fields := _accounting(one)) and int(fields[1]) == process_id}
+    return {one for one, parent in _parents().items() if parent == process_id}
+
+
+def family(process_id: int) -> list[int]:
+    """A process and its running descendants, parents first. A fork server's workers are grandchildren."""
+    found, parents = [process_id], _parents()
+    for member in found:
+        found.extend(one for one, parent in parents.items() if parent == member)
+    return found
 
 
 def tree_cpu_seconds(process_id: int) -> float:
-    """CPU time of a process and its children, running or ended. Needs /proc."""
+    """CPU time of a process and its descendants, running or ended. Needs /proc."""
     while True:
-        ended = _ended_ticks(process_id)
-        running = sum(map(_running_seconds, (process_id, *children(process_id))))
-        if ended == _ended_ticks(process_id):  # or else a child that just ended is in neither sum
+        members = family(process_id)
+        ended = sum(map(_ended_ticks, members))
+        running = sum(map(_running_seconds, members))
+        if ended == sum(map(_ended_ticks, members)):  # or else a child that just ended is in neither sum
             return running + ended / CLOCK_TICKS
+
+
+def _parents() -> dict[int, int]:
+    running = (int(path.name) for path in Path("/proc").glob("[0-9]*"))
+    return {one: int(fields[1]) for one in running if (fields := _accounting(one))}
 
 
 def _ended_ticks(process_id: int) -> int:

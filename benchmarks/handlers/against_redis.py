@@ -123,14 +123,16 @@ class Contestant:
         self._ask = workers.start_producer(python, APP + "produce()")
         _ = self._ask("enqueue 0")
         self._client = workers.start(python, "-c", APP + "system.work()") if has_worker else workers.process_ids[-1]
-        _ = stack.callback(lambda: _signal(self._family(), signal.SIGKILL))
+        # Parents come first, so that a supervisor cannot replace a killed child.
+        _ = stack.callback(lambda: _signal(meters.family(self._client), signal.SIGKILL))
         self._meter = meters.CpuMeter(dsn, [self._client], server_ids=redis)
 
     def drain(self, jobs: int) -> Sample:
         """One backlog. Raises SystemFailed when the worker fails or is too slow, or a job does not run exactly once."""
         workers, progress = self._workers, self._workers.progress
         progress.reset()
-        suspended = self._family() if self._peer.is_on_redis and self._jobs else []  # Redis shows each job at once
+        # Redis shows each job at once.
+        suspended = meters.family(self._client) if self._peer.is_on_redis and self._jobs else []
         _signal(suspended, signal.SIGSTOP)
         _ = self._ask(f"fill {jobs}")
         self._meter.start()
@@ -144,7 +146,7 @@ class Contestant:
         if progress.returns != jobs:
             raise SystemFailed(f"{progress.returns} jobs ran, not {jobs}")
         self._verify(SUCCEEDED)
-        return replace(sample, mib=max(meters.peak_mib(one) or 0 for one in self._family()))
+        return replace(sample, mib=max(meters.peak_mib(one) or 0 for one in meters.family(self._client)))
 
     def enqueue(self, jobs: int) -> Sample:
         """Single calls, with no worker running. On PostgreSQL each is a transaction."""
@@ -160,13 +162,6 @@ class Contestant:
     def _verify(self, queries: dict[str, str]) -> None:
         if (recorded := self._count(queries)) not in {None, self._jobs}:
             raise SystemFailed(f"{recorded} jobs are recorded, not {self._jobs}")
-
-    def _family(self) -> list[int]:
-        """Parents come first, so that a supervisor cannot replace a killed child."""
-        found = [self._client]
-        for one in found:
-            found.extend(meters.children(one))
-        return found
 
 
 def _signal(process_ids: Iterable[int], number: int) -> None:
