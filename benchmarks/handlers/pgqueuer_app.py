@@ -33,7 +33,8 @@ async def serve(dsn: str) -> None:
         number = json.loads(job.payload)["number"]
         await work.run(number, lambda: pool.execute(statement, number))
 
-    await queue.run(batch_size=work.workload.pgqueuer_batch)
+    # By default it runs only two batches at once, which would limit the handlers that wait.
+    await queue.run(batch_size=work.workload.pgqueuer_batch, max_concurrent_tasks=0)
 
 
 if __name__ == "__main__":
