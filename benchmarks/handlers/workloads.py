@@ -132,7 +132,7 @@ COMPARED: Final = (
 PLAIN: Final = Workload("plain", "", 1_000, INSERT, is_queue=True, has_goal=True, seconds_max=60)
 ATOMIC: Final = replace(PLAIN, name="atomic", is_atomic=True)
 PRIORITIES: Final = replace(PLAIN, name="three priorities", priorities=(-10, 0, 10))
-URGENT: Final = replace(PLAIN, name="urgent", events=10_000, is_overtaken=True, has_goal=False)
+URGENT: Final = replace(PLAIN, name="urgent", events=10_000, is_overtaken=True, seconds_max=math.inf)
 EMPTY_TASKS: Final = Workload("empty tasks", "", 600, concurrency=10)
 SLEEPING_TASKS: Final = Workload("sleeping tasks", "", 1_000, wait_seconds=0.1, concurrency=200)
 _PEAK: Final = "dispatcher's peak memory on 400 events of 900 kB"
