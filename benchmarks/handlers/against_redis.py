@@ -47,8 +47,9 @@ class Plan:
 
 
 PLANS: Final = {
-    EMPTY: Plan(EMPTY_TASKS, 1.0, Budget(8, 0, 12, 33)),
-    SLEEPING: Plan(SLEEPING_TASKS, 0.8, Budget(4, 0, 4, 0), (KEEPING,)),
+    # The README also divides by PgQueuer, and no round is added for that ratio. Eight are too few for it.
+    EMPTY: Plan(EMPTY_TASKS, 1.0, Budget(16, 0, 24, 90)),
+    SLEEPING: Plan(SLEEPING_TASKS, 0.8, Budget(4, 0, 12, 30), (KEEPING,)),
     ENQUEUE: Plan(
         EMPTY_TASKS, 0.2, Budget(8, 0, 16, 6), (ASYNC, KEEPING, TASKIQ_PLAIN), has_worker=False, favourite=HUEY
     ),
