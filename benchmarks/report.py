@@ -52,7 +52,8 @@ TASK_SECTIONS: Final = "tasks redis"
 TASKS_HEADING: Final = "## Tasks of a `Queue`"
 TASKS: Final = (
     "Each task writes a row. Seapost and Procrastinate run four at a time. Django's `@task` is compared with "
-    "django-tasks-db, which runs one at a time; both have persistent connections and one worker at its defaults."
+    "django-tasks-db, which runs one at a time; both have persistent connections and one worker at its defaults. "
+    "Each step of a resumable task writes a row too, and is compared with a plain commit and with a step of DBOS."
 )
 REDIS_HEADING: Final = "## Tasks beside the queues on Redis"
 REDIS: Final = (
