@@ -75,6 +75,21 @@ async def test_each_kind_of_failure_has_one_hook(database, column):
     ]
 
 
+async def test_a_kill_in_the_last_attempt_fails_the_call(database, column):
+    """The task's own limit counts, although its queue allows more."""
+    jobs, calls = seapost.Queue(), []
+    mark_failed = jobs.task(name="mark_failed")(lambda: calls.append("hook"))
+    export = jobs.task(name="export", max_attempts=2, on_failure=mark_failed)(lambda: calls.append("export"))
+    database.route(jobs)
+    with database.connect() as connection:
+        job = export.enqueue(connection)
+        connection.execute("update seapost.delivery_ready set failure_count = 1")
+    claim_and_die(connection := database.connect(autocommit=True))
+    async with Worker(jobs, dsn=database.dsn):
+        await eventually_async(lambda: not column(UNFINISHED))
+    assert (calls, export.result(connection, job).error) == (["hook"], "Interrupted")
+
+
 async def test_a_call_that_has_its_receipt_gets_no_hook(database, column):
     """Its worker was killed between the receipt and the acknowledgement of its last attempt."""
     jobs, failures = seapost.Queue(), []

@@ -43,6 +43,30 @@ async def test_a_backlog_shares_commits_and_a_lone_task_does_not_wait(database, 
         await eventually_async(lambda: column(RECEIPTS) == [151])
 
 
+async def test_a_receipt_does_not_wait_for_a_long_call(database, column, monkeypatch):
+    """The interval never passes, and the long call never ends before the last receipt."""
+    monkeypatch.setattr(effects, "RECORD_EVERY_SECONDS", 3_600)
+    jobs, started, may_end = seapost.Queue(), asyncio.Event(), asyncio.Event()
+    quick = jobs.task(name="quick")(lambda: None)
+
+    @jobs.task
+    async def export():
+        started.set()
+        await may_end.wait()
+
+    database.route(jobs)
+    connection = database.connect(autocommit=True)
+    async with Worker(jobs, dsn=database.dsn):
+        with connection.transaction():
+            export.enqueue(connection)
+        await eventually_async(started.is_set)
+        for count in 1, 2, 3:  # the first receipt starts the interval
+            with connection.transaction():
+                quick.enqueue(connection)
+            await eventually_async(lambda count=count: column(RECEIPTS) == [count])
+        may_end.set()
+
+
 async def test_a_graceful_stop_writes_every_receipt(database, column):
     """Amid a backlog."""
     ended = []
