@@ -165,3 +165,25 @@ def test_oceanway_settles_runs_from_every_stage(release):
         assert dict(site.rows("oceanway_billing", CHARGED)) == expected
         assert all(site.deliveries(one).keys() == {"acknowledged"} for one in OCEANWAY)
         site.run("oceanway prove")
+
+
+@pytest.mark.scenario
+@pytest.mark.req("F62")
+@pytest.mark.parametrize(
+    ("bundle", "databases", "commands"),
+    [
+        ("seapost", ["outbox", "consumer"], ["seapost migrate --post", "seapost migrate --post --consumer"]),
+        ("orbit", ["postgres"], ["orbit migrate up --post"]),
+        ("oceanway", OCEANWAY, ["oceanway init", "oceanway init --post"]),
+    ],
+    ids=["seapost", "orbit", "oceanway"],
+)
+def test_an_upgrade_from_the_last_release_replaces_views_in_place(bundle, databases, commands):
+    """A view that is dropped loses the application's grants, and fails the upgrade if one of its views uses it."""
+    query = "select oid::regclass::text, oid from pg_class where relkind = 'v'"
+    with restored(bundle, LAST) as site:
+        before = {database: dict(site.rows(database, query)) for database in databases}
+        for command in commands:
+            site.run(command)
+        for database, views in before.items():
+            assert [name for name, oid in site.rows(database, query) if views.get(name, oid) != oid] == [], database
