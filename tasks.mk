@@ -185,7 +185,7 @@ test-gateway: $(GATEWAY)/.installed ##verify Pay by webhook and bill 1,000 calls
 workloads: venv ##verify Run workers on a table of sleeping jobs, against an ideal queue; about 10 min (ROWS="limit handlers", AGAINST=checkout, SEED=n)
 	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.workloads $(ROWS) --seed $(SEED) $(addprefix --against ,$(AGAINST))
 
-memory: venv ##verify Check that a worker's memory, threads and descriptors stay flat; about an hour (EVENTS=200000, SEED=n)
+memory: venv ##verify Check that a worker's memory, threads and descriptors stay flat; about 20 min (EVENTS=200000, SEED=n)
 	@EVENTS=$(if $(filter file,$(origin EVENTS)),200000,$(EVENTS)) $(if $(filter file,$(origin SEED)),,SEAPOST_SEED=$(SEED)) \
 		$(BIN)/python -m tests.memory
 
