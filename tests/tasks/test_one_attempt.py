@@ -288,3 +288,24 @@ async def test_an_atomic_task_that_kills_its_worker_does_not_start_again(databas
     async with Worker(jobs, dsn=database.dsn):
         await eventually_async(lambda: not column(UNFINISHED))
     assert (starts, column(STATES)) == ([], ["quarantined"])
+
+
+async def test_an_outage_before_an_atomic_task_starts_uses_no_attempt(database, column):
+    """A lock holds the transaction's first statement, until its session ends as at a restart."""
+    jobs, starts = seapost.Queue(max_attempts=1), []
+    task = jobs.task(name="task", atomic=True)(lambda _connection, number: starts.append(number))
+    end_blocked = """select pg_terminate_backend(pid) from pg_locks
+    where not granted and relation = 'seapost.inbox_receipt'::regclass
+      and database = (select oid from pg_database where datname = current_database())"""
+    database.route(jobs)
+    async with Worker(jobs, dsn=database.dsn):
+        with database.connect() as connection:
+            task.enqueue(connection, 1)
+        await eventually_async(lambda: not column(UNFINISHED))
+        with database.connect() as blocker:
+            blocker.execute("lock table seapost.inbox_receipt")
+            with database.connect() as connection:
+                task.enqueue(connection, 2)
+            await eventually_async(lambda: column(end_blocked))
+        await eventually_async(lambda: not column(UNFINISHED))
+    assert (starts, column(STATES)) == ([1, 2], ["acknowledged"] * 2)

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from time import monotonic
 from typing import Final
 
+from seapost.database.sqlstates import causes_of, is_unavailable
 from seapost.inbox.failures import (
     HandlerFailed,
     HandlerTimedOut,
@@ -21,7 +22,7 @@ from seapost.inbox.failures import (
     is_refusal,
 )
 from seapost.inbox.link import OWN_STATEMENT_SECONDS
-from seapost.inbox.scheduling.answers import Answers, cause_of
+from seapost.inbox.scheduling.answers import Answers, cause_of, uncounted
 from seapost.inbox.scheduling.backlog import Call, Pending
 from seapost.inbox.scheduling.pacing import (
     CHANGED_PARAMETER,
@@ -160,7 +161,8 @@ class Running:
         if len(events) == 1:
             is_unconfirmed |= events[0].is_unconfirmed and not isinstance(error, HandlerFailed)
             label = NO_RESULTS if is_unconfirmed else "database"
-            events[0].answer(answers.failed(events[0].item, error, label=label))
+            outcome = answers.failed(events[0].item, error, label=label)
+            events[0].answer(uncounted(outcome) if not is_unconfirmed and self._is_early_outage(error) else outcome)
             return
         for event in events:
             event.is_unconfirmed |= is_unconfirmed
@@ -168,6 +170,12 @@ class Running:
             self._split_batch(error)
         else:
             self._split(error)
+
+    def _is_early_outage(self, error: BaseException) -> bool:
+        """Whether the database failed before any handler had started. A round does not record its calls."""
+        one = self.transaction
+        may_have_started = one.is_round or one.position is not None or bool(one.durations)
+        return not may_have_started and not is_lock_conflict(error) and any(map(is_unavailable, causes_of(error)))
 
     def _split(self, error: BaseException) -> None:
         events, answers = self.events, self.answers
