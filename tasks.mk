@@ -45,8 +45,10 @@ DJANGO_TESTS := tests/django_tasks tests/e2e/test_django_test_case.py \
 	$(addprefix tests/conformance/test_,django.py django_connections.py django_databases.py)
 
 # `make test-slow` runs those cases of these files that are no scenarios.
-DJANGO_IF_FULL := celery_batches.py celery_brokers.py celery_connections.py celery_setups.py celery_table.py \
-	celery_workers.py connection_lifetimes.py dashboard.py task_connections.py
+DJANGO_IF_FULL := admin_outage.py connection_lifetimes.py dashboard.py failed_ticks.py renamed_names.py sentry.py \
+	slow_logs.py $(addprefix task_,connections.py logs.py priorities.py sessions.py) \
+	$(addprefix celery_,batches.py brokers.py callers.py connections.py failures.py lanes.py logs.py rates.py setups.py \
+		table.py workers.py)
 
 NEWEST := build/newest
 NEWEST_LOCK := $(if $(UNLOCKED),build/unlocked.txt,requirements/newest.txt)

@@ -39,7 +39,7 @@ def test_the_listed_parts_together_are_the_whole_gate(run, full):
     whole, everything = run(FULL=full)
     parts = [run(part, FULL=full) for part in run("--list", FULL=full)[0].stdout.split()]
     assert {done.returncode for done in (whole, *(done for done, _ in parts))} == {0}
-    setup = {"venv", "typescript"}
+    setup = {"venv", "typescript", "build/newest/.newest.txt"}
     steps = sorted(call for _, calls in parts for call in calls if call not in setup)
     assert sorted([*steps, *setup]) == sorted(everything)
     targets = {call.split()[0] for call in everything}
