@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import product
 
 import pytest
-from psycopg import OperationalError
+from psycopg import OperationalError, connect
 from psycopg.conninfo import make_conninfo
 
 from seapost.database import sessions
@@ -118,6 +118,23 @@ def test_a_restart_fails_only_the_tasks_that_it_interrupts(tmp_path, queue):
         assert backlog.result().count(None) <= 8
         assert len(shop.calls) == 64
         assert shop.sql(ERRORS_OF_SUCCESSES) == []
+
+
+@pytest.mark.req("DLV-27")
+@pytest.mark.scenario
+def test_an_outage_before_an_atomic_task_starts_keeps_its_one_attempt(tmp_path):
+    """A lock holds the transaction's first statement, until its session ends as at a restart."""
+    with new_shop(tmp_path) as shop, ThreadPoolExecutor(1) as thread:
+        tasks, _ = shop.tasks(), shop.worker(AS_THE_GUIDE)
+        assert all(tasks(["atomic"]))
+        with connect(shop.server.dsn("shop")) as blocker:
+            blocker.execute("lock table seapost.inbox_receipt")
+            second = thread.submit(tasks, ["atomic"])
+            blocked = f"{OF_TASKS} and wait_event_type = 'Lock'"
+            eventually(lambda: shop.sessions(blocked), what="the task's transaction", deadline_seconds=60)
+            shop.end_sessions(blocked)
+        assert all(second.result())
+        assert len(shop.calls) == 2
 
 
 def test_the_workers_own_connections_follow_the_backends_login(tmp_path):
