@@ -97,6 +97,11 @@ def is_unavailable(error: BaseException) -> bool:
     return sqlstate_of(error) in _UNAVAILABLE
 
 
+def is_from_outage(error: BaseException) -> bool:
+    """`is_unavailable`, also for an error that Django, SQLAlchemy or a handler has raised from the driver's."""
+    return any(map(is_unavailable, causes_of(error)))
+
+
 class _Translated:
     """See `translated`; it holds no state, so one instance serves every caller."""
 

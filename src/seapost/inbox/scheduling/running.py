@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from time import monotonic
 from typing import Final
 
-from seapost.database.sqlstates import causes_of, is_unavailable
+from seapost.database.sqlstates import is_from_outage
 from seapost.inbox.failures import (
     HandlerFailed,
     HandlerTimedOut,
@@ -175,7 +175,7 @@ class Running:
         """Whether the database failed before any handler had started. A round does not record its calls."""
         one = self.transaction
         may_have_started = one.is_round or one.position is not None or bool(one.durations)
-        return not may_have_started and not is_lock_conflict(error) and any(map(is_unavailable, causes_of(error)))
+        return not may_have_started and not is_lock_conflict(error) and is_from_outage(error)
 
     def _split(self, error: BaseException) -> None:
         events, answers = self.events, self.answers
