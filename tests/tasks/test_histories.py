@@ -139,7 +139,9 @@ async def test_no_key_has_two_calls_while_an_operator_tidies_up(database, column
     def click(rng):
         with database.connect() as own:
             while not ended.is_set():
-                key, delay = rng.randrange(KEYS), rng.choice([None, None, None, timedelta(days=1)])
+                # A replay leaves out a call whose key is taken again, so every third second one key goes out of use.
+                key = int(time.monotonic()) // 3 + rng.randrange(KEYS)
+                delay = rng.choice([None, None, None, timedelta(days=1)])
                 with suppress(seapost.AlreadyEnqueued):  # any other refusal means that a retired call holds its key
                     module["load"].using(unique=key, not_before=delay).enqueue(own, key)
                 time.sleep(rng.uniform(0, 0.02))  # the length of a request
