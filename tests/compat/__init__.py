@@ -14,6 +14,7 @@ RELEASES = {
     "0.11.0": "51150942",
     "0.12.0": "b32fcbb9",
     "0.13.0": "1794f35f",
+    "0.14.0": "0c132d18",
 }
 """The commit of each release, oldest first."""
 

@@ -1,0 +1,2 @@
+-- Purpose: records that an upgrade can roll only from release 0.14.0, and back to it. It changes no table.
+-- rollback: 0.14.0
