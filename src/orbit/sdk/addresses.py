@@ -10,13 +10,15 @@ from dataclasses import dataclass, field
 from typing import Final
 from urllib.parse import SplitResult, quote, urlsplit
 
+import httpx2
+
 from orbit.wire.frames import PATH as EVENTS_PATH
 
 CLIENT_NAME: Final = "orbit-sdk"
 _VISIBLE: Final = re.compile(r"[\x21-\x7e]+")
 
 CertificateAuthority = str | os.PathLike[str] | ssl.SSLContext | None
-"""A PEM file with the certificates to trust, a complete TLS context, or None for the default trust store."""
+"""A PEM file with the certificates to trust, a complete TLS context, or None for the system's trust store."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +69,10 @@ class Access:
     def headers(self) -> dict[str, str]:
         """The credential as HTTP headers."""
         return {"Authorization": f"Bearer {self._token}"}
+
+    def tls_context(self) -> ssl.SSLContext | None:
+        """None for plain HTTP. Without `ca`, trusts `SSL_CERT_FILE` or `SSL_CERT_DIR` if set, or else the system."""
+        return self.tls or (httpx2.create_ssl_context() if self.http_url.startswith("https") else None)
 
 
 _WEBSOCKET: Final = {"http": "ws", "https": "wss"}
