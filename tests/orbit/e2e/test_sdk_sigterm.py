@@ -62,3 +62,27 @@ def test_the_running_handlers_finish_first(orbit_server, orbit_scene, tmp_path, 
     arguments = ["-c", PROGRAM, host, *access, QUEUE, subscription]
     done = finished(Path(sys.executable), arguments, folder=tmp_path, env={})
     assert (done.code, sorted(done.stdout.split())) == (code, ["confirmed", "handled"]), done.stderr
+
+
+KILLED = """
+import signal, sys
+from orbit.sdk import TaskRunner
+
+url, token, queue = sys.argv[1:]
+runner = TaskRunner(url, token)
+
+@runner.task(queue)
+def work(task):
+    print("started", task.input)
+    signal.raise_signal(signal.SIGKILL)
+
+runner.run()
+"""
+
+
+def test_a_kill_loses_nothing_that_a_task_has_printed(orbit_server, orbit_scene, tmp_path):
+    """Standard output is not a terminal here, so Python would keep the line in its buffer."""
+    orbit_scene.submit("17")
+    arguments = ["-c", KILLED, orbit_server.base_url, orbit_scene.owner.token, QUEUE]
+    done = finished(Path(sys.executable), arguments, folder=tmp_path, env={"PYTHONUNBUFFERED": ""})
+    assert (done.code, done.stdout) == (-signal.SIGKILL, "started 17\n"), done.stderr
