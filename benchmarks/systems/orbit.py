@@ -14,7 +14,7 @@ from benchmarks.systems.system import SETTLE_SECONDS_MAX, payload
 from orbit.bench.hosting import old_snapshot
 from orbit.bench.serving import serving
 from orbit.bench.stock import new_tenant, produce_results, result_text
-from orbit.sdk import NewTask, OrbitApiError, Receipt, TaskClaim, TaskRunner, Worker
+from orbit.sdk import NewTask, OrbitApiError, Receipt, TaskClaim, TaskClient, TaskRunner
 from orbit.sdk.consumer import AsyncEventConsumer
 from orbit.sdk.management import AsyncManagementClient
 from orbit.sdk.values import ReceivedEvent
@@ -123,7 +123,7 @@ class Orbit:
         async def handle(task: TaskClaim) -> int:
             return task.input["number"]
 
-        def submit(producer: Worker) -> None:
+        def submit(producer: TaskClient) -> None:
             for number, outcome in enumerate(producer.submit_many(NewTask(queue, payload(n)) for n in range(count))):
                 if isinstance(outcome, OrbitApiError):
                     raise outcome
@@ -134,7 +134,7 @@ class Orbit:
             _ = await has_task.wait()  # on an empty queue it would sleep for half of a turn
             _ = await runner.run_async()
 
-        with Worker(self._url, token, worker_id="producer") as producer:
+        with TaskClient(self._url, token, worker_id="producer") as producer:
             started = time.monotonic()
             _ = await asyncio.gather(asyncio.to_thread(submit, producer), work())
             seconds = time.monotonic() - started

@@ -14,7 +14,7 @@ from orbit.sdk.answers import RawAnswer, error_in
 from orbit.sdk.requests import exchange
 from orbit.sdk.waiting import Backoff
 
-CLAIM = SimpleNamespace(attempt_id="att_1", lease_secret="x" * 43)
+CLAIM = SimpleNamespace(attempt_id="att_1", lease_secret="x" * 43, _progress=None)
 
 
 def tries(call, status):

@@ -10,7 +10,6 @@ import pickle
 
 import pytest
 
-from orbit import sdk
 from orbit.sdk import AckResult, Proof, ReceivedEvent
 
 SECRET = "s" * 43
@@ -60,9 +59,3 @@ def test_a_secret_is_in_no_repr_no_log_and_no_pickle(caplog: pytest.LogCaptureFi
         with pytest.raises(TypeError):
             json.dumps(value)
     assert copy.deepcopy(event).proof == event.proof
-
-
-def test_the_task_clients_keep_the_names_in_the_last_releases_reference():
-    """They are not in `__all__`, from which the reference is generated."""
-    assert (sdk.Worker, sdk.AsyncWorker) == (sdk.TaskClient, sdk.AsyncTaskClient)
-    assert not {"Worker", "AsyncWorker"} & set(sdk.__all__)
