@@ -5,14 +5,15 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Final
+from typing import Final, Self
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from cronsim import CronSim, CronSimError
 
 from seapost.model.errors import ContractError
 
-FIELDS: Final = 5
+FIELDS: Final = {"minute": 60, "hour": 24, "day": 31, "month": 12, "weekday": 7}
+"""How many values each has."""
 LENGTH_MAX: Final = 400
 NICKNAMES: Final = {
     "@hourly": "0 * * * *",
@@ -47,7 +48,8 @@ class Cron:
         if isinstance(text, str):  # stored in the form that workers of earlier releases can read
             text = NICKNAMES.get(text.strip().lower()) or _TO_SUNDAY.sub(r"\1-7", text)
             object.__setattr__(self, "expression", text)
-        if not isinstance(text, str) or len(text) > LENGTH_MAX or len(text.split()) != FIELDS or not text.isascii():
+        is_text = isinstance(text, str) and text.isascii()
+        if not is_text or len(text) > LENGTH_MAX or len(text.split()) != len(FIELDS):
             rule = f"five fields (minute, hour, day, month, weekday) of at most {LENGTH_MAX} characters in all"
             message = f"cron must have {rule}, or be one of {', '.join(NICKNAMES)}; not {text!r:.100}"
             raise ContractError(message, pointer="/cron", rule="cron")
@@ -55,6 +57,19 @@ class Cron:
             _ = self.after(datetime.now(UTC))
         except CronSimError as error:
             raise ContractError(f"cron {text!r} is invalid: {error}", pointer="/cron", rule="cron") from None
+
+    @classmethod
+    def declared(cls, expression: str, timezone: str) -> Self:
+        """As code may declare it. Only a stored expression may have a step that is larger than its field."""
+        cron = cls(expression, timezone)
+        for (name, size), field in zip(FIELDS.items(), cron.expression.split(), strict=True):
+            if any(int(step) > size for step in re.findall(r"/(\d+)", field)):
+                message = (
+                    f"cron {expression!r} is invalid: a step of the {name} field can be at most {size}, because it "
+                    "does not carry over to the next field. List the values instead, in several schedules if needed"
+                )
+                raise ContractError(message, pointer="/cron", rule="cron")
+        return cron
 
     def after(self, moment: datetime) -> datetime:
         """The first tick after this time."""
