@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Literal
+import sys
+from contextlib import suppress
+from io import TextIOWrapper
+from typing import Literal, cast
 
 from seapost.telemetry import logging
 from seapost.telemetry.libraries import adopt_library_logs, adopt_own_connections
@@ -23,7 +26,13 @@ def configure_logging(level: str = "info", *, output: Literal["json", "python"] 
 
 
 def follow_log_output(output: str) -> None:
-    """Apply `log.output` inside an application's own process, whose log level stays as it is."""
+    """Apply `log.output` inside an application's own process, whose log level stays as it is.
+
+    Standard output becomes line-buffered, or a job's `print` would wait in the buffer, where a kill loses it.
+    """
+    if isinstance(sys.stdout, TextIOWrapper):
+        with suppress(OSError, ValueError):  # it is closed
+            cast("TextIOWrapper", sys.stdout).reconfigure(line_buffering=True)
     adopt_own_connections()
     if output == "python":
         logging.use_python_logging()
