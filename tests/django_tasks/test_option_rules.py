@@ -75,6 +75,14 @@ def librarys(): raise ConnectionError
 @task(queue_name="atomic")
 def recount(): ...
 
+@options(max_attempts=1, on_failure=alert)
+@task(queue_name="atomic")
+def charge(): raise KeyError
+
+@options(resumable=True)
+@task
+def in_steps(): ...
+
 @task
 def by_position(user, /): ...
 
@@ -128,6 +136,11 @@ class Rules(TestCase):
         run_until_idle()
         self.assertEqual(seen, ["urgent", "backlog", {"order": 1, "user": "own"}])
 
+    def test_a_task_of_another_queue_can_share_a_hook(self):
+        result = charge.enqueue()
+        run_until_idle()
+        self.assertEqual(seen, [(result.id, "FAILED", KeyError)])
+
     def test_a_hook_has_its_own_options(self):
         first.enqueue(user := {"task": "x", "task_options": {"attempts": 9}})
         run_until_idle()
@@ -149,7 +162,8 @@ class Rules(TestCase):
             "cannot stop free": lambda: options(timeout_seconds=5)(free),
             "cannot stop recount": recount.using(queue_name="default").enqueue,
             "must be a task, made by": lambda: options(on_failure=note.func)(free),
-            "Pass recount.using.queue_name='default'": lambda: options(on_failure=recount)(free),
+            "in_steps is in an atomic queue": lambda: options(on_failure=in_steps)(free.using(queue_name="atomic")),
+            "not atomic.*pass recount.using.queue_name='default'": lambda: options(on_failure=recount)(free),
             "Pass note.using.backend='other'": lambda: options(on_failure=note)(free.using(backend="other")),
             "by_position gets its arguments by name": lambda: options(on_failure=by_position)(free),
             "all_positions gets its arguments by name": lambda: options(on_failure=all_positions)(free),
@@ -184,7 +198,7 @@ def test_hooks_mistakes_and_other_backends(site):
     """One of the scheduled tasks gets its options only in an app's `ready()`."""
     schedules = "OPTIONS['SCHEDULES'] = dict.fromkeys(['jobs.tasks.poll', 'jobs.tasks.librarys'], '@daily')"
     site.write(SETTINGS + schedules, __init__=APP, apps=READY, tasks=TASKS, tests=TESTS)
-    assert "Ran 6 tests" in site.manage("test", "jobs", "--noinput")
+    assert "Ran 7 tests" in site.manage("test", "jobs", "--noinput")
 
 
 @pytest.mark.parametrize(

@@ -28,6 +28,38 @@ class Plain(TestCase):
 class Committing(TransactionTestCase):
     test_task_and_admin = Plain.test_task_and_admin
 """
+RECEIVING = """
+from django.tasks import task
+from seapost.django.tasks import received
+
+def describe():
+    found = received()
+    return [found.idempotency_key, found.consumer, found.attempt_number, found.is_last_attempt]
+
+@task
+async def inner(): return describe()
+
+@task
+def fails(): raise KeyError
+
+@task
+def outer(): return [describe(), inner.enqueue().return_value, fails.enqueue().status, describe()]
+"""
+RECEIVED = """
+from django.test import SimpleTestCase
+from jobs.tasks import *
+from seapost.errors import InvalidSetting
+
+class Received(SimpleTestCase):
+    def test_each_job_has_its_own(self):
+        before, nested, status, after = outer.enqueue().return_value
+        self.assertEqual((before[1:], status, after), (["tasks-default", 1, True], "FAILED", before))
+        self.assertEqual(len({before[0], nested[0], inner.enqueue().return_value[0]}), 3)
+        self.assertRaises(InvalidSetting, outer.call)
+
+    async def test_in_a_coroutine(self):
+        self.assertEqual((await inner.aenqueue()).return_value[1], "tasks-default")
+"""
 BLOCKED = """
 import socket
 from unittest.mock import patch
@@ -74,4 +106,11 @@ def test_sqlite_is_refused_for_a_queue_or_an_inbox(site):
 def test_run_until_idle_works_with_blocked_sockets(site):
     """As under pytest-socket with `--allow-unix-socket`, which replaces `socket.socket`. libpq opens its own."""
     site.write(SEAPOST, tasks=TASKS, tests=BLOCKED)
+    assert "Ran 2 tests" in site.manage("test", "jobs")
+
+
+@pytest.mark.req("DJG-07")
+def test_received_works_under_the_immediate_backend(site):
+    """On SQLite, and also in a task that another one enqueues."""
+    site.write(SQLITE + IMMEDIATE, urls=admin.URLS, tasks=RECEIVING, tests=RECEIVED)
     assert "Ran 2 tests" in site.manage("test", "jobs")

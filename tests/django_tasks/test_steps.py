@@ -15,13 +15,14 @@ BACKEND = {"BACKEND": "seapost.django.tasks.SeapostBackend"}
 TASKS = {"default": BACKEND | {"QUEUES": ["default", "atomic", "slow"], "OPTIONS": OPTIONS}}
 """
 TASKS = """
-import os
+import os, uuid
+from collections import Counter
 from contextlib import nullcontext, suppress
-from django.db import IntegrityError, connection, transaction
+from django.db import IntegrityError, connection, models, transaction
 from django.tasks import task
 from django.tasks.signals import task_finished
 from examples.django_shop.models import Invoice
-from seapost.django.tasks import cancel, options, progress, received, resume, step
+from seapost.django.tasks import acancel, aprogress, cancel, options, progress, received, resume, step
 
 seen, broken = [], []
 
@@ -51,6 +52,21 @@ def load(items, fault=""):
             local += 1
     return local
 
+Phase = models.TextChoices("Phase", "USERS")
+CHECKPOINTS = [(1, ("a", 2.5)), Phase.USERS, Counter(a=1), uuid.uuid4(), [{1: 2}], {1}]
+
+@options(resumable=True)
+@task
+def stores(case):
+    if (found := resume(None)) is None:
+        with step(CHECKPOINTS[case]):
+            pass
+    return found
+
+@task
+def forgetful():
+    resume(0)
+
 def swallows():
     with suppress(IntegrityError):
         twice(3)
@@ -72,6 +88,7 @@ FAULTS = {
 }
 """
 TESTS = """
+from asgiref.sync import sync_to_async
 from django.contrib.auth.models import User
 from django.test import TestCase, TransactionTestCase, override_settings
 from jobs.tasks import *
@@ -123,6 +140,19 @@ class Steps:
         self.assertEqual((progress(load, result.id), cancel(load, result.id)), (None, False))
 
 class RolledBack(Steps, TestCase):
+    def test_a_checkpoint_is_converted_as_an_argument_is_or_refused_without_a_retry(self):
+        results = [*map(stores.enqueue, range(len(CHECKPOINTS))), forgetful.enqueue()]
+        self.assertEqual(run_until_idle().retried, 0)
+        for one in results:
+            one.refresh()
+        self.assertEqual([one.return_value for one in results[:3]], [[1, ["a", 2.5]], "USERS", {"a": 1}])
+        self.assertEqual([one.errors[-1].exception_class.__name__ for one in results[3:]], ["StepRefused"] * 4)
+
+    async def test_progress_and_cancel_in_a_coroutine(self):
+        result, waiting = await sync_to_async(self.ended)(), await sorry.aenqueue()
+        answers = await aprogress(load, result.id), await acancel(load, result.id), await acancel(sorry, waiting.id)
+        self.assertEqual((answers, (await sorry.aget_result(waiting.id)).status), ((4, False, True), "FAILED"))
+
     def test_refusals(self):
         self.assertRaisesMessage(InvalidSetting, "plain `def`", options(resumable=True), task(coroutine))
         self.assertRaisesMessage(InvalidSetting, "atomic queue", load.using(queue_name="atomic").enqueue, [])
@@ -174,7 +204,7 @@ print(found.status, len(found.errors))
 def test_steps_in_a_projects_tests(site):
     """In a `TestCase` and a `TransactionTestCase`."""
     site.write(SETTINGS + admin.SETTINGS, urls=admin.URLS, tasks=TASKS, tests=TESTS)
-    assert "Ran 12 tests" in site.manage("test", "jobs")
+    assert "Ran 14 tests" in site.manage("test", "jobs")
 
 
 @pytest.mark.scenario

@@ -14,7 +14,7 @@ from seapost.testing import run_until_idle
 from tests.kit import commands
 from tests.kit.eventually import eventually, eventually_async
 from tests.kit.redelivery import Jobs
-from tests.tasks.test_steps import NOTES, note
+from tests.tasks.test_steps import NOTES, note, results
 
 pytestmark = [pytest.mark.req("TSK-10"), pytest.mark.usefixtures("sessions")]
 
@@ -106,8 +106,8 @@ async def test_a_call_with_a_place_waits_for_resumable_code(database, column, tm
     assert column(NOTES) == [0, 1, 2]
 
 
-async def test_a_timeout_ends_an_attempt_after_its_step_and_a_redelivery_resumes(database, column):
-    """The function never runs beside its retry or its hook."""
+async def test_a_timeout_ends_an_attempt_before_its_next_step_and_a_redelivery_resumes(database, column):
+    """The function never runs beside its retry or its hook. The last step outlasts the timeout too, and succeeds."""
     jobs, events, connection = seapost.Queue(), [], database.connect(autocommit=True)
 
     @jobs.task
@@ -132,8 +132,41 @@ async def test_a_timeout_ends_an_attempt_after_its_step_and_a_redelivery_resumes
         assert (found.state, found.error, found.progress) == ("failed", "TimeoutError", 1)
         operator = await Jobs.open(database)
         await operator.start(await operator.preview("redeliver", destination="queue-default"))
-        await eventually_async(lambda: len(events) == 4, deadline_seconds=30)
-    assert (events, column(NOTES)) == ([0, "hook", 1, "hook"], [0, 1])
+        await eventually_async(lambda: load.result(connection, call).state == "succeeded", deadline_seconds=30)
+    assert (events, column(NOTES)) == ([0, "hook", 1], [0, 1])
+
+
+async def test_a_coroutine_finishes_after_its_timeout_unless_it_has_further_steps_or_hangs(database, column):
+    """Its second step ends after the timeout, but no step takes as long as that."""
+    jobs, connection = seapost.Queue(max_attempts=1), database.connect(autocommit=True)
+
+    @jobs.task(resumable=True, timeout_seconds=3)
+    async def load(items: int, *, hangs: bool):
+        async with await psycopg.AsyncConnection.connect(database.dsn) as own:
+            for item in range(await jobs.resume_async(own, 0), items):
+                async with jobs.step_async(own, item + 1):
+                    await asyncio.sleep(3_600 if hangs and item else 1.6)
+
+    database.route(jobs)
+    with connection.transaction():
+        calls = [load.enqueue(connection, items, hangs=hangs) for items, hangs in [(2, False), (3, False), (2, True)]]
+    async with Worker(jobs, dsn=database.dsn):
+        await eventually_async(lambda: not column(UNFINISHED), deadline_seconds=30)
+    found = [(one.state, one.error, one.progress) for one in (load.result(connection, call) for call in calls)]
+    assert found == [("succeeded", None, 2), ("failed", "TimeoutError", 2), ("failed", "TimeoutError", 1)]
+
+
+def test_resume_in_a_task_that_is_not_resumable_fails_without_a_retry(database, column):
+    """So does a step."""
+    jobs, own = seapost.Queue(), database.connect()
+
+    @jobs.task
+    def forgetful(verb: str):
+        getattr(jobs, verb)(own, 0)
+
+    found = results(database, jobs, forgetful, "resume", "step")
+    assert [(one.state, "resumable=True" in one.error) for one in found] == [("failed", True)] * 2
+    assert column("select attempt_count from seapost.outbox_deliveries") == [1, 1]
 
 
 async def test_the_default_timeout_is_that_of_one_step(database, column, monkeypatch):
