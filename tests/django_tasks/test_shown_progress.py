@@ -48,6 +48,7 @@ async def test_a_running_and_a_failed_call_show_their_masked_place(site):
 
     with site.worker():
         call = await check("select event_id::text from seapost.task_progress")
-        assert re.search(f"jobs.tasks.load +running +{call} +{re.escape(PLACE)}", await command(database, "status"))
+        status = await command(database, "status", "--payload")
+        assert re.search(f"jobs.tasks.load +running +{call} +{re.escape(PLACE)}", status)
         (site.folder / "enough").touch()
         await check("select event_id::text from seapost.outbox_quarantine")

@@ -52,9 +52,7 @@ for number in range(40):
 AFTER_THE_LEASES = """create or replace function seapost.clock_now() returns timestamptz language sql
 return clock_timestamp() + interval '61 seconds'"""
 STATUS = """
-import sys
 from django.core.management import call_command
-sys.argv[0] = "manage.py"
 call_command("seapost", "status")
 """
 ACKNOWLEDGED = "select 1 from seapost.outbox_deliveries where status = 'acknowledged' having count(*) = %s"
@@ -114,5 +112,5 @@ def test_status_prints_every_command_for_manage_py(site):
     site.manage("migrate")
     site.manage("seapost", "destination", "pause", "tasks-default")
     report += site.manage("shell", "-c", STATUS)
-    assert {"migrate", "destination"} <= {*re.findall(r"`manage.py seapost (\w+)", report)}
+    assert {"migrate", "seapost destination"} <= {*re.findall(r"`manage.py (migrate|seapost \w+)", report)}
     assert "`seapost " not in report

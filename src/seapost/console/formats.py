@@ -11,6 +11,8 @@ from decimal import Decimal
 from typing import Final
 
 from seapost.model.causes import advice_for, cause_of, fitted, in_words
+from seapost.model.commands import as_typed
+from seapost.model.schedules import grouped_advice
 from seapost.model.task_names import task_name
 from seapost.runtime.calls import call_text
 from seapost.telemetry.error_details import class_and_place
@@ -68,10 +70,10 @@ def labelled(cells: str, headings: Sequence[str]) -> str:
     return re.sub(r"<td\b", lambda _: f"<td{next(labels, '')}", cells)
 
 
-FILTERS: Final[Mapping[str, Callable[..., str | None]]] = {
+FILTERS: Final[Mapping[str, Callable[..., object]]] = {
     one.__name__: one
     for one in (
         *(number, duration, timestamp, ago, pretty, visible, labelled),
-        *(cause_of, advice_for, fitted, in_words, task_name, call_text),
+        *(cause_of, advice_for, fitted, in_words, task_name, call_text, as_typed, grouped_advice),
     )
 }

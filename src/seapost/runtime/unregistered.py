@@ -8,7 +8,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 from seapost.contracts.delivery_set import DeliverySetMember, projection_versions
-from seapost.database.advice import as_typed
 from seapost.database.sessions import SessionOptions, connect
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.outbox.application import Application
@@ -33,10 +32,8 @@ def unregistered(settings: Settings, routes: Iterable[Application], named: Mappi
             lines += thread.submit(asyncio.run, _changed(settings, targets, members)).result()
         with suppress(*UNREADABLE), connect(dsn_of(database), options, autocommit=True) as connection:
             lines += [
-                as_typed(
-                    f"version {target.version} of the projection {target.name} is not registered in the database "
-                    f"{connection.info.dbname}; `seapost projection cutover {app}{flag}` sets it up"
-                )
+                f"version {target.version} of the projection {target.name} is not registered in the database "
+                f"{connection.info.dbname}; `seapost projection cutover {app}{flag}` sets it up"
                 for target, app in targets.items()
                 if not is_registered(connection, target=target)
             ]
@@ -55,4 +52,4 @@ async def _changed(
         found = [
             await read_change(outbox, readers, settings, one, apps.get(one, "APP"), declared(one)) for one in routed
         ]
-    return [as_typed(line) for line in found if line]
+    return [line for line in found if line]

@@ -142,7 +142,7 @@ def test_a_copy_delivers_only_new_events_and_no_webhook(production, load, capsys
 
 def test_status_and_doctor_say_that_a_paused_webhook_is_a_copys(production, capsys, monkeypatch):
     """Production's pause has no such warning. Under `manage.py`, each command is shown as it is typed there."""
-    monkeypatch.setattr(sys, "argv", ["manage.py"])
+    monkeypatch.setitem(sys.modules, "seapost.django.apps", None)
 
     def said(words):
         assert run([*words.split(), "--dsn", production.dsn]) == 0
@@ -245,7 +245,7 @@ def test_a_dump_over_a_migrated_schema_is_refused(production, strict_database, l
     assert claims(mixed) == [0, 0]
     with pytest.raises(UnsupportedDatabase, match="loaded over the existing schema"):
         migrate(mixed.dsn)
-    monkeypatch.setattr(sys, "argv", ["manage.py"])
+    monkeypatch.setitem(sys.modules, "seapost.django.apps", None)
     assert answer(mixed, role) != 0
     [refusal] = capsys.readouterr().err.splitlines()
     assert all(words in refusal for words in ("stray partitions", "--mixed", "`manage.py seapost restored copy"))

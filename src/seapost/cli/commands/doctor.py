@@ -9,7 +9,6 @@ from typing import Annotated
 
 import typer
 
-from seapost.database.advice import as_typed
 from seapost.database.doctor import Examination, Finding, FindingKind, examine
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.runtime.cli.exit_codes import ExitCode
@@ -99,7 +98,7 @@ def _blocks(examination: Examination, outbox: Settings | None) -> list[Block]:
     stalled = asyncio.run(_troubled_destinations(outbox)) if outbox and not examination.of(FindingKind.DRIFT) else []
     if stalled and examination.is_clean:
         verdict = "Needs attention: the database is healthy, but delivery is not. `seapost status` has the details."
-    return [as_typed(block) if isinstance(block, str) else block for block in (verdict, *stalled, *details)]
+    return [verdict, *stalled, *details]
 
 
 async def _troubled_destinations(settings: Settings) -> list[str]:

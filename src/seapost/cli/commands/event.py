@@ -15,7 +15,7 @@ from seapost.model.task_names import task_name
 from seapost.runtime.call_report import CallReport, Relative, describe_call
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, EventArgument, JsonOption
-from seapost.runtime.cli.output import Block, Fields, Output, Table, inert
+from seapost.runtime.cli.output import Block, Fields, Output, Table, Verbatim, inert
 from seapost.runtime.masking import shown_payload
 from seapost.runtime.operator.client import Operator
 from seapost.runtime.operator.results import EventDetails
@@ -75,9 +75,9 @@ def show(
         ),
     ]
     if payload:
-        blocks += ["", json.dumps(document["payload"], indent=2, ensure_ascii=True)]
+        blocks += ["", Verbatim(json.dumps(document["payload"], indent=2, ensure_ascii=True))]
     if call and call.value:
-        blocks += ["", "value:", json.dumps(json.loads(call.value), indent=2, ensure_ascii=True)]
+        blocks += ["", "value:", Verbatim(json.dumps(json.loads(call.value), indent=2, ensure_ascii=True))]
     document["deliveries"] = [
         {
             "destination": one.destination,

@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING, Final, LiteralString, cast
 import psycopg
 from psycopg import Connection, sql
 
-from seapost.database.advice import as_typed
 from seapost.database.installer import _releases
 from seapost.database.installer._releases import Release, Served, release_name
 from seapost.database.installer.migrations import Migration, MigrationKey, checksum_of, read_sql
 from seapost.database.installer.objects import ObjectKey, ObjectKind, SqlObject
 from seapost.database.installer.obsolete import Installed, read_installed
 from seapost.database.installer.tree import SchemaBundle, SqlTree
+from seapost.model.commands import as_typed
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -16,6 +16,7 @@ from django.http import HttpResponse, HttpResponseRedirect
 from django.utils.dateparse import parse_datetime
 
 from seapost.django.admin._access import Request, may
+from seapost.model.commands import as_typed
 from seapost.model.deliveries import WAITING, DeliveryFilter
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.runtime import Operator
@@ -58,7 +59,7 @@ class Action:
             try:
                 said = async_to_sync(self._apply_once)()
             except InvalidSetting as error:
-                mistake = str(error)
+                mistake = as_typed(str(error))
             else:
                 return self._answer(said, self._link(form.get("after")))
         found = async_to_sync(self._preview)()
@@ -73,6 +74,7 @@ class Action:
             action=self._action,
             is_all=bool(self._all),
             found=found,
+            warnings=[*map(as_typed, found.warnings)],
             kept=kept,
             mistake=mistake,
             reason=form.get("reason", ""),
@@ -114,7 +116,7 @@ class Action:
                     if not said:  # nothing has changed, so the form can be submitted again
                         raise
                     text, is_whole = str(error), False
-                said.append((messages.SUCCESS if is_whole else messages.WARNING, f"In {name}: {text}"))
+                said.append((messages.SUCCESS if is_whole else messages.WARNING, f"In {name}: {as_typed(text)}"))
         return said
 
     def _answer(self, said: list[tuple[int, str]], link: str) -> HttpResponse:

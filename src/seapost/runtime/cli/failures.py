@@ -11,8 +11,8 @@ from typing import Final
 import psycopg
 import typer
 
-from seapost.database.advice import as_typed
 from seapost.model import errors
+from seapost.model.commands import as_typed
 from seapost.model.errors import SeapostError
 from seapost.model.extras import extra_of, needs, require_extras
 from seapost.runtime.cli.exit_codes import ExitCode

@@ -19,6 +19,7 @@ from pathlib import PurePath
 from typing import Final, Protocol, cast
 from uuid import UUID
 
+from seapost.model.commands import as_typed
 from seapost.model.errors import SeapostError
 from seapost.telemetry.sink import SINK
 
@@ -50,6 +51,12 @@ class Fields:
     """One record for text output, with a name and a value per line."""
 
     values: Mapping[str, object]
+
+
+class Verbatim(str):
+    """Text that is data, such as a payload or SQL. In any other, `as_typed` rewrites the commands."""
+
+    __slots__ = ()
 
 
 Block = str | Table | Fields
@@ -168,7 +175,7 @@ class Output:
 
     def note(self, text: str) -> None:
         """Write a note to standard error, also in JSON mode."""
-        write_stderr(text)
+        write_stderr(as_typed(text))
 
     def quiet(self) -> AbstractContextManager[Advance]:
         """A progress callback that shows nothing, for short operations."""
@@ -217,7 +224,8 @@ def rendered(block: Block) -> str:
     """Render a block as text, including line breaks."""
     match block:
         case str():
-            return "".join(f"{inert(line)}\n" for line in block.splitlines() or [""])
+            text = block if isinstance(block, Verbatim) else as_typed(block)
+            return "".join(f"{inert(line)}\n" for line in text.splitlines() or [""])
         case Fields():
             width = max((len(name) for name in block.values), default=0)
             return "".join(f"{name:<{width}}  {format_value(value)}\n" for name, value in block.values.items())

@@ -8,6 +8,7 @@ from typing import Final
 import psycopg
 
 from seapost.database.doctor import Finding, FindingKind
+from seapost.model.commands import in_django
 from seapost.runtime.databases import Session
 from seapost.runtime.settings import MaintenanceSettings
 from seapost.store import deletion as store
@@ -24,7 +25,7 @@ async def unmaintained(connection: Session, given: MaintenanceSettings | None) -
     idle = await store.unmaintained(connection)
     notice = (
         f"maintenance.archive_to is set, but nothing has run it for {idle.days} days, so no event is archived; run "
-        "`seapost maintain` daily, or start a worker with --maintain"
+        f"`seapost maintain` daily{'' if in_django() else ', or start a worker with --maintain'}"
     )
     return [notice] if idle > max(_UNMAINTAINED, timedelta(seconds=2 * given.every_seconds)) else []
 
