@@ -11,7 +11,6 @@ from http import HTTPStatus
 from types import MappingProxyType
 from typing import Final, Self, TypeVar
 
-import certifi
 import httpx2
 
 from oceanway.contracts.base import Contract
@@ -70,8 +69,8 @@ class HttpReader:
         self._limits = limits or ReadLimits()
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         if any(url.lower().startswith("https:") for url in owners.values()):
-            tls = ssl.create_default_context(cafile=certifi.where())
-        # The transport is used without a client, so redirects, proxies and environment settings do not apply.
+            tls = httpx2.create_ssl_context()
+        # The transport is used without a client, so redirects and proxies do not apply.
         most = self._limits.connections_max
         size = httpx2.Limits(max_connections=most, max_keepalive_connections=most)
         self._pools = PerProcess(lambda: httpx2.HTTPTransport(limits=size, verify=tls))
