@@ -129,6 +129,12 @@ def test_unicode_needs_no_option(read, form, mark, encoding):
     assert billed(read(content)) == ("Müller 学校", AMOUNTS)
 
 
+@pytest.mark.parametrize("account", ["Acme™", "€uro", "Ωmega"])
+def test_valid_utf_8_is_never_taken_for_a_code_page(read, account):
+    """A statistical detector, such as charset_normalizer, prefers cp1252 for each of these files."""
+    assert [row.account for row in read(f"id,account,model,input_tokens\n1,{account},m,10\n")] == [account]
+
+
 @FORMS
 @pytest.mark.parametrize(("encoding", "account"), [("cp1252", "Œuvre"), ("cp1250", "Łódź"), ("mac_roman", "Müller")])
 def test_a_code_page_is_refused_until_it_is_named(read, form, encoding, account):
