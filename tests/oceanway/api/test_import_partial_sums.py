@@ -25,10 +25,28 @@ def test_the_sums_of_an_unfinished_period_are_rejected(client, load):
     assert load([f"{now - 3600},{now + 3600},1,large,a,1,0,0"], header=OPENAI).verdict == "partial"
 
 
-def test_rows_that_only_may_be_unfinished_sums_are_billed_with_a_warning(client, load):
-    """A log of calls can have only their days."""
-    result = load(["2026-01-05,large,1000000"], header="date,model,input_tokens", saved=JANUARY + 4.5 * DAY)
-    assert (result.verdict, "unfinished" in result.message, client.account("acme").charged) == ("warned", True, 2)
+def test_a_sellers_own_sum_for_an_unfinished_day_is_rejected(client, load):
+    """The next export bills the whole day. Calls with an ID or a time need not wait."""
+    header, noon = "date,model,input_tokens", JANUARY + 4.5 * DAY
+    result = load(["2026-01-04,large,4000000", "2026-01-05,large,1000000"], header=header, saved=noon)
+    (rejected,) = json.loads(result.message)["rejected"]
+    assert (rejected["line"], "give it an ID or its exact time" in rejected["reason"]) == (3, True)
+    morning_in_tokyo = JANUARY + 4 * DAY - HOUR
+    assert load(["2026-01-05,large,1000000"], header=header, saved=morning_in_tokyo).verdict == "partial"
+    assert client.account("acme").charged == 8
+    assert load(["2026-01-05,large,4000000"], header=header, saved=noon + DAY).verdict == "quiet"
+    assert load(["2026-01-06,small,1000000,call-1"], header=f"{header},id", saved=noon + DAY).verdict == "quiet"
+    assert load(["2026-01-06 09:15:02,large,1000000"], header=header, saved=noon + DAY).verdict == "quiet"
+    assert client.account("acme").charged == 19
+
+
+def test_an_unfinished_sum_that_is_billed_keeps_its_amount(client, load):
+    """A copy of the file hides that it was saved early. Neither the original nor the whole day is billed on top."""
+    header, noon = "date,model,input_tokens", JANUARY + 4.5 * DAY
+    assert load(["2026-01-05,large,1000000"], header=header).verdict == "quiet"
+    assert load(["2026-01-05,large,1000000"], header=header, saved=noon).verdict == "partial"
+    assert load(["2026-01-05,large,4000000"], header=header).verdict == "stopped"
+    assert client.account("acme").charged == 2
 
 
 def test_sums_that_have_lost_their_tier_or_time_stop(client, load):

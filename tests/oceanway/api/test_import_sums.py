@@ -27,7 +27,7 @@ pytestmark = pytest.mark.req("REF-63")
 
 
 class Result(NamedTuple):
-    """`verdict` is `quiet`, `warned`, `stopped`, or `partial` if rows were rejected."""
+    """`verdict` is `quiet`, `stopped`, or `partial` if rows were rejected."""
 
     verdict: str
     message: str
@@ -52,7 +52,7 @@ def load(client, oceanway, tmp_path):
             return Result("partial", out, json.loads(out)["importId"])
         if code:
             return Result("stopped", out + error, None)
-        return Result("warned" if "warning:" in error else "quiet", error, json.loads(out)["importId"])
+        return Result("quiet", error, json.loads(out)["importId"])
 
     return load
 
