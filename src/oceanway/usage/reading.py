@@ -14,7 +14,7 @@ from typing import Any, Final
 from oceanway.contracts import money
 from oceanway.contracts.errors import InvalidValue
 from oceanway.usage import tiers
-from oceanway.usage.providers import bedrock, beside, chat, cohere, gemini, notes, service_tier, top_level
+from oceanway.usage.providers import batches, bedrock, beside, chat, cohere, gemini, notes, service_tier, top_level
 from oceanway.usage.providers.counts import (
     CACHED,
     INPUT,
@@ -105,7 +105,7 @@ def read(usage: Mapping[str, Any], units: Collection[str], rules: int) -> Quanti
 
 def parse(usage: Mapping[str, Any], units: Collection[str], rules: int = ALL_COUNTS) -> Quantities:
     """The quantities of one request, in its tier. A top-level field that is one of `units` is billed as that unit."""
-    noted, usage = usage, notes.applied(usage, units)
+    noted, usage = usage, notes.applied(batches.in_tier(usage), units)
     others, usage = usage.get(beside.NAME) if rules == WHOLE_RESPONSE else None, _in_tier(usage, units, rules)
     _require_output(usage, units, rules)
     require_additional_cache(usage)
@@ -137,7 +137,7 @@ def parse(usage: Mapping[str, Any], units: Collection[str], rules: int = ALL_COU
     service = service_tier.read(usage)
     if not service_tier.is_special(usage.get("speed")):  # Anthropic's `fast` is not its priority tier
         service = tiers.priced_service(service, units)
-    return tiers.apply(found, units, service, prompts)
+    return tiers.apply(found, units, service, () if batches.kind_of(noted) == batches.SUM else prompts)
 
 
 def _require_output(usage: Mapping[str, Any], units: Collection[str], rules: int) -> None:
@@ -235,7 +235,7 @@ def require_tier(usage: Mapping[str, Any], units: Collection[str], earlier: Call
     tiered = tiers.tiered_units(units)
     if not tiered or _names_tiered_unit(usage, units) or usage.get("data_residency"):
         return
-    if service_tier.is_named(_in_tier(usage, units, ALL_COUNTS)):
+    if service_tier.is_named(_in_tier(batches.in_tier(usage), units, ALL_COUNTS)):
         return
     before = tiers.used(earlier() or (), units)
     after = tiers.used(canonical(parse(_inside(usage), units, WHOLE_RESPONSE)), units)
