@@ -211,29 +211,57 @@ async def test_a_timeout_fails_the_attempt_whatever_the_function_does(access, cl
 
 
 @pytest.mark.req("orbit:SDK-01")
-async def test_an_overdue_thread_keeps_its_slot_until_it_returns(access, client, orbit_scene, monkeypatch):
-    """A runner whose slots all stay so held raises, for its supervisor to restart it."""
+async def test_an_overdue_thread_holds_no_slot(access, client, orbit_scene, monkeypatch):
+    """Two tasks meet beside one. At two overdue threads, the runner finishes its other task, and raises."""
     monkeypatch.setattr(timeouts, "CANCEL_SECONDS", 0)
-    releases, started = [threading.Event() for _ in range(3)], []
-    runner = TaskRunner(*access, concurrency=1, poll_seconds=0.02)
-
-    @runner.task(QUEUE, timeout_seconds=0.1)
-    def hang(task):
-        started.append(task.input)
-        releases[task.input].wait(60)
-
-    client.submit_many(NewTask(QUEUE, number) for number in range(3))
-    running, review = asyncio.create_task(runner.run_async()), "select from orbit.tasks where state = 'needs_review'"
-    await eventually_async(lambda: orbit_scene.rows(review))
-    await asyncio.sleep(0.2)  # ten polls
-    assert started == [0]
-    releases[0].set()
-    await eventually_async(lambda: len(orbit_scene.rows(review)) == 2)
     monkeypatch.setattr(timeouts, "GRACE_SECONDS", 0)
-    with pytest.raises(RuntimeError, match="every slot is held"):
-        await running
-    releases[1].set()
-    assert started == [0, 1]
+    orbit_scene.add_queue("good")
+    release, finish, together = threading.Event(), asyncio.Event(), asyncio.Barrier(2)
+    runner = TaskRunner(*access, concurrency=2, poll_seconds=0.02)
+    runner.task(QUEUE, timeout_seconds=0.1)(lambda _: release.wait(60))
+
+    @runner.task("good")
+    async def good(task):
+        await (together.wait() if task.input == "meets" else finish.wait())
+
+    async def reach(state, count):
+        query = "select count(*) from orbit.tasks where state = %s"
+        await eventually_async(lambda: orbit_scene.value(query, state) == count)
+
+    hung = [client.submit(QUEUE, 1).task_id]
+    running = asyncio.create_task(runner.run_async())
+    try:
+        await reach("needs_review", 1)
+        client.submit_many([NewTask("good", "meets"), NewTask("good", "meets"), NewTask("good", "waits")])
+        await reach("succeeded", 2)
+        await reach("running", 1)
+        hung.append(client.submit(QUEUE, 2).task_id)
+        await reach("needs_review", 2)
+        client.submit("good", "for the next worker")
+        await asyncio.sleep(0.2)  # ten polls
+        assert not running.done()
+        finish.set()
+        with pytest.raises(RuntimeError, match=rf"timed out .*{hung[0]} \(queue {QUEUE}.*{hung[1]}"):
+            await running
+    finally:
+        release.set()
+    await reach("succeeded", 3)
+    await reach("queued", 1)
+
+
+@pytest.mark.req("orbit:SDK-01")
+async def test_a_runner_goes_on_if_its_overdue_threads_return_soon(access, client, orbit_scene, monkeypatch):
+    """It starts nothing meanwhile, so a function that is only slow does not end a worker with one slot."""
+    monkeypatch.setattr(timeouts, "CANCEL_SECONDS", 0)
+    release, runner = threading.Event(), TaskRunner(*access, concurrency=1, poll_seconds=0.02, tasks_max=2)
+    runner.task(QUEUE, timeout_seconds=0.1)(lambda _: release.wait(60))
+    client.submit_many(NewTask(QUEUE, number) for number in range(2))
+    running, states = asyncio.create_task(runner.run_async()), "select state from orbit.tasks order by created_at"
+    await eventually_async(lambda: orbit_scene.rows(states)[0] == ("needs_review",))
+    await asyncio.sleep(0.2)  # ten polls
+    assert orbit_scene.rows(states)[1] == ("queued",)
+    release.set()
+    assert await running == 0
 
 
 @pytest.mark.parametrize("seconds", [0, -1, float("nan"), "60"])
