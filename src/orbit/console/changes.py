@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Awaitable, Collection
+from collections.abc import Awaitable, Collection, Mapping
 from typing import Final, cast
 
 from starlette.responses import Response
@@ -44,9 +44,9 @@ async def preview_rerun(visit: Visit, database: Database) -> Response:
         raise InvalidSetting(f"state: must be one of {', '.join(RERUN_STATES)}.")
     page = await task_page(visit, database, "needs_review", visit.get("queue"))
     tasks = cast("list[inspection.Task]", page["tasks"])
-    cancelled = await operator.cancelled_tasks(database, [one.task_id for one in tasks])
-    page |= {"tasks": [one for one in tasks if one.task_id not in cancelled], "can_rerun": False}
-    return visit.render("orbit/rerun.html", **page, cancelled=len(cancelled), diagnosis=diagnosis, back=_list(visit))
+    left_out = await operator.left_out_tasks(database, [one.task_id for one in tasks])
+    page |= {"tasks": [one for one in tasks if one.task_id not in left_out], "can_rerun": False}
+    return visit.render("orbit/rerun.html", **page, left_out=_notice(left_out), diagnosis=diagnosis, back=_list(visit))
 
 
 async def resolve(visit: Visit, database: Database) -> Response:
@@ -87,21 +87,25 @@ async def _answer(
 
 
 async def rerun_many(visit: Visit, database: Database) -> Response:
-    """Rerun the ticked or previewed tasks, except those that were cancelled or have changed since."""
+    """Rerun the ticked or previewed tasks, except those that were cancelled or resolved, or have changed since."""
     values = [re.fullmatch(r"([\w-]{1,64})/([0-9]{1,18})", value) for name, value in visit.fields if name == "task"]
     if not (chosen := {one[1]: int(one[2]) for one in values if one}):
         raise InvalidSetting("tasks: tick at least one.")
-    reason, cancelled = _signed_reason(visit), await operator.cancelled_tasks(database, list(chosen))
-    wanted = {task: revision for task, revision in chosen.items() if task not in cancelled}
-    queued, refused = await operator.rerun_tasks(database, wanted, reason=reason)
+    reason, left_out = _signed_reason(visit), await operator.left_out_tasks(database, list(chosen))
+    wanted = {task: revision for task, revision in chosen.items() if task not in left_out}
+    queued, refused = await operator.rerun_tasks(database, wanted, reason=reason, in_selection=True)
     others = Counter[str]()
     for task_id, error in refused.items():
         task = await inspection.task(database, task_id) if error.code in _OUTDATED else None
         others[_as_it_is(task.state, RERUN_STATES) if task else f"refused: {error.detail}"] += 1
     lines = [f"Queued {len(queued)} of {len(chosen)} tasks.", *(f"{count} {why}." for why, count in others.items())]
-    if cancelled:
-        lines.append(f"Left out {len(cancelled)} cancelled; rerun such a task on its own page.")
-    return visit.redirect(_list(visit), " ".join(lines))
+    return visit.redirect(_list(visit), " ".join([*lines, _notice(left_out)]).strip())
+
+
+def _notice(left_out: Mapping[str, str]) -> str:
+    """What a selection has left out; empty if nothing."""
+    counts = " and ".join(f"{count} {why}" for why, count in sorted(Counter(left_out.values()).items()))
+    return counts and f"Left out {counts}; rerun such a task on its own page."
 
 
 async def preview_retry(visit: Visit, database: Database) -> Response:

@@ -112,7 +112,7 @@ CODES: Final[Mapping[ErrorCode, CodeFacts]] = MappingProxyType(
         ErrorCode.SUBSCRIPTION_DISABLED: CodeFacts("The subscription is disabled", 409, 4403, "OB017"),
         ErrorCode.SUBSCRIPTION_NAME_CONFLICT: CodeFacts("The name is already in use", 409, None, "OB018"),
         ErrorCode.SUBSCRIPTION_LIMIT_REACHED: CodeFacts(
-            "The namespace has reached its limit of 64 subscriptions", 409, None, "OB019"
+            "The namespace has 64 open subscriptions, or the customer has 8", 409, None, "OB019"
         ),
         ErrorCode.SUBSCRIPTION_STATE_CONFLICT: CodeFacts(
             "The subscription's state does not allow this change", 409, None, "OB020"

@@ -31,7 +31,7 @@ def get_task(task_id: str) -> Call[TaskDetails]:
 def cancel_task(
     task_id: str, *, expected_revision: int | None = None, reason: str | None = None, idempotency_key: str | None = None
 ) -> Call[Task]:
-    """Cancel a task. A running task that is unsafe to repeat is in `needs_review` until its worker reports."""
+    """Cancel a task. A started `unsafe` task stays in `needs_review` until its worker reports or it is resolved."""
     members = {"expected_revision": expected_revision, "reason": reason}
     return keyed(f"{ROOT}/{segment(task_id)}/cancel", reading(Task), members, idempotency_key)
 

@@ -112,13 +112,15 @@ _ATTEMPTS: Final[dict[str | None, Diagnosis]] = {
         "cancelled while running",
         "warn",
         "The task was cancelled while it ran.",
-        "Its worker may still be running it. If that reports an outcome, the task leaves review by itself.",
+        "Its worker may still be running it. Unless that reports an outcome, the task stays in review.",
     ),
 }
 
 
 def of_task(one: Task) -> Diagnosis | None:
     """Why a task is in `needs_review` or `failed`; None in other states."""
+    if one.is_resolved:
+        return Diagnosis("resolved", "info", "It was reviewed and resolved as failed.", "A bulk rerun leaves it out.")
     if one.state == "needs_review" and one.attempt_state is None:
         return Diagnosis("rerun cancelled", "warn", "Its rerun was cancelled, so the earlier outcome is still unknown.")
     return _ATTEMPTS.get(one.attempt_state) if one.state in RERUN_STATES else None

@@ -44,7 +44,7 @@ class Queue:
 
 @dataclass(frozen=True, slots=True)
 class Task:
-    """A task in a list; `attempt_state` is that of its current attempt."""
+    """A task in a list; `attempt_state` is that of its current attempt. `is_resolved` is for `failed` only."""
 
     task_id: str
     namespace: str
@@ -59,6 +59,7 @@ class Task:
     revision: int
     attempt_state: str | None
     spare_attempts: int
+    is_resolved: bool
 
     @property
     def attempts_used(self) -> int:
@@ -78,23 +79,26 @@ class Attempt:
 
 
 @dataclass(frozen=True, slots=True)
-class Rerun:
-    """A rerun, from the audit log."""
+class Decision:
+    """A resolution or else a rerun, from the audit log. An operator has no credential."""
 
     after_attempt: int
+    resolved_as: str | None
+    credential: str | None
+    database_user: str | None
     reason: str
     created_at: datetime
 
 
 @dataclass(frozen=True, slots=True)
 class TaskDetails(Task):
-    """A task with its attempts and reruns, oldest first."""
+    """A task with its attempts, reruns and resolutions, oldest first."""
 
     effect_policy: str
     effect_uncertain: bool
     is_suspect: bool
     available_at: datetime
-    reruns: list[Rerun]
+    decisions: list[Decision]
     reason: str | None
     attempts: list[Attempt]
 
@@ -163,7 +167,7 @@ async def tasks(
 
 async def task(database: Database, task_id: str) -> TaskDetails | None:
     """Return a task, or None if it does not exist."""
-    return next(iter(await _read(database, TaskDetails, "select orbit.status_task_v1(%s)", task_id)), None)
+    return next(iter(await _read(database, TaskDetails, "select orbit.status_task_v2(%s)", task_id)), None)
 
 
 async def deliveries(database: Database, subscription_id: str, *, limit: int, after: int = 0) -> list[Delivery]:

@@ -211,10 +211,11 @@ class TaskMachine(RuleBasedStateMachine):
         else:
             assert codes == []
             self.cancelled.add(task.current)
-            task.was_cancelled = True
+            task.left_out_as = "cancelled"
             review = task.state == "running" and task.policy == "unsafe"
             review = review or task.uncertain  # a rerun that has not started
-            self._end(task, "needs_review" if review else "cancelled", uncertain=review)
+            if not in_review:
+                self._end(task, "needs_review" if review else "cancelled", uncertain=review)
             self._audit("cancel")
 
     @rule(
@@ -235,6 +236,7 @@ class TaskMachine(RuleBasedStateMachine):
         else:
             assert codes == []
             self._end(task, outcome, result=result if given else None if outcome == "succeeded" else task.result)
+            task.left_out_as = task.left_out_as or ("resolved" if outcome == "failed" else None)
             self._audit("resolve")
 
     @rule(task=tasks, stale=st.booleans(), by_operator=st.booleans())
@@ -243,7 +245,7 @@ class TaskMachine(RuleBasedStateMachine):
         before, revision = self.platform.journal(), task.revision + stale
         with _refused() as codes:
             if by_operator:
-                self.platform.rows("select orbit.admin_rerun_task_v1(%s, %s, 'fixed')", task.task_id, revision)
+                self.platform.rows("select orbit.admin_rerun_task_v2(%s, %s, 'fixed', false)", task.task_id, revision)
             else:
                 self.platform.rerun(task.task_id, revision)
         assert self.platform.journal() == before
@@ -256,7 +258,7 @@ class TaskMachine(RuleBasedStateMachine):
             task.max_attempts += not task.has_attempts
             task.suspect = False
             self._end(task, "queued", uncertain=task.state == "needs_review")
-            task.was_cancelled = False
+            task.left_out_as = None
             self._audit("rerun")
 
     @precondition(lambda self: any(task.held for task in self.known))
@@ -288,10 +290,11 @@ class TaskMachine(RuleBasedStateMachine):
             assert codes == ["OB010"]
 
     @invariant()
-    def a_selection_leaves_out_what_was_cancelled(self) -> None:
+    def a_selection_leaves_out_what_was_cancelled_or_resolved(self) -> None:
         """Since its last rerun, whatever became of it."""
-        found = self.platform.rows("select orbit.admin_cancelled_tasks_v1(%s)", [one.task_id for one in self.known])
-        assert found == [(task.task_id,) for task in self.known if task.was_cancelled]
+        query = "select * from orbit.admin_left_out_tasks_v1(%s)"
+        found = self.platform.rows(query, [one.task_id for one in self.known])
+        assert found == [(task.task_id, task.left_out_as) for task in self.known if task.left_out_as]
 
     @invariant()
     def the_database_agrees(self) -> None:

@@ -106,7 +106,7 @@ async def test_pages_list_every_row_once(shared, scene, monkeypatch):
 async def test_failures_are_counted_filtered_and_kept_for_each_attempt(shared, scene):
     """A rerun clears the task's result, but not the causes of its attempts. They need the payloads permission."""
     task = scene.result('{"error":"KeyError"}', outcome="failed")["task_id"]
-    scene.run("select orbit.admin_rerun_task_v1(%s, null, 'r')", task)
+    scene.run("select orbit.admin_rerun_task_v2(%s, null, 'r', false)", task)
     scene.confirm(scene.claim()[0], '"no tax rate"', outcome="failed")
     client = _client(shared)
     [row] = [row for row in await all_rows(client, "/queues") if scene.namespace in row[0]]
@@ -115,7 +115,7 @@ async def test_failures_are_counted_filtered_and_kept_for_each_attempt(shared, s
     for path in ("/tasks", f"/queues/{scene.queue_id}"):
         assert task in await read(client, path, state="failed", application="shop")
         assert "No tasks of this application" in await read(client, path, state="failed", application="other")
-    scene.run("select orbit.admin_rerun_task_v1(%s, null, 'r')", task)
+    scene.run("select orbit.admin_rerun_task_v2(%s, null, 'r', false)", task)
     page = await read(_client(shared, payloads=True), "/task", id=task)
     assert re.search('Attempt 1 failed.*KeyError Rerun.*Attempt 2 failed.*"no tax rate" Rerun', page)
     assert "KeyError" not in await read(client, "/task", id=task)

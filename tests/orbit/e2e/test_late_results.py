@@ -141,7 +141,7 @@ async def test_a_coroutine_outlives_its_lease_until_an_operator_decides(access, 
 
 
 async def test_a_task_whose_worker_runs_on_is_cancelled_in_review(access, orbit_scene):
-    """A repetition publishes nothing, before or after the function has stopped."""
+    """Only the lost lease and the function's stop publish a result; no cancellation does."""
     go = threading.Event()
     _, run, (claim,) = await started(access, orbit_scene, [lambda task: go.wait(30) and stops(task)])
     expire(orbit_scene, claim)
@@ -151,7 +151,7 @@ async def test_a_task_whose_worker_runs_on_is_cancelled_in_review(access, orbit_
         go.set()
         await run
         assert client.cancel_task(claim.task_id).state == "cancelled"
-    assert orbit_scene.head() == 3
+    assert orbit_scene.head() == 2
     assert_tasks_whole(orbit_scene.connection)
 
 

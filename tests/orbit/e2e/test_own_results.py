@@ -5,9 +5,19 @@ import json
 import psycopg
 import pytest
 
-from orbit.sdk import EventConnection, ManagementClient, NotFound, TaskClient, TaskResult
+from orbit.sdk import (
+    Conflict,
+    EventConnection,
+    ManagementClient,
+    NewTask,
+    NotFound,
+    TaskClient,
+    TaskResult,
+    ValidationFailed,
+)
 from tests.kit.commands import orbit
 from tests.kit.tree import ROOT
+from tests.orbit.kit.customers import new_customer
 from tests.orbit.kit.scene import QUEUE, Credential, Scene
 
 pytestmark = pytest.mark.req("orbit:AUT-15")
@@ -112,3 +122,79 @@ def test_no_other_path_leads_to_foreign_data(orbit_scene, customer, cli):
         with pytest.raises(psycopg.Error, match="own_results"):
             scene.run("select orbit.admin_rebind_subscription_v1(%s, %s, 'r')", subscription, heir.credential_id)
     cli(f"subscriptions close {limited} --reason done")
+
+
+def test_a_customer_cannot_tell_a_foreign_attempt_from_a_missing_one(orbit_scene, orbit_server, customer):
+    """Not even with its secret, alone or in a batch."""
+    orbit_scene.submit()
+    with TaskClient(orbit_server.base_url, orbit_scene.owner.token) as seller:
+        (claim,) = seller.claim(QUEUE)
+    with TaskClient(orbit_server.base_url, customer.token) as client:
+        with pytest.raises(NotFound):
+            client.heartbeat(claim)
+        assert client.confirm_many([TaskResult(claim, outcome="succeeded")])[0].code == "ATTEMPT_NOT_FOUND"
+
+
+@pytest.mark.req("orbit:AUT-20")
+def test_a_queues_policy_binds_a_customer(orbit_scene, orbit_server, customer, cli):
+    """It may be stricter. The seller's own credentials choose freely, and an accepted submission still replays."""
+    with TaskClient(orbit_server.base_url, customer.token) as client:
+        with pytest.raises(ValidationFailed, match=f"the policy of queue {QUEUE} is unsafe"):
+            client.submit(QUEUE, 1, effect_policy="safe", max_attempts=4)
+        refused, *taken = client.submit_many(NewTask(QUEUE, 1, effect_policy=one) for one in ("safe", "unsafe", None))
+        assert (refused.code, [one.effect_policy for one in taken]) == ("VALIDATION_FAILED", ["unsafe"] * 2)
+        orbit_scene.submit(policy="safe")
+        assert orbit_scene.value("select count(*) from orbit.tasks") == 3
+
+        update = f"queues update --namespace {orbit_scene.namespace} --name {QUEUE} --effect-policy"
+        cli(f"{update} safe")
+        accepted = client.submit(QUEUE, 1, effect_policy="safe", idempotency_key="k")
+        assert client.submit(QUEUE, 1, effect_policy="unsafe").effect_policy == "unsafe"
+        cli(f"{update} unsafe")
+        assert client.submit(QUEUE, 1, effect_policy="safe", idempotency_key="k") == accepted
+
+
+@pytest.mark.req("orbit:AUT-21")
+def test_a_customer_has_eight_subscriptions(orbit_scene, orbit_server, customer):
+    """With all its credentials together. Others can still subscribe, and closing one frees its slot."""
+    second = orbit_scene.issue(application="customer", reach="own")
+    orbit_scene.subscribe("second", credential=second)
+    with ManagementClient(orbit_server.base_url, customer.token) as client:
+        made = [client.create_subscription(name=f"s{number}", queue=QUEUE) for number in range(7)]
+        with pytest.raises(Conflict, match="limit of 8") as refusal:
+            client.create_subscription(name="ninth", queue=QUEUE)
+        assert refusal.value.code == "SUBSCRIPTION_LIMIT_REACHED"
+        assert client.create_subscription(name="s0", queue=QUEUE, exist_ok=True) == made[0]
+        orbit_scene.subscribe("another", credential=new_customer(orbit_scene, "another"))
+        for number in range(9):
+            orbit_scene.subscribe(f"seller-{number}")
+        client.close_subscription(made[0].subscription_id, expected_revision=1, reason="done")
+        client.create_subscription(name="ninth", queue=QUEUE)
+
+
+@pytest.mark.req("orbit:AUT-21")
+@pytest.mark.parametrize("exist_ok", [False, True])
+def test_a_taken_name_says_nothing_of_its_holder(orbit_scene, orbit_server, customer, exist_ok):
+    """The refusal is the same for the seller's subscription and another customer's, whatever their settings."""
+    orbit_scene.subscribe("sellers", max_pending=5)
+    orbit_scene.subscribe("anothers", credential=new_customer(orbit_scene, "another"))
+    with ManagementClient(orbit_server.base_url, customer.token) as client:
+        for name in ("sellers", "anothers"):
+            with pytest.raises(Conflict) as refusal:
+                client.create_subscription(name=name, queue=QUEUE, exist_ok=exist_ok)
+            assert refusal.value.detail == f"the name {name} is not available; use another"
+
+
+@pytest.mark.req("orbit:AUT-17", "orbit:AUT-19")
+@pytest.mark.usefixtures("customer")
+def test_limiting_a_customer_covers_a_credential_that_only_submits_and_reads(orbit_scene, orbit_server, cli):
+    """It no longer reads reasons, including those stored before. A credential that only works stays as it is."""
+    scene = orbit_scene
+    reader = scene.issue(application="customer", actions=["tasks:create", "tasks:read"], reach=None)
+    scene.issue("worker", application="customer", actions=["tasks:work"], reach=None)
+    cli(f"tasks cancel {scene.submit(credential=reader)} --reason private")
+    with ManagementClient(orbit_server.base_url, reader.token) as client:
+        assert client.list_tasks().items[0].reason == "private"
+        changed = cli(f"credentials reach --namespace {scene.namespace} --own-results customer --json")
+        assert json.loads(changed)["credentials"] == [reader.credential_id]
+        assert client.list_tasks().items[0].reason is None

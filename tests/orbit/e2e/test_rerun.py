@@ -4,6 +4,7 @@ import asyncio
 import json
 import re
 
+import psycopg
 import pytest
 from psycopg.conninfo import make_conninfo
 
@@ -118,6 +119,79 @@ async def test_a_selection_leaves_out_cancelled_tasks(orbit_database, orbit_scen
         else:
             assert [one.code for one in client.rerun_tasks(listed, reason="r")[:2]] == ["TASK_STATE_CONFLICT"] * 2
     assert _states(scene) == ["needs_review", "failed", "queued", "queued"]
+
+
+@pytest.mark.parametrize("way", ["command", "console", "batch"])
+async def test_a_selection_leaves_out_resolved_tasks(orbit_database, orbit_scene, cli, console, way):
+    """Also after retention has deleted the audit rows. A worker's late failure is no resolution."""
+    scene = orbit_scene
+    (resolved,) = _park(scene, 1)
+    await asyncio.to_thread(cli, f"tasks resolve {resolved} --outcome failed --reason refunded")
+    scene.submit()
+    (late,) = scene.claim()
+    scene.age_attempt(late.attempt_id)
+    scene.run("select orbit.attempt_recover_v1(%s)", late.attempt_id)
+    scene.confirm(late, outcome="failed")
+    with scene._unguarded():
+        scene.run("delete from orbit.audit_log")
+    with serving(orbit_database.dsn) as server, sdk.ManagementClient(server.base_url, scene.owner.token) as client:
+        listed = list(client.iter_tasks())
+        if way == "command":
+            said = await asyncio.to_thread(cli, "tasks rerun --namespace acme --state failed --reason r")
+            assert (said["resolved"], said["cancelled"]) == ([resolved], [])
+        elif way == "console":
+            page = await read(console, "/tasks", state="failed")
+            assert (page.count("handler failed"), page.count("resolved")) == (1, 1)
+            assert "Left out 1 resolved" in await read(console, "/tasks/preview", state="failed")
+            ticked = [f"{one.task_id}/{one.revision}" for one in listed]
+            assert "Left out 1 resolved" in (await _post(console, "/tasks/rerun", task=ticked)).text
+        else:
+            assert "was resolved" in client.rerun_tasks(listed, reason="r")[0].detail
+    assert _states(scene) == ["failed", "queued"]
+
+
+async def test_the_timeline_keeps_who_resolved_a_task_and_why(console, orbit_scene, orbit_server, cli):
+    """Through reruns by its ID, for a user of the command, of the console and of the API."""
+    scene = orbit_scene
+    (task,) = _park(scene, 1)
+
+    async def fail_again():
+        await asyncio.to_thread(cli, f"tasks rerun {task} --reason again")
+        return scene.confirm(*scene.claim(), outcome="failed", effect="unknown")["task_revision"]
+
+    await asyncio.to_thread(cli, f"tasks resolve {task} --outcome failed --reason refunded")
+    assert "resolved as failed" in await read(console, "/task", id=task)
+    await _post(console, "/task/resolve", id=task, revision=await fail_again(), outcome="failed", reason="declined")
+    with sdk.ManagementClient(orbit_server.base_url, scene.owner.token) as client:
+        client.resolve_task(task, expected_revision=await fail_again(), outcome="failed", reason="disputed")
+    await fail_again()
+    user = scene.value("select session_user::text")
+    steps = [f"user {user} refunded", "Attempt 2", "ana (console): declined", "credential owner disputed", "Attempt 4"]
+    page = await read(console, "/task", id=task)
+    assert re.search(".*".join(map(re.escape, steps)), page), page
+    assert page.count("Resolved as failed") == 3
+
+
+@pytest.mark.req("orbit:TSK-13")
+def test_cancelling_a_lost_task_in_review_publishes_nothing_more(orbit_scene, orbit_server, cli, tmp_path):
+    """Each answer says what ends the task. A selection that was made before the cancellation does not rerun it."""
+    scene, task = orbit_scene, orbit_scene.submit()
+    (lost,) = scene.claim()
+    scene.age_attempt(lost.attempt_id)
+    scene.run("select orbit.attempt_recover_v1(%s)", lost.attempt_id)
+    with sdk.ManagementClient(orbit_server.base_url, scene.owner.token) as client:
+        (listed,) = client.iter_tasks()
+        first, again = client.cancel_task(task), client.cancel_task(task)
+        assert (first, first.state, first.revision) == (again, "needs_review", listed.revision)
+        assert "only resolve ends it" in first.note == cli(f"tasks cancel {task} --reason r")["note"]
+        assert client.get_task(task).review_cause == "cancelled"
+        assert client.rerun_tasks([listed], reason="r")[0].code == "TASK_STATE_CONFLICT"
+        with pytest.raises(psycopg.Error, match="was cancelled"):
+            scene.run("select orbit.admin_rerun_task_v2(%s, %s, 'r', true)", task, listed.revision)
+        assert client.resolve_task(task, expected_revision=first.revision, outcome="cancelled", reason="r").note is None
+    assert [one.event_type for one in scene.lease(scene.subscribe()).leases] == ["task.needs_review", "task.cancelled"]
+    cli(f"events export {tmp_path}/facts.jsonl")
+    assert main.run(["events", "verify", f"{tmp_path}/facts.jsonl"]) == 0
 
 
 def test_the_refusal_of_the_state_cancelled_names_the_remedy(cli, orbit_server, orbit_scene):

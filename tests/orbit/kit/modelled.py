@@ -21,7 +21,7 @@ class Modelled:
     held: Held | None = None
     lost: bool = False
     deferred: bool = False
-    was_cancelled: bool = False
+    left_out_as: str | None = None
     spare: int = 0
     losses: int = 0
     excused: bool = False

@@ -11,5 +11,5 @@ begin
     perform orbit.audit_check_reason(p_reason);
     perform orbit.task_cancel(null, (select t.queue_id from orbit.tasks as t where t.task_id = p_task_id), p_task_id,
         p_expected_revision, p_reason);
-    return (select orbit.task_summary(t) from orbit.tasks as t where t.task_id = p_task_id);
+    return (select orbit.task_with_note(t, orbit.task_summary(t)) from orbit.tasks as t where t.task_id = p_task_id);
 end $$;

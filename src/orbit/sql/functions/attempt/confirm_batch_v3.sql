@@ -44,6 +44,7 @@ begin
     with checked as materialized (
         select g.i, a.attempt_id, a.task_id, t.queue_id, case
             when t.namespace_id is distinct from v_credential.namespace_id
+                or v_credential.own_results and t.application_id <> v_credential.application_id
                 or not orbit.access_queue_in_scope(v_credential, t.queue_id) then 'OB009'
             when not orbit.secret_equals(p_secrets_sha256[g.i], a.lease_secret_sha256) then 'OB010' end as error
         from unnest(p_attempt_ids) with ordinality as g (attempt_id, i)

@@ -19,6 +19,7 @@ declare
 begin
     return query select row_to_json(b)::text from (
         select f.*, n.name as namespace, a.name as application, q.name as queue, q.queue_id,
+            f.state = 'failed' and orbit.task_was_resolved(f.task_id) as is_resolved,
             (select p.state from orbit.task_attempts as p where p.attempt_id = f.current_attempt_id) as attempt_state
         from orbit.queues as q
         join orbit.namespaces as n using (namespace_id)

@@ -1,7 +1,8 @@
 -- Purpose: creates a subscription (TX-10, SUB-25). No result is assigned a sequence while the stream row is locked, so
 --   the head read by the next statement is an exact start position (JRN-11, SUB-09). The lock also serializes creations
 --   in a namespace, which makes the checks of the limit (SUB-05) and the name exact (SUB-21). With p_exist_ok, an
---   equal subscription of this credential is returned like a replay.
+--   equal subscription of this credential is returned like a replay. A customer has a lower limit of its own, and
+--   learns nothing about the holder of a name (AUT-21).
 -- Locks: idempotency identity, queue row shared, stream row (LCK-03)
 -- Errors: OB001..OB004, OB026 a bound, OB015 key of another request, OB005/OB006 queue, OB018 name, OB019 limit,
 --   OB021 future sequence, OB022 before the boundary, 23514 no stream row
@@ -51,9 +52,16 @@ begin
     end if;
     v_new.owner_credential_id := v_credential.credential_id;
     v_new.queue_id := v_queue.queue_id;
+    v_new.only_application_id := (  -- read again, because it may have been limited before the queue's lock (AUT-17)
+        select c.application_id from orbit.credentials as c
+        where c.credential_id = v_credential.credential_id and c.own_results);
     select * into v_old from orbit.event_subscriptions as s
     where s.namespace_id = v_credential.namespace_id and s.name = p_name and s.closed_at is null;
-    if found and p_exist_ok then
+    if found and v_new.only_application_id is not null and not exists (
+            select from orbit.credentials as o
+            where o.credential_id = v_old.owner_credential_id and o.application_id = v_credential.application_id) then
+        raise exception using errcode = 'OB018', message = format('the name %s is not available; use another', p_name);
+    elsif found and p_exist_ok then
         perform orbit.subscription_check_repeat(v_old, v_new, p_from_sequence);
         v_body := orbit.subscription_body(v_old);
         perform orbit.idempotency_end(v_stored.identity, 201, v_body);
@@ -62,6 +70,12 @@ begin
     elsif found then
         raise exception using errcode = 'OB018',
             message = format('the name %s is already in use in the namespace', p_name);
+    end if;
+    if (select count(*) from orbit.event_subscriptions as s
+        where s.namespace_id = v_credential.namespace_id and s.closed_at is null
+          and s.only_application_id = v_new.only_application_id) >= 8 then
+        raise exception using errcode = 'OB019',
+            message = 'the application has reached its limit of 8 subscriptions; close one first';
     end if;
     if (select count(*) from orbit.event_subscriptions as s
         where s.namespace_id = v_credential.namespace_id and s.closed_at is null) >= 64 then
@@ -82,9 +96,6 @@ begin
     v_new.subscription_id := orbit.id_new('sub');
     v_new.namespace_id := v_credential.namespace_id;
     v_new.name := p_name;
-    v_new.only_application_id := (  -- read again, because it may have been limited before the queue's lock (AUT-17)
-        select c.application_id from orbit.credentials as c
-        where c.credential_id = v_credential.credential_id and c.own_results);
     v_new.legacy := false;
     v_new.status := 'ACTIVE';
     -- an explicit 0 means the whole journal, which after a cleanup starts at the boundary (MIG-17, A-29)

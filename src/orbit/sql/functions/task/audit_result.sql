@@ -1,4 +1,4 @@
--- Purpose: writes the audit row for a change made by `task_settle` (AUD-07), without the result (AUD-03).
+-- Purpose: writes the audit row for a result or a cancellation (AUD-07), without the result (AUD-03).
 -- Locks: none
 -- Errors: none
 create or replace function orbit.task_audit_result(
@@ -16,6 +16,9 @@ declare
 begin
     if p_task.reason is not null then
         v_detail := left(v_detail::text, -1) || ',"reason":' || to_json(p_task.reason) || '}';
+    end if;
+    if p_action = 'task.resolved' and p_credential_id is null then  -- an operator has no credential
+        v_detail := left(v_detail::text, -1) || ',"database_user":' || to_json(session_user::text) || '}';
     end if;
     perform orbit.audit_write(p_task.namespace_id, p_credential_id, p_action, 'task', p_task.task_id, v_detail);
 end $$;

@@ -1,6 +1,5 @@
 -- Purpose: reruns a task of the credential's application (TSK-22). A replay is answered before state and revision are
---   checked (IDM-09). An item of a batch is refused if its task was cancelled; a later
---   cancellation changes the revision.
+--   checked (IDM-09). An item of a batch is refused if its task was cancelled or resolved.
 -- Locks: idempotency identity, then those of orbit.task_rerun
 -- Errors: OB001..OB004, OB008, OB026, OB015, OB012 state, OB013 quota, OB014 revision
 create or replace function orbit.task_rerun_v2(
@@ -27,9 +26,8 @@ begin
         return query select v_stored.response_status, v_stored.response_json, true, null::text;
         return;
     end if;
-    if p_in_batch and v_task.state in ('needs_review', 'failed') and orbit.task_was_cancelled(v_task) then
-        raise exception using errcode = 'OB012',
-            message = format('task %s was cancelled, so a batch does not rerun it; rerun it alone', p_task_id);
+    if p_in_batch then
+        perform orbit.task_check_selectable(v_task.queue_id, p_task_id);
     end if;
     v_task := orbit.task_rerun(v_credential.credential_id, v_task.queue_id, p_task_id, p_expected_revision, p_reason);
     v_body := orbit.task_body(v_task);
