@@ -34,16 +34,14 @@ class Release:
 
     def run(self, line, *, code=0, **env):
         """Run a command, or a program of this folder, to its end."""
-        program, *words = line.split()
-        arguments = [program, *words] if program.endswith(".py") else command(program, *words)
-        done = finished(PYTHON, arguments, **self._options(env))
+        done = finished(PYTHON, _arguments(line), **self._options(env))
         assert done.code == code, f"{self.tree}: {line}\n{done.stdout}{done.stderr}"
         return done
 
     @contextmanager
     def running(self, line, *, port=None, folder=None, code=0, **env):
         """Run a command during the block, which starts once `port` is ready. It must then stop in order."""
-        with Running(*command(*line.split()), program=PYTHON, **self._options(env, folder)) as process:
+        with Running(*_arguments(line), program=PYTHON, **self._options(env, folder)) as process:
             try:
                 if port:
                     eventually(lambda: _is_ready(process, port), what=f"the start of {line}", deadline_seconds=60)
@@ -53,6 +51,11 @@ class Release:
             except Exception as error:
                 error.add_note(f"{self.tree}: {line}\n{''.join(process.stderr[-20:])}")
                 raise
+
+
+def _arguments(line):
+    program, *words = line.split()
+    return [program, *words] if program.endswith(".py") else command(program, *words)
 
 
 def _is_ready(process, port):
