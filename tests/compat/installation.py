@@ -24,6 +24,7 @@ from psycopg import conninfo
 
 from seapost.database.embedded import EmbeddedServer
 from seapost.testing.databases import TestDatabase, open_directory
+from tests.compat import since
 from tests.kit import commands
 from tests.oceanway.kit.pipeline import Pipeline
 
@@ -110,8 +111,11 @@ def empty():
 
 
 @contextmanager
-def restored(name, release="0.1.0"):
-    """The installation as the release left it. The block must upgrade it: afterwards `doctor` has to pass."""
+def restored(name, release="0.1.0", *, is_paused=False):
+    """The installation as the release left it. The block must upgrade it: afterwards `doctor` has to pass.
+
+    From 0.14.0 on, loading a dump pauses delivery. With `is_paused`, the block must also end that pause.
+    """
     with empty() as site:
         with tarfile.open(Path(__file__).with_name("stored") / release / f"{name}.tar.xz") as tar:
             for member in tar:
@@ -123,8 +127,17 @@ def restored(name, release="0.1.0"):
         load = [PROGRAMS / "psql", "-Xq", "--set=ON_ERROR_STOP=1", "--file=cluster.sql", "-o", os.devnull, site.dsn()]
         subprocess.run(load, cwd=site.folder, check=True)
         site.client = json.loads((site.folder / "client.json").read_bytes())
+        if release in since("0.14.0") and not is_paused:
+            _confirm_production(site)
         yield site
         _examine(site)
+
+
+def _confirm_production(site):
+    """With the release's own function, because today's `seapost restored` needs the migrations."""
+    for (database,) in site.rows("postgres", "select datname from pg_database where not datistemplate"):
+        if site.rows(database, "select from pg_namespace where nspname = 'seapost'"):
+            site.rows(database, "select seapost.database_confirm_v1('ada')")
 
 
 def _examine(site):

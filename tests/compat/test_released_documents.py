@@ -31,10 +31,10 @@ FURTHER = (
     "e2e/test_worker_examples.py",
     "django_tasks/test_webhook_page.py",
     "orbit/e2e/test_receiving_examples.py",
-    "tasks/test_recipes.py::test_code_runs_around_a_task",  # its export is on a page that had none in that release
-    "tasks/test_recipes.py::test_a_lock_keeps_the_calls_of_one_key_apart",
+    "tasks/test_recipes.py",
+    "tasks/test_step_examples.py",
 )
-EXCUSED = {"e2e/test_docs.py::test_the_backup_guide_keeps_every_delivery": "`seapost restored production`"}
+EXCUSED = {}
 """A test that the last release's documents cannot pass -> the names of its upgrade note, in backticks."""
 
 

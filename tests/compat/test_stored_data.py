@@ -10,7 +10,7 @@ import pytest
 from oceanway.contracts.facts.admission import RunAdmissionManifest
 from oceanway.contracts.facts.execution import AttemptExecutionManifest
 from oceanway.contracts.facts.gateway import AttemptRouteBinding
-from orbit.sdk import EventConnection, TaskClaim, Worker
+from orbit.sdk import EventConnection, TaskClaim, TaskClient
 from tests.compat import RELEASES
 from tests.compat.installation import restored, unchanged
 from tests.compat.releases import LAST
@@ -101,7 +101,7 @@ def test_orbit_finishes_tasks_and_delivers_unacknowledged_results(release):
         token, results = site.client["token"], []
         with (
             serving(site.dsn(), recovers=True) as server,
-            Worker(server.base_url, token, worker_id="current") as worker,
+            TaskClient(server.base_url, token, worker_id="current") as worker,
             EventConnection.connect(server.base_url, token, site.client["subscription"], capacity=2) as connection,
         ):
             repeated = worker.confirm(TaskClaim(**site.client["claim"]), outcome="succeeded", result="pending")

@@ -7,7 +7,7 @@ import psycopg
 import pytest
 
 from oceanway.client import ApiError
-from orbit.sdk import EventConnection, HistoryExpired, ManagementClient, Worker
+from orbit.sdk import EventConnection, HistoryExpired, ManagementClient, TaskClient
 from tests.compat import since
 from tests.compat.installation import restored, unchanged
 from tests.compat.services import dispatch_parcels, oceanway_api
@@ -80,8 +80,10 @@ def test_seapost_continues_generations_ordered_keys_delays_and_webhooks(release)
         _set_clock(site, "delayed")
         site.run("seapost quarantine redeliver --destination moves --case INC-3 --yes")
         site.run("python tracking.py requeued:sent")
-        assert _dispatch(site, {"acknowledged": 26}) == {"delayed": [1], "requeued": [3]}
-        applied |= {"requeued": [1, 2, 3], "requarantined": [1, 2], "delayed": [1, 2]}
+        [(third,)] = site.rows("outbox", "select max(aggregate_revision) from seapost.outbox_events")
+        assert third > 1_000_000 if release in since("0.14.0") else third == 3  # it skips what a restore may have lost
+        assert _dispatch(site, {"acknowledged": 26}) == {"delayed": [1], "requeued": [third]}
+        applied |= {"requeued": [1, 2, third], "requarantined": [1, 2], "delayed": [1, 2]}
         assert dict(site.rows("consumer", MOVES)) == applied
         assert ("requarantined", "moves", 3, "acknowledged") in site.rows("outbox", GENERATIONS)
         assert len(receipts) == 4
@@ -102,7 +104,7 @@ def test_orbit_continues_a_cleaned_journal(release):
         with (
             serving(site.dsn(), retention_every_seconds=0) as server,
             ManagementClient(server.base_url, token) as management,
-            Worker(server.base_url, token, worker_id="current") as worker,
+            TaskClient(server.base_url, token, worker_id="current") as worker,
         ):
             with (
                 pytest.raises(HistoryExpired),

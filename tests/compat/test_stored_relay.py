@@ -61,3 +61,18 @@ def test_stored_messages_reach_their_queues_when_due(release, broker):
             assert (messages["compressed"].headers["tenant"], messages["routed"].properties["priority"]) == ("acme", 3)
             if broker.startswith("amqp"):  # RabbitMQ refuses a declaration that differs from the queue
                 channel.queue_declare("mail", durable=True, auto_delete=False, arguments={"x-max-priority": 9})
+
+
+@pytest.mark.scenario
+@pytest.mark.parametrize("release", since("0.14.0"))
+def test_revoke_finds_a_stored_countdown(release):
+    """It replaces the message by one that is due, which Celery's workers then discard."""
+    with restored("relay", release) as site:
+        site.env["DJANGO_SETTINGS_MODULE"] = "settings"
+        site.run("python -m django migrate")
+        site.run("python -m django seapost migrate --post")
+        revoke = "import django\ndjango.setup()\nfrom jobs import app\napp.control.revoke('distant')\n"
+        (site.folder / "revoke.py").write_text(revoke, encoding="utf-8")
+        site.run("python revoke.py")
+        assert site.deliveries("postgres") == {"cancelled": 1, "pending": 6}
+        assert site.rows("postgres", "select from seapost.outbox_deliveries where available_at > now()") == []

@@ -25,6 +25,7 @@ PARTS = {
     **dict.fromkeys(["gained_data", "encodings_data"], "0.10.0"),
     "queue_data": "0.12.0",
     "options_data": "0.13.0",
+    **dict.fromkeys(["steps_data", "django_options_data", "projection_data", "turns_data", "sums_data"], "0.14.0"),
 }
 """Each writer, and the first release that has its features."""
 COMPAT = Path(__file__).resolve().parents[1]

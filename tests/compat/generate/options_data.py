@@ -53,7 +53,7 @@ def charge(user: int, is_refused: bool):
     record(f"charge {user}")
     raise seapost.Reject("no card") if is_refused else KeyError(user)
 
-@queue.task(max_attempts=1)
+@queue.task(max_attempts=2)
 async def long():
     record("long")
     while os.path.exists("hang"):

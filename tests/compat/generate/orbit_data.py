@@ -4,10 +4,13 @@ import sys
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from orbit.sdk import EventConnection, ManagementClient, Worker
+from orbit import sdk
+from orbit.sdk import EventConnection, ManagementClient
 from tests.compat import since
 from tests.compat.installation import empty
 from tests.orbit.kit.server import serving
+
+TaskClient = getattr(sdk, "TaskClient", None) or sdk.Worker  # its name in the first releases
 
 
 def _clean_journal(site, server, management, worker):
@@ -34,7 +37,7 @@ def write(site, release):
     with (
         serving(site.dsn()) as server,
         ManagementClient(server.base_url, token) as management,
-        Worker(server.base_url, token, worker_id="released") as worker,
+        TaskClient(server.base_url, token, worker_id="released") as worker,
     ):
         if release != "0.1.0":
             _clean_journal(site, server, management, worker)

@@ -38,7 +38,7 @@ def write_history(site):
     """Deliver, quarantine and redeliver. It leaves nothing that another dispatcher would recover."""
     shutil.copy(Path(__file__).with_name("tracking.py"), site.folder)
     with psycopg.connect(site.dsn("consumer")) as connection:
-        connection.execute("create table moves (position serial, parcel text, revision int)")
+        connection.execute("create table moves (position serial, parcel text, revision bigint)")
     site.run("seapost routes apply tracking:application --consumer")
     site.run("seapost routes apply tracking:application")
     site.run("python tracking.py delivered:sent redelivered:damaged requarantined:damaged requeued:damaged")
