@@ -20,7 +20,7 @@ from typing import Final
 import psycopg
 import pytest
 from psycopg import conninfo
-from psycopg.rows import dict_row
+from psycopg.rows import DictRow, dict_row
 
 from tests.kit.database import DatabaseServer, open_directory
 from tests.kit.eventually import eventually
@@ -42,6 +42,7 @@ listen_addr = 127.0.0.1
 listen_port = {port}
 unix_socket_dir =
 auth_type = any
+admin_users = pgbouncer
 pool_mode = {mode}
 {prepared}
 default_pool_size = {size}
@@ -70,11 +71,17 @@ class PgBouncer:
 
     def clients(self) -> set[int]:
         """The port of each connected client."""
-        dsn = conninfo.make_conninfo("", host="127.0.0.1", port=self.port, user="pgbouncer", dbname="pgbouncer")
-        with psycopg.connect(
-            dsn, autocommit=True, row_factory=dict_row, cursor_factory=psycopg.ClientCursor
-        ) as console:
+        with self._console() as console:
             return {row["port"] for row in console.execute("show clients")}
+
+    def reconnect(self) -> None:
+        """Replace every server connection."""
+        with self._console() as console:
+            console.execute("reconnect")
+
+    def _console(self) -> psycopg.Connection[DictRow]:
+        dsn = conninfo.make_conninfo("", host="127.0.0.1", port=self.port, user="pgbouncer", dbname="pgbouncer")
+        return psycopg.connect(dsn, autocommit=True, row_factory=dict_row, cursor_factory=psycopg.ClientCursor)
 
 
 def find() -> str | None:

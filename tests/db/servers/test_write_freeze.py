@@ -66,6 +66,19 @@ async def test_pools_replace_connections_at_both_ends_of_a_freeze(empty_database
             eventually(lambda: mode(pool)[0] == "off")
 
 
+def test_a_declared_pooler_that_keeps_each_clients_setting_hides_neither_end_of_a_freeze(empty_database):
+    """PgBouncer 1.26 sets what a client had at its login on each new server connection, as this test does."""
+    dsn = empty_database.dsn
+    with ExitStack() as stack:
+        with frozen(dsn):
+            pool = stack.enter_context(open_sync_pool(dsn, part="a", size_max=1, behind_pooler=True))
+            with pool.connection() as connection:
+                connection.execute("set default_transaction_read_only = off")
+                connection.commit()
+            assert mode(pool)[0] == "on"
+        eventually(lambda: mode(pool)[0] == "off")
+
+
 async def test_one_check_serves_all_pools_of_a_login(empty_database, monkeypatch):
     """The second pool makes no check of its own, and still replaces its connection. Another login checks for itself."""
     dsn = empty_database.dsn
