@@ -38,7 +38,7 @@ class StoredReceipt(NamedTuple):
 
 async def latest_receipts(connection: Connection, destination: str, members: dict[int, Member]) -> list[LatestReceipt]:
     """The receipts to check, first attempts first. `members` is the caller's cache, which is filled as needed."""
-    rows = await call_async(connection, "select * from seapost.reconcile_latest_receipts_v1(%s)", (destination,))
+    rows = await call_async(connection, "select * from seapost.reconcile_latest_receipts_v2(%s)", (destination,))
     if not {row[0] for row in rows} <= members.keys():
         members.update(await delivery_set.members(connection))
     return [LatestReceipt(members[row[0]], *row[1:]) for row in rows]

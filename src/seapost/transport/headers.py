@@ -32,9 +32,6 @@ DELIVERIES_MAX: Final = "seapost-deliveries-max"
 NOT_STARTED: Final = "seapost-not-started"
 """Response: with the value 1, the receiver itself refused the request. A proxy may answer 503 after forwarding it."""
 
-ACCEPTED: Final = {"seapost-accept-codes": "deferred, event_too_large, handler_rejected", "seapost-failure": "1"}
-"""Request: a receiver of 0.13.0, or one that follows its manual, sends these codes and `failure` only if asked."""
-
 _MASK: Final = re.compile(r"[0-9a-f]{1,2500}")
 _POSITIVE: Final = re.compile(r"[1-9][0-9]{0,11}")
 

@@ -36,7 +36,6 @@ from seapost.transport.causes import is_exhaustion, network_cause, unreachable_l
 from seapost.transport.deadline import NOT_SENT, Deadline
 from seapost.transport.exchange import Client, Post, Response, Unreachable
 from seapost.transport.headers import (
-    ACCEPTED,
     DELIVERIES_MAX,
     ERROR_TEXT_BYTES,
     LAST_ATTEMPTS,
@@ -263,7 +262,6 @@ class HttpTransport(BaseTransport):
             "accept": MEDIA_TYPE,
             "accept-encoding": "identity",
             "user-agent": "seapost",
-            **ACCEPTED,
         }
         if mask := last_attempts(request):
             headers[LAST_ATTEMPTS] = mask

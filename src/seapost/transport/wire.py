@@ -267,18 +267,11 @@ def _read_request(body: bytes, body_bytes_max: int) -> tuple[WireRequest, list[_
     return request, list(map(_row_of_model, request.deliveries))
 
 
-def encode_response(
-    request: DeliveryRequest,
-    outcomes: Sequence[Outcome],
-    *,
-    text_bytes_max: int = 0,
-    is_typed: bool = True,  # noqa: ARG001 - ignored
-) -> bytes:
+def encode_response(request: DeliveryRequest, outcomes: Sequence[Outcome], *, text_bytes_max: int = 0) -> bytes:
     """Write the body of the answer to `request`.
 
     Args:
         text_bytes_max: capacity in each result for a failure's message and traceback.
-        is_typed: ignored; the manual of 0.13.0 passes it.
     """
     return write_plain(
         {

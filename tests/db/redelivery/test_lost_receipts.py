@@ -29,7 +29,7 @@ from tests.kit.redelivery import Jobs, archive_all, claimed, purge, quarantined
 
 pytestmark = pytest.mark.req("RTY-07")
 ORDER = "select seapost.destination_set_ordered_v1('billing', true, 'tester')"
-LATEST = "select event_id from seapost.reconcile_latest_receipts_v1('billing')"
+LATEST = "select event_id from seapost.reconcile_latest_receipts_v2('billing')"
 IS_LOST = "select is_lost from seapost.reconcile_state_v1('billing')"
 
 

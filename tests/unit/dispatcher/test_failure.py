@@ -70,7 +70,6 @@ def test_the_wire_always_has_the_failure():
     request, outcomes = request_of([claim(), claim()]), [RUNNING, BUSY]
     body = encode_response(request, outcomes)
     assert json.loads(body)["results"][1].keys() == {"eventId", "outcome", "code", "failure"}
-    assert encode_response(request, outcomes, is_typed=True) == body
     new = decode_response(body, request, body_bytes_max=1_000)
     assert [(one, one.failure) for one in new] == [(one, one.failure) for one in outcomes]
 

@@ -19,7 +19,6 @@ from seapost.telemetry.catalog import LogEvent
 from seapost.transport.nats.address import Address
 from seapost.transport.nats.connection import Connection
 from seapost.transport.nats.messages import (
-    ACCEPTS_MARKS,
     BODY_BYTES_MAX,
     LIMIT_MARK,
     PROGRESS_SUFFIX,
@@ -73,7 +72,7 @@ class Channels:
     def open(self, on_report: Callable[[bytes], None] | None = None, *, is_limited: bool = False) -> Generator[Channel]:
         """A channel with a subject that is never used again."""
         suffix = (LIMIT_MARK if is_limited else "") + ("" if on_report is None else PROGRESS_SUFFIX)
-        channel = Channel(f"{self._prefix}.{secrets.token_hex(16)}{ACCEPTS_MARKS}{suffix}", on_report=on_report)
+        channel = Channel(f"{self._prefix}.{secrets.token_hex(16)}{suffix}", on_report=on_report)
         self._open[channel.subject] = channel
         try:
             yield channel

@@ -21,8 +21,6 @@ BODY_BYTES_MAX: Final = 64 * 2**20
 READ_PREFIX: Final = b"read "
 """Starts a request that reads a receipt."""
 PROGRESS_SUFFIX: Final = "-progress"
-ACCEPTS_MARKS: Final = "-text-typed"
-"""In the last token of every subject. Without them, a peer of 0.13.0 sends no failure, message or `LAST_PREFIX`."""
 LAST_PREFIX: Final = b"last "
 """Starts a line before the body of `START`, with the value of the HTTP header `seapost-last-attempts`."""
 LIMIT_MARK: Final = "-limit"

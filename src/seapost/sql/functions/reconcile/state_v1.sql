@@ -15,6 +15,6 @@ as $$
         (select h.event_id from seapost.outbox_horizon as h), c.event_ids, c.member_ids
     from (select coalesce(array_agg(r.event_id), '{}') as event_ids,
               coalesce(array_agg(r.member_id), '{}') as member_ids
-          from seapost.reconcile_latest_receipts_v1(p_destination) as r) as c
+          from seapost.reconcile_latest_receipts_v2(p_destination) as r) as c
     left join seapost.destination_setting as s on s.destination = p_destination
 $$;

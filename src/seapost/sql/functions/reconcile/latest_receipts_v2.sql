@@ -1,12 +1,12 @@
 -- Purpose: returns the receipts that a restored consumer would lack: the latest one of a first attempt and, if it is
 -- newer, the latest one of a repeated delivery. Receipts of a consumer or projection version that is no longer routed
--- are left out. `envelope` is null for a purged event.
+-- are left out.
 -- Locks: none.
 -- Errors: none.
-create or replace function seapost.reconcile_latest_receipts_v1(p_destination text)
+create or replace function seapost.reconcile_latest_receipts_v2(p_destination text)
 returns table (
     member_id int, event_id uuid, event_digest bytea, receipt_ref text, receipt_digest bytea, is_repeat boolean,
-    acknowledged_at timestamptz, read_at timestamptz, envelope bytea, is_ordered boolean, is_lost boolean
+    acknowledged_at timestamptz, read_at timestamptz, is_ordered boolean, is_lost boolean
 )
 language plpgsql
 security definer
@@ -21,9 +21,7 @@ begin
         select r.* from seapost.latest_receipt as r where r.destination = p_destination and not r.is_repeat
         order by r.acknowledged_at desc, r.event_id desc limit 1)
     select l.member_id, l.event_id, l.event_digest, l.receipt_ref, l.receipt_digest, l.is_repeat, l.acknowledged_at,
-        seapost.clock_now(),
-        (select e.envelope from seapost.event as e where e.event_id = l.event_id), coalesce(s.ordered, false),
-        s.receipts_lost_at is not null
+        seapost.clock_now(), coalesce(s.ordered, false), s.receipts_lost_at is not null
     from (table first_attempt
           union all
           (select r.* from seapost.latest_receipt as r
