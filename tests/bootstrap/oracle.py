@@ -26,8 +26,9 @@ left join seapost.bootstrap_quarantine as q on q.migration_id = r.migration_id a
 left join seapost.event as e on e.event_id = r.event_id and r.outcome = 1
 left join seapost.publication as p on p.event_id = e.event_id
 left join lateral (
-    select string_agg(d.destination, ',' order by d.destination) as places from seapost.delivery_ready as d
-    where d.event_id = e.event_id and d.attempt_count = 0) as d on true"""
+    select string_agg(d.destination, ',' order by d.destination) as places from seapost.outbox_deliveries as d
+    where d.event_id = e.event_id and d.attempt_count = 0
+      and d.status = case when o.sent_at is null then 'pending' else 'retired' end) as d on true"""
 
 
 FACTS: Final[LiteralString] = (
@@ -55,7 +56,9 @@ def problems(connection: psycopg.Connection[Any], expected: Mapping[str, Expecte
             if not has_time:
                 wrong.append(f"row {key} lost the time of its publication")
             if not is_owed:
-                wrong.append(f"row {key} is not pending for exactly the destinations of its event")
+                wrong.append(
+                    f"row {key} is not pending, or retired if it was sent, for exactly the destinations of its event"
+                )
         elif not is_whole:
             wrong.append(f"row {key} was set aside with other bytes")
     defects = connection.execute("select defect, event_id from seapost.audit_places limit 5").fetchall()

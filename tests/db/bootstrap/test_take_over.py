@@ -4,20 +4,25 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
+from pathlib import Path
 
 import psycopg
 import pytest
 
+import seapost
 from seapost.model.errors import InvalidSetting
 from seapost.upkeep.bootstrap.backfill import Backfill, BackfillSettings
 from tests.bootstrap import legacy, oracle, scene
 from tests.bootstrap.scene import GOOD, MOMENT, finish, take_over, write
+from tests.kit import commands
 from tests.kit.builders import BILLING, SEARCH
 from tests.kit.database import TestDatabase
 from tests.kit.kernel import Kernel, refused
 from tests.kit.seeds import new_seed
 
 ROWS = 1_500
+STATES = """select e.aggregate_revision, d.destination, d.status
+from seapost.outbox_deliveries as d join seapost.outbox_events as e using (event_id) order by 1, 2"""
 
 
 @pytest.mark.req("BOOT-02", "BOOT-03", "BOOT-04", "BOOT-05", "BOOT-06", "BOOT-07", "BOOT-08")
@@ -81,18 +86,50 @@ def test_a_pair_that_appears_later_is_set_aside(database: TestDatabase) -> None:
 
 
 @pytest.mark.req("AMB-40", "PUB-05")
-def test_a_former_publication_is_kept_and_written_once(database: TestDatabase) -> None:
-    """Its deliveries are pending like all others; the last acknowledgement leaves the old time as it is."""
+def test_what_the_old_outbox_has_sent_is_delivered_only_by_a_replay(
+    each_guard_database: TestDatabase, tmp_path: Path
+) -> None:
+    """The replay's acknowledgement leaves the old time of publication as it is."""
+    database = each_guard_database
     kernel = scene.prepare(database)
     write(kernel, replace(GOOD, sent_at=MOMENT), replace(GOOD, id=2, revision=2))
     _ = take_over(database)
     published = "select published_at from seapost.outbox_events order by aggregate_revision"
     assert kernel.rows(published) == [(MOMENT,), (None,)]
-    assert kernel.rows("select distinct status from seapost.outbox_deliveries") == [("pending",)]
-    assert kernel.acknowledge(*kernel.claim()) == []
+    (unsent,) = kernel.claim()
+    assert kernel.acknowledge(unsent) == []
+    assert kernel.rows(STATES) == [(1, BILLING, "retired"), (2, BILLING, "acknowledged")]
+    database.assert_places()
+
+    line = f"destination replay {BILLING} --undelivered --case OPS-1 --yes".split()
+    assert commands.seapost(*line, "--dsn", database.dsn, folder=tmp_path).code == 0
+    (sent,) = kernel.claim()
+    assert kernel.acknowledge(sent) == []
     (kept,), (new,) = kernel.rows(published)
     assert kept == MOMENT
     assert new > MOMENT
+    database.assert_places()
+
+
+@pytest.mark.req("AMB-40")
+def test_a_projection_gets_what_was_sent_and_an_ordered_destination_goes_on_after_it(database: TestDatabase) -> None:
+    """The retired first revision blocks no key."""
+    source, shop = scene.declared(), seapost.Application("shop")
+    view = seapost.Destination(SEARCH, projection=seapost.ProjectionTarget("orders", "1"))
+    shop.route(source.events["placed", "1"], seapost.Destination(BILLING, ordered=True), view)
+    database.route(shop)
+    kernel = Kernel(database.connect(autocommit=True))
+    kernel.run(legacy.TABLE)
+    kernel.run("grant select on public.old_outbox to seapost_keeper")
+    write(kernel, replace(GOOD, sent_at=MOMENT), replace(GOOD, id=2, revision=2))
+    assert finish(database).evidence is not None
+    assert len(kernel.claim()) == 1
+    assert kernel.rows(STATES) == [
+        (1, BILLING, "retired"),
+        (1, SEARCH, "pending"),
+        (2, BILLING, "leased"),
+        (2, SEARCH, "pending"),
+    ]
     database.assert_places()
 
 

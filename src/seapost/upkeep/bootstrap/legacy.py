@@ -44,7 +44,7 @@ class LegacyFields:
     Attributes:
         event_id: the legacy event ID. Defaults to the row's key.
         revision: the aggregate's revision, from 1 without gaps.
-        published_at: when the legacy outbox published the event.
+        published_at: when the legacy outbox published the event. Only projections then receive it.
         digest: the stored hexadecimal SHA-256 of the canonical envelope; see also `digest_algorithm`.
         definition_version: the row's delivery set version. The other `definition_` fields complete its identity.
     """

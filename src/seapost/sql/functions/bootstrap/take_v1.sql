@@ -1,8 +1,8 @@
--- Purpose: imports legacy events, or compares them if already stored. Each gets pending deliveries from the import's
--- delivery set and keeps any original publication time. Returns the rejected rows with their classification; the caller
--- must quarantine them in the same transaction. Rows in one call must not share an event, legacy ID or aggregate
--- revision (BOOT-02, BOOT-03, AMB-40).
--- Locks: the rows inserted.
+-- Purpose: imports legacy events, or compares them if already stored. Each gets deliveries from the import's delivery
+-- set. One that the old outbox has published keeps that time, and its deliveries are retired, except to projections.
+-- Returns the rejected rows with their classification; the caller must quarantine them in the same transaction. Rows in
+-- one call must not share an event, legacy ID or aggregate revision (BOOT-02, BOOT-03, AMB-40).
+-- Locks: the rows inserted; those of delivery_give_up.
 -- Errors: SP006 invalid envelope, SP007 incomplete set, SP013 invalid argument, SP024 backpressure; 23505 or 40001 on a
 -- concurrent write to the same rows.
 create or replace function seapost.bootstrap_take_v1(
@@ -22,6 +22,8 @@ declare
     v_expected int;
     v_destinations text[];
     v_events uuid[];
+    v_sent_destinations text[];
+    v_sent_events uuid[];
     v_keys text[];
     v_classes text[];
 begin
@@ -50,7 +52,8 @@ begin
             seapost.delivery_tenant_hash(envelope) as tenant_hash),
     published as (
         insert into seapost.publication (event_id, published_at)
-        select j.event_id, j.published_at from classified as j where j.result = 'taken' and j.published_at is not null),
+        select j.event_id, j.published_at from classified as j where j.result = 'taken' and j.published_at is not null
+        returning event_id),
     recorded as (
         insert into seapost.bootstrap_row (migration_id, outcome, was_published, event_id, legacy_key, legacy_id)
         select p_migration_id, case j.result when 'taken' then 1 else 2 end,
@@ -58,6 +61,7 @@ begin
         from classified as j where j.result in ('taken', 'repeated')),
     routed as materialized (
         select a.event_id, a.digest, m.destination, m.member_id,
+            m.projection_name is null and a.event_id in (select p.event_id from published as p) as is_sent,
             coalesce((select a.tenant_hash % f.fair_lanes from seapost.destination_setting as f
                       where f.destination = m.destination), 0) as lane
         from appended as a
@@ -71,12 +75,16 @@ begin
         insert into seapost.delivery_ready (event_id, available_at, created_at, member_id, attempt_count,
             failure_count, lost_count, event_digest, destination, lane)
         select o.event_id, v_now, v_now, o.member_id, 0, 0, 0, o.digest, o.destination, o.lane from routed as o
+        where not o.is_sent
         returning event_id, destination)
-    select (select count(*) from classified), (select coalesce(sum(a.mandatory_count), 0) from appended as a), count(*),
-        array_agg(distinct w.destination), array_agg(w.event_id),
+    select (select count(*) from classified), (select coalesce(sum(a.mandatory_count), 0) from appended as a),
+        (select count(*) from routed), array_agg(distinct w.destination), array_agg(w.event_id),
+        (select array_agg(o.destination) from routed as o where o.is_sent),
+        (select array_agg(o.event_id) from routed as o where o.is_sent),
         (select array_agg(j.legacy_key) from classified as j where j.result not in ('taken', 'repeated')),
         (select array_agg(j.result) from classified as j where j.result not in ('taken', 'repeated'))
-    into v_read, v_expected, v_delivery_count, v_destinations, v_events, v_keys, v_classes
+    into v_read, v_expected, v_delivery_count, v_destinations, v_events, v_sent_destinations, v_sent_events,
+        v_keys, v_classes
     from waiting as w;
 
     if v_read <> cardinality(p_keys) then
@@ -86,6 +94,8 @@ begin
         raise exception using errcode = 'SP007',
             message = 'an event must have exactly one delivery per mandatory destination';
     end if;
+    perform seapost.delivery_give_up(s.destination, array_agg(s.event_id), '{}', 'already_published')
+    from unnest(v_sent_destinations, v_sent_events) as s (destination, event_id) group by s.destination;
     if v_destinations is not null then
         perform seapost.ordering_enqueue(d.destination, v_events) from unnest(v_destinations) as d (destination);
         perform seapost.outbox_notify_sleepers(v_destinations);
