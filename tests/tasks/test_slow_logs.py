@@ -1,6 +1,7 @@
 """A log handler that hangs on a task's failure stalls no other task."""
 
 import logging
+import traceback
 from contextvars import ContextVar
 from threading import Event
 
@@ -24,8 +25,9 @@ class Hanging(logging.Handler):
         self.released, self.seen = Event(), []
 
     def emit(self, record):
-        """Note the exception and the request."""
+        """Note the exception and the request. A handler may also read the traceback as if it were in the task."""
         self.released.wait(60)
+        assert traceback.format_exc().endswith("    raise ConnectionError\nConnectionError\n")
         self.seen.append((record.exc_info[0], REQUEST.get()))
 
 
