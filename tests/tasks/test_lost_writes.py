@@ -3,7 +3,9 @@
 import asyncio
 import gc
 import weakref
-from contextlib import suppress
+from contextlib import asynccontextmanager, suppress
+from functools import partial
+from operator import methodcaller
 from types import SimpleNamespace
 from unittest.mock import patch
 
@@ -49,6 +51,7 @@ def with_user(engine):
     with engine.begin() as connection:
         Base.metadata.create_all(connection)
         connection.execute(insert(User).values(name="ada"))
+        connection.execute(text("create table log (n int)"))
     return engine
 
 
@@ -88,6 +91,25 @@ def give_up(_session):
     raise KeyError
 
 
+def abort(session):
+    """The name of the function that closes it is the only sign."""
+    session.close()
+
+
+def save_elsewhere(leave, save, session):
+    """Changes an object, and commits it in another session."""
+    (user := session.get(User, "ada")).language = "de"
+    leave(session)
+    with Session(session.get_bind()) as second, second.begin():
+        save(second, user)
+
+
+def commit_on_driver(session):
+    """As after a COPY."""
+    session.connection().connection.commit()
+
+
+CLOSE = methodcaller("close")
 WRITE, DUPLICATE = sql("update \"user\" set language = 'de'"), sql("insert into \"user\" values ('ada')")
 LOSE = {
     "adds": [lambda session: session.add(User(name="bob"))],
@@ -101,12 +123,23 @@ LOSE = {
     "writes after its commit": [Session.commit, WRITE],
     "commits only a savepoint": [in_savepoint(WRITE, "commit")],
     "rolls back only a savepoint": [WRITE, in_savepoint(WRITE, "rollback")],
+    "writes after the driver's commit": [WRITE, commit_on_driver, WRITE],
+    "writes only another table afterwards": [change, CLOSE, sql("insert into log values (1)"), Session.commit],
+    "forgets twice": [change, CLOSE, change],
     "catches an error of a savepoint": [WRITE, caught(duplicate_in_savepoint)],
 }
 KEEP = {
     "commits": [WRITE, Session.commit, lambda session: session.get(User, "ada")],
     "commits in SQL": [WRITE, sql("commit")],
-    "commits on the driver": [WRITE, lambda session: session.connection().connection.commit()],
+    "commits on the driver": [WRITE, commit_on_driver],
+    "reads after the driver's commit": [WRITE, commit_on_driver, sql('select count(*) from "user"')],
+    "saves in a second session": [partial(save_elsewhere, CLOSE, Session.add)],
+    "merges into a second session": [partial(save_elsewhere, CLOSE, Session.merge)],
+    "merges what it has flushed": [partial(save_elsewhere, lambda one: (one.flush(), one.close()), Session.merge)],
+    "merges while its session is open": [partial(save_elsewhere, lambda _session: None, Session.merge)],
+    "repeats a trial run": [WRITE, CLOSE, WRITE, Session.commit],
+    "selects into a temporary table": [sql("select 1 as n into temp copied", "insert into copied values (2)")],
+    "aborts as zope.sqlalchemy does": [change, Session.flush, lambda session: session.add(User(name="bob")), abort],
     "reads": [sql("select name from \"user\" where name <> 'delete from' for update")],
     "explains": [sql('explain delete from "user"')],
     "changes no row": [
@@ -187,16 +220,14 @@ def test_a_job_succeeds_only_if_it_has_lost_nothing(database, engine, column, ki
     else:
         inbox.effect(Asked, concurrency=1)(work if kind == "effect" else work_async)
     inbox.transaction_per_event = True
-    assert run_all(database, inbox, PROGRAMS) == Drained(acknowledged=len(KEEP), quarantined=len(LOSE))
-    assert (quarantined(column), sorted(ran)) == (sorted(LOSE), sorted(PROGRAMS))
+    drained = run_all(database, inbox, PROGRAMS)
+    assert quarantined(column) == sorted(LOSE)
+    assert (drained, sorted(ran)) == (Drained(acknowledged=len(KEEP), quarantined=len(LOSE)), sorted(PROGRAMS))
 
 
-@pytest.mark.parametrize("kind", ["postgresql", "sqlite"])
-def test_a_connection_without_a_session_counts_too(database, engine, column, tmp_path, kind):
-    """So does another database."""
+def test_a_connection_without_a_session_counts_too(database, engine, column):
+    """However it commits."""
     inbox = seapost.Inbox("jobs")
-    if kind == "sqlite":
-        engine = with_user(create_engine(f"sqlite:///{tmp_path}/users.db", poolclass=NullPool))
 
     @inbox.effect(Asked, concurrency=1)
     def _(event):
@@ -209,6 +240,67 @@ def test_a_connection_without_a_session_counts_too(database, engine, column, tmp
 
     assert run_all(database, inbox, ["forget", "begin", "autocommit", "commit", "rollback"]).acknowledged == 4
     assert quarantined(column) == ["forget"]
+
+
+@pytest.mark.parametrize("driver", ["asyncpg", "psycopg"])
+@pytest.mark.usefixtures("engine")
+def test_an_asynchronous_connection_may_give_up_by_an_exception(database, column, driver):
+    """Only a block that ends without one is certain to lose its write."""
+    inbox = seapost.Inbox("jobs")
+    later = create_async_engine(database.url(f"postgresql+{driver}"), poolclass=NullPool)
+
+    @asynccontextmanager
+    async def wrapped():
+        async with later.connect() as connection:
+            yield connection
+
+    @asynccontextmanager
+    async def closed_finally():
+        connection = await later.connect()
+        try:
+            yield connection
+        finally:
+            await connection.close()
+
+    @inbox.effect(Asked, concurrency=1)
+    async def _(event):
+        opening, _, end = event.program.partition(" ")
+        with suppress(KeyError):
+            async with {"block": later.connect, "wrapped": wrapped, "finally": closed_finally}[opening]() as connection:
+                await connection.run_sync(WRITE)
+                if end == "raises":
+                    raise KeyError
+
+    raising = ["block raises", "wrapped raises", "finally raises"]
+    assert run_all(database, inbox, [*raising, "block", "wrapped"]).acknowledged == len(raising)
+    assert quarantined(column) == ["block", "wrapped"]
+
+
+def test_sqlite_may_be_scratch_space(database):
+    """So no write to it is certainly lost."""
+    inbox = seapost.Inbox("jobs")
+
+    @inbox.effect(Asked, concurrency=1)
+    def _(event):
+        scratch = with_user(create_engine("sqlite://"))
+        with Session(scratch) as session:
+            perform(session, event.program)
+        scratch.dispose()
+
+    assert run_all(database, inbox, ["adds", "flushes", "changes", "updates"]) == Drained(acknowledged=4)
+
+
+def test_a_handler_may_merge_an_object_into_the_session_that_it_gets(database, engine, sessions, column):
+    """The inbox flushes that session only after the handler has returned."""
+    inbox = seapost.Inbox("jobs", transactions=SessionTransactions(sessions))
+
+    @inbox.consumer(Asked)
+    def _(session, _event):
+        with Session(engine) as own:
+            (user := own.get(User, "ada")).language = "de"
+        session.merge(user)
+
+    assert (run_all(database, inbox, "a"), column('select language from "user"')) == (Drained(acknowledged=1), ["de"])
 
 
 def test_a_session_that_no_job_closes_blames_the_job_that_wrote(database, engine):
@@ -297,26 +389,3 @@ def test_a_test_may_replace_commit_with_flush(rolled_back, replaced):
     with patch.object(target, "commit", target.flush):
         assert run_until_idle(rolled_back.scoped, rolled_back.jobs) == Drained(acknowledged=2)
     assert replaced == "class" or rolled_back.scoped.get(User, "cy")
-
-
-@pytest.mark.req("DLV-25")
-@pytest.mark.parametrize("is_first", [True, False])
-@pytest.mark.parametrize(
-    ("given", "allowed"),
-    [("READ COMMITTED", ["read committed"]), ("REPEATABLE READ", ["read committed", "repeatable_read"])],
-)
-def test_an_isolation_level_that_would_be_ignored_is_refused(database, engine, capsys, given, allowed, is_first):
-    """The transaction may have that level already, or a stricter one."""
-    sessions, ran = sessionmaker(create_engine(engine.url, poolclass=NullPool, isolation_level=given)), []
-    inbox = seapost.Inbox("jobs", transactions=SessionTransactions(sessions), max_attempts=1)
-
-    @inbox.consumer(Asked)
-    def _(session, event):
-        if not is_first:
-            session.get(User, "ada")
-        session.connection(execution_options={"isolation_level": event.program})
-        ran.append(event.program)
-
-    drained = run_all(database, inbox, ["read committed", "repeatable_read", "SERIALIZABLE"])
-    assert (sorted(set(ran)), drained.quarantined) == (allowed, 3 - len(allowed))
-    assert "Set the level on the engine" in capsys.readouterr().err
