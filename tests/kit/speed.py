@@ -8,6 +8,7 @@ from tests.kit.certificates import skip_public_roots
 
 MOSTLY_WAITING = (
     "test_lease_runs_out.py",
+    "test_outage_histories.py",
     "test_receiver_kills.py",
     "test_demo_flights.py",
     "test_random_faults.py",

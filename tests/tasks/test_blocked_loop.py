@@ -77,7 +77,8 @@ async def test_a_blocked_receiver_keeps_its_event_until_it_counts_as_dead(
 
     def expiry(event_id):
         query = (
-            "select o.expires_at from seapost.inbox_owners_v1(%s, %s) join seapost.inbox_owner as o using (event_id)"
+            "select o.expires_at from seapost.inbox_owners_v2(%s, %s, false)"
+            " join seapost.inbox_owner as o using (event_id)"
         )
         return connection.execute(query, [inbox.key, [event_id]]).fetchone()
 

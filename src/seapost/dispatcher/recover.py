@@ -1,7 +1,10 @@
 """Returns expired leases to the queue (CLM-07, AMB-25, F15).
 
-Only `delivery_recover_v2` compares a lease with a clock, and it uses the database's (AMB-06). Every dispatcher recovers
-for all destinations, in bounded transactions that repeat while they are full. Errors are logged and retried.
+Only SQL functions compare a lease with a clock, and they use the database's (AMB-06). Every dispatcher recovers for all
+destinations, in bounded transactions that repeat while they are full. Errors are logged and retried.
+
+After an outage, a dispatcher recovers nothing for one lease period, so that the others can renew (DLV-28). Each round
+therefore begins with a statement that changes nothing: an outage may hold a statement back, and then let it run.
 """
 
 from __future__ import annotations
@@ -19,6 +22,10 @@ from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
 PAUSE_JITTER: Final = 0.2
+SILENCE_SECONDS_MAX: Final = 20.0
+"""A database that gives no answer for so long has an outage. A default lease has 40 seconds left at its renewal."""
+GRACE_SECONDS_MAX: Final = 60.0
+"""Enough to reconnect and renew, however long the leases are."""
 
 _LOG: Final = get_logger("seapost.dispatcher")
 
@@ -34,6 +41,7 @@ class Recoverer:
             one.name: {"base": max(one.lease_seconds, one.backoff_base_seconds), "max": one.backoff_max_seconds}
             for one in served
         }
+        self._grace_seconds = min(max(one.lease_seconds for one in served), GRACE_SECONDS_MAX)
         self._on_recovered = on_recovered
         self.heartbeat = LoopHeartbeat("recover", context.clock)
 
@@ -57,8 +65,10 @@ class Recoverer:
     async def run_once(self) -> int:
         """Recover one batch; return the number of deliveries."""
         settings = self._context.settings
-        self.heartbeat.expect(settings.database_seconds_max)
+        self.heartbeat.expect(2 * settings.database_seconds_max)
         with self._context.watching("recover"):
+            if not await self._any_expired() or self._context.pool.outage.is_within(self._grace_seconds):
+                return 0
             async with self._context.session() as connection:
                 recovered = await delivery.recover(
                     connection,
@@ -73,3 +83,15 @@ class Recoverer:
                 _LOG.error(LogEvent.LOST_AGAIN, destination=destination, event_ids=lost_again)
             self._on_recovered(destination)
         return sum(number for number, _ in recovered.values())
+
+    async def _any_expired(self) -> bool:
+        """Whether a lease has expired. If this process cannot find out, the others could not renew either."""
+        outage = self._context.pool.outage
+        try:
+            async with asyncio.timeout(SILENCE_SECONDS_MAX), self._context.session() as connection:
+                any_expired = await delivery.any_expired(connection)
+        except Exception:
+            outage.begin()
+            raise
+        outage.end()
+        return any_expired

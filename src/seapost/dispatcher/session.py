@@ -13,12 +13,12 @@ from contextlib import asynccontextmanager
 from typing import Any, Final
 
 import psycopg
-from psycopg_pool import AsyncConnectionPool
 
 from seapost.database.cancellation import abort_connection
+from seapost.database.checkout import AsyncPool
 from seapost.database.sessions import with_parameters
 
-Pool = AsyncConnectionPool[Any]
+Pool = AsyncPool
 Connection = psycopg.AsyncConnection[Any]
 
 BACKOFF_BASE_SECONDS: Final = 0.05

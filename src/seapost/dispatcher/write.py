@@ -1,13 +1,14 @@
 """Runs one fenced settlement call, with retries.
 
-A transient error is retried until the lease is estimated to expire. If the first try had committed, the second is
-reported as stale and changes nothing. A call rejected for its content is halved until the offending item is found.
-After any other error the items are abandoned, and their leases expire.
+A transient error is retried until the lease is estimated to expire, or for one lease period after an outage (DLV-28).
+If the first try had committed, the second is reported as stale and changes nothing. A call rejected for its content is
+halved until the offending item is found. After any other error the items are abandoned, and their leases expire.
 """
 
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import Final, TypeVar
@@ -58,7 +59,7 @@ class Writer:
         self.settled = Settled()
 
     async def write(self, items: list[ItemT], call: Call[ItemT]) -> tuple[list[ItemT], list[Refusal]]:
-        """Call until it commits, fails permanently, or the lease is estimated to have expired.
+        """Call until it commits, fails permanently, or the lease is probably lost.
 
         Return the items that were written, and those still leased whose acknowledgements do not match.
         """
@@ -92,7 +93,8 @@ class Writer:
             except Exception as error:
                 failures += 1
                 pause = backoff_seconds(failures, self._context.rng)
-                until = min(self._batch.expires_at, self._context.stopping.deadline)
+                is_after_outage = self._context.pool.outage.is_within(self._batch.lease_seconds)
+                until = min(math.inf if is_after_outage else self._batch.expires_at, self._context.stopping.deadline)
                 if not is_transient(error) or self._context.clock() + pause >= until:
                     raise
             await asyncio.sleep(pause)
