@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import time
 from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 
 import psycopg
@@ -131,6 +133,27 @@ def test_a_projection_gets_what_was_sent_and_an_ordered_destination_goes_on_afte
         (2, SEARCH, "pending"),
     ]
     database.assert_places()
+
+
+@pytest.mark.scenario
+@pytest.mark.req("AMB-40")
+def test_what_the_old_outbox_has_sent_is_archived_and_restored(
+    database: TestDatabase, empty_database: TestDatabase, tmp_path: Path
+) -> None:
+    """It has a publication, but no acknowledgement."""
+    write(scene.prepare(database), replace(GOOD, sent_at=MOMENT))
+    _ = take_over(database)
+    time.sleep(1)  # `--before` has whole seconds
+    for arguments in (
+        ["run", "--to", "archives", "--before", f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S}", "--dsn", database.dsn],
+        ["verify", "archives", "--registered", "--dsn", database.dsn],
+        ["drill", "archives", "--to-dsn", empty_database.dsn, "--dsn", database.dsn],
+    ):
+        done = commands.seapost("archive", *arguments, folder=tmp_path)
+        assert done.code == 0, done
+    restored = Kernel(empty_database.connect(autocommit=True))
+    assert restored.rows(STATES) == [(1, BILLING, "retired")]
+    assert restored.value("select published_at from seapost.outbox_events") == MOMENT
 
 
 @pytest.mark.req("F66", "BOOT-02")
