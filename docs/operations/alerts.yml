@@ -17,7 +17,7 @@ groups:
       - alert: SeapostDestinationStuck
         expr: |
           # The cause may change while it lasts, so wait for five minutes without a milder diagnosis.
-          max by (job, destination, diagnosis, cause) (seapost_destination_diagnosis{health="error", diagnosis!="receipts_lost"}) == 1
+          max by (job, destination, diagnosis, cause) (seapost_destination_diagnosis{health="error", diagnosis!~"receipts_lost|projection_waiting"}) == 1
           unless on (job, destination) max_over_time(seapost_destination_diagnosis{health!="error"}[5m]) == 1
         for: 1m
         labels: {severity: critical}
@@ -25,9 +25,9 @@ groups:
           summary: "{{ $labels.destination }} is not moving: {{ $labels.diagnosis }} {{ $labels.cause }}. Run seapost status."
       - alert: SeapostDestinationDegraded
         expr: |
-          # Occasional retries are normal, and the quarantine and failing endpoints have their own alerts.
+          # Occasional retries are normal, and projections, the quarantine and failing endpoints have their own alerts.
           max by (job, destination, diagnosis) (
-            seapost_destination_diagnosis{health="warning", diagnosis!~"backing_off|quarantined|endpoints_failing"}) == 1
+            seapost_destination_diagnosis{health="warning", diagnosis!~"backing_off|projection_waiting|quarantined|endpoints_failing"}) == 1
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -124,6 +124,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Consumer {{ $labels.consumer }} received events that it cannot read.
+      - alert: SeapostProjectionWaiting
+        expr: max by (job, destination) (seapost_destination_diagnosis{diagnosis="projection_waiting", health="error"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The projection {{ $labels.destination }} waits at an event that it cannot apply, so its tables are stale.
+          description: >-
+            seapost status and the log record projection.waiting name the event. Repair the failure, or run
+            seapost projection waive. seapost status prints the commands for both.
       - alert: SeapostRevisionGaps
         expr: max by (job, consumer) (seapost_consumer_revision_gaps) > 0
         for: 15m

@@ -1,4 +1,4 @@
-"""A version applies one event at a time, in the order of a rebuild, and few failures let an event be overtaken."""
+"""A version applies one event at a time, in the order of a rebuild, and lets no event pass one that fails."""
 
 from __future__ import annotations
 
@@ -18,7 +18,6 @@ from seapost.model.outcome import Acknowledged
 from seapost.projections.cutover import Cutover
 from seapost.projections.feed import Feed
 from seapost.projections.rebuild import Rebuild
-from seapost.runtime import Operator
 from seapost.store import projection_feed
 from seapost.testing import run_until_idle
 from seapost.testing.rolled_back import Lent
@@ -68,8 +67,19 @@ class Line:
             self.retry(other, UNTRIED, timedelta())
 
     def end(self, *numbers):
-        """Finish leased deliveries."""
+        """Finish leased deliveries, as a handler that retires them does."""
+        for number in numbers:
+            assert not self.kernel.rows(
+                "select * from seapost.delivery_quarantine_v4("
+                "'dashboard', %s, %s, %s, '{handler_rejected}', '{null}', null, null, '{event retirement}', null)",
+                *([one] for one in self.leased.pop(number).fence),
+            )
+
+    def reject(self, *numbers):
+        """Quarantine leased deliveries, and requeue the rest of their batch as untried."""
         assert not self.kernel.quarantine(*map(self.leased.pop, numbers))
+        for other in list(self.leased):
+            self.retry(other, UNTRIED, timedelta())
 
 
 @pytest.mark.parametrize("commits", [True, False], ids=["committed", "rolled back"])
@@ -78,11 +88,13 @@ class Line:
     [
         ({}, [0, 1, 2, 3, 4, 5, 6]),
         ({1: "fail 1", 2: "fail 4"}, [0, 1, 2, 3, 4, 5, 6]),
-        ({2: "fail 99", 4: "fail 99"}, [0, 1, 3, 5, 6]),
-        ({2: "reject"}, [0, 1, 3, 4, 5, 6]),
+        ({2: "fail 7", 4: "fail 6"}, [0, 1, 2, 3, 4, 5, 6]),
+        ({2: "fail 99", 4: "fail 99"}, [0, 1]),
+        ({2: "reject"}, [0, 1]),
+        ({2: "retire"}, [0, 1, 3, 4, 5, 6]),
         ({2: "await 6", 4: "fail 1"}, [0, 1, 3, 4, 5, 6, 2]),
     ],
-    ids=["plain", "four failures", "poison", "rejected", "Retry"],
+    ids=["plain", "four failures", "seven failures", "poison", "rejected", "Retire", "Retry"],
 )
 def test_events_without_keys_are_applied_in_order(database, commits, acts, expected):
     """Only the listed exceptions change the journal, and they leave the other events in order."""
@@ -91,9 +103,9 @@ def test_events_without_keys_are_applied_in_order(database, commits, acts, expec
         kit.append(connection, range(7), acts)
         if commits:
             connection.commit()
-        drained = run_until_idle(database if commits else connection, projection, attempts_max=6)
+        drained = run_until_idle(database if commits else connection, projection, attempts_max=9)
         assert kit.journal(connection) == expected
-    assert (drained.acknowledged, drained.waiting) == (len(expected), list(acts.values()).count("fail 99"))
+    assert (drained.acknowledged, drained.quarantined) == (len(expected), "reject" in acts.values())
 
 
 def test_a_failure_of_prepare_holds_the_line_and_skipped_events_are_no_retries(database):
@@ -155,27 +167,18 @@ def test_a_claim_sees_the_deliveries_that_return_while_it_runs(database):
         assert [one.fence.event_id for one in claiming.result(20)] == line.ids
 
 
-def test_an_incident_pauses_the_line_once_for_at_most_fifteen_seconds(database):
-    """However long the backoff is. Once the event is gone, a failure holds the line again."""
-    line = Line(database, 4)
-    assert line.claim() == [0, 1, 2, 3]
-    for _ in range(4):
+def test_a_failing_event_holds_its_line_however_often_it_fails(database):
+    """Its backoff is cut to a few seconds, which grow while it lasts."""
+    line = Line(database, 3)
+    assert line.claim() == [0, 1, 2]
+    for attempt in range(1, 25):
         line.fail(0)
+        line.clock.advance(2 if attempt < 20 else 5)
         assert line.claim() == []
-        line.clock.advance(15 / 4)
+        line.clock.advance(1)
         assert line.claim() == [0]
-    line.fail(0)
-    assert line.claim() == [1, 2, 3]
-    line.fail(1)
-    assert line.claim(1) == [2]
-    line.end(2)
-    line.clock.advance(LONG.total_seconds())
-    assert line.claim(2) == [0, 1]
-    line.end(0, 1)
-    assert line.claim() == [3]
-    line.fail(3)
-    line.ids += kit.append(line.kernel.connection, [4])
-    assert line.claim() == []
+    line.end(0)
+    assert line.claim() == [1, 2]
 
 
 @pytest.mark.parametrize(
@@ -188,7 +191,7 @@ def test_an_incident_pauses_the_line_once_for_at_most_fifteen_seconds(database):
     ids=["database", "not registered", "not served"],
 )
 def test_an_outage_lets_no_event_be_overtaken(database, kind):
-    """Nor does it count towards the event's five failures."""
+    """Nor does a version that refuses every event."""
     line = Line(database, 2)
     assert line.claim() == [0, 1]
     for failure in [kind] * 7 + [FAILED]:
@@ -198,18 +201,19 @@ def test_an_outage_lets_no_event_be_overtaken(database, kind):
         assert line.claim() == [0]
 
 
-def test_an_event_that_kills_its_worker_goes_alone_and_is_overtaken_after_five_times(database):
-    """The others of its first batch lose one lease."""
+def test_an_event_that_kills_its_worker_goes_alone_and_holds_its_line(database):
+    """From its third loss it keeps its whole backoff, because each attempt takes the worker's other jobs with it."""
     line = Line(database, 3)
     assert line.claim() == [0, 1, 2]
-    batches = []
-    for _ in range(5):
+    for loss in range(1, 8):
         line.clock.advance(60)
-        assert line.kernel.recover(delay=timedelta(seconds=2))
+        assert line.kernel.recover(delay=timedelta(seconds=20))
         assert line.kernel.claim("dashboard", suspects=True) == []
-        line.clock.advance(2 * (len(batches) < 4))
-        batches.append(line.claim())
-    assert batches == [[0], [0], [0], [0], [1]]
+        line.clock.advance(3)
+        if loss >= 3:
+            assert line.claim() == []
+            line.clock.advance(17)
+        assert line.claim() == [0]
 
 
 def test_a_backoff_from_before_the_upgrade_pauses_nothing(database):
@@ -350,23 +354,3 @@ def test_deliveries_wait_for_a_first_rebuild_unless_it_has_died(database):
     assert run_until_idle(database, line.projection, attempts_max=1).waiting == 1
     line.clock.advance(31)
     assert run_until_idle(database, line.projection).acknowledged == 1
-
-
-async def test_status_names_a_paused_version_and_its_event(database):
-    """Whether it backs off or its worker has gone, but not once it is overtaken."""
-    line = await asyncio.to_thread(Line, database, 2)
-
-    async def pauses():
-        return [one for one in (await Operator(database.dsn).status()).projection_notices if "paused" in one]
-
-    assert line.claim() == [0, 1]
-    assert await pauses() == []
-    line.clock.advance(16)
-    assert "worker has died" in (await pauses())[0]
-    line.fail(0)
-    [notice] = await pauses()
-    assert notice.startswith(f"Version 1 of dashboard is paused at the event {line.ids[0]}, which will be tried again")
-    line.clock.advance(3)
-    assert line.claim() == [0]
-    line.fail(0, (*FAILED[:2], "event later"))
-    assert await pauses() == []

@@ -22,7 +22,7 @@ from seapost.store import projection_changes, route_differences
 from seapost.store.health import Failure
 from seapost.testing import run_until_idle
 from seapost.testing.rolled_back import Lent
-from tests.db.test_projection_lines import FAILED, LONG, Line
+from tests.db.test_projection_lines import FAILED, Line
 from tests.kit import dashboard as kit
 
 pytestmark = pytest.mark.req("ORD-02")
@@ -109,35 +109,6 @@ def test_a_stalled_follower_is_logged_and_shown(database, caplog, concurrent):
         assert notice.startswith(f"The following version 2 of dashboard could not apply the event {ids[1]}")
         follower.release()
         assert not status(database).projection_notices
-
-
-@pytest.mark.parametrize("failures", [4, 99])
-def test_an_overtaken_event_is_an_error_in_the_log(database, caplog, failures):
-    """Once for an incident."""
-    projection = kit.deploy(database, kit.dashboard())
-    with database.connect(autocommit=True) as connection:
-        ids = kit.append(connection, range(3), {1: f"fail {failures}"})
-        run_until_idle(database, projection, attempts_max=7)
-    logged = [
-        (one["projection"], str(one["event_id"]), "new version" in one["advice"])
-        for one in errors(caplog, "projection.event_overtaken")
-    ]
-    assert logged == [("dashboard@1", str(ids[1]), True)] * (failures > 4)
-
-
-def test_status_names_an_overtaken_event_until_it_is_finished(database):
-    """With the remedy."""
-    line = Line(database, 1)
-    for _ in range(5):
-        line.clock.advance(3)
-        assert line.claim() == [0]
-        line.fail(0)
-    [notice] = status(database).projection_notices
-    assert notice.startswith(f"Version 1 of dashboard lets later events overtake the event {line.ids[0]}")
-    assert "new version" in notice
-    line.clock.advance(LONG.total_seconds())
-    line.end(*line.claim())
-    assert not status(database).projection_notices
 
 
 @pytest.mark.parametrize(("kind", "is_alarm"), [(HELD_BACK, False), (FAILED, True)])

@@ -6,6 +6,7 @@
 
 import os
 import signal
+import time
 from contextlib import nullcontext
 
 import seapost
@@ -46,6 +47,10 @@ def _misbehave(transaction, event, attempt_number, version):
         os.kill(os.getpid(), signal.SIGKILL)
     if act == "reject":
         raise seapost.Reject("never")
+    if act == "hang":
+        time.sleep(int(number))
+    if act == "retire":
+        raise seapost.Retire("never")
     if act == "await" and not transaction.execute(f"select from journal_{version} where n = {number}").fetchall():
         raise seapost.Retry("not yet")
 

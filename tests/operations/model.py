@@ -55,10 +55,16 @@ BUSY = """
 select destination from unnest(%s::text[]) as n (destination) left join seapost.destination_setting using (destination)
 where destination in (select destination from seapost.delivery_lease)
    or paused_at is null and (receipts_lost_at is null or not ordered) and destination in (
-       select destination from seapost.delivery_ready
-       where available_at <= (select seapost.clock_now()) and (scheduled or not blocked)
+       select destination from seapost.delivery_ready as r
+       where available_at <= (select seapost.clock_now()) and (scheduled or not blocked) and (scheduled or not exists (
+           select from seapost.line_members as m
+           join (select line, event_id from seapost.line_quarantine
+                 union all
+                 select line, event_id from seapost.delivery_ready join seapost.line_members using (member_id)
+                 where standing = 1 and available_at > (select seapost.clock_now())) as w using (line)
+           where m.member_id = r.member_id and w.event_id < r.event_id))
        union all select destination from seapost.ordering_signal)"""
-"""The destinations for which a dispatcher still has work."""
+"""The destinations for which a dispatcher still has work. A projection's deliveries wait behind a failed one."""
 
 
 def action(weight=2, when=lambda _: True, **strategies):

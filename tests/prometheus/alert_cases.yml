@@ -21,12 +21,14 @@ seapost:
     given:
       seapost_destination_diagnosis{destination="billing",diagnosis="breaker_open",health="error",instance="b"}: "1x30"
       seapost_destination_diagnosis{destination="restored",diagnosis="receipts_lost",health="error"}: "1x30"
+      seapost_destination_diagnosis{destination="views",diagnosis="projection_waiting",health="error"}: "1x30"
   SeapostDestinationDegraded:
     series: seapost_destination_diagnosis{destination="billing",diagnosis="paused",health="warning"}
     firing: ["1x30"]
     silent: ["_x20 1x9", "1x25 stale"]
     given:
       seapost_destination_diagnosis{destination="flaky",diagnosis="backing_off",health="warning"}: "1x30"
+      seapost_destination_diagnosis{destination="views",diagnosis="projection_waiting",health="warning"}: "1x30"
       seapost_destination_diagnosis{destination="customers",diagnosis="endpoints_failing",health="warning"}: "1x30"
   SeapostWorkerUnhealthy:
     series: seapost_worker_healthy{process="0"}
@@ -103,6 +105,13 @@ seapost:
     silent: ["0x30"]
     given:
       seapost_consumer_received_total{code="timeout"}: "0+1x30"
+  SeapostProjectionWaiting:
+    series: seapost_destination_diagnosis{destination="views",diagnosis="projection_waiting",health="error"}
+    firing: ["1x30", "_x28 1 1 1"]
+    silent: ["_x30 1", "1x25 stale"]
+    given:
+      seapost_destination_diagnosis{destination="flaky",diagnosis="projection_waiting",health="warning"}: "1x30"
+      seapost_destination_diagnosis{destination="billing",diagnosis="breaker_open",health="error"}: "1x30"
   SeapostRevisionGaps:
     series: seapost_consumer_revision_gaps
     firing: ["1x30"]

@@ -19,6 +19,7 @@ from seapost.cli.projection_producers import (
     database_of,
     producers_of,
     refuse_deleting,
+    retire_deliveries,
 )
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import NotReady, SeapostError, UnknownDeliverySet
@@ -41,7 +42,6 @@ from seapost.upkeep.new_version import NewVersion
 from seapost.upkeep.producers import Producers
 
 ROLLBACK_DAYS_MAX: Final = 366
-RETIRE_BATCH: Final = 1_000
 _NOT_MOVED: Final = (
     "The routes of {} were not changed. Apply them, and then run `seapost projection rebuild`: until then, events of "
     "a type that only this version handles are not delivered."
@@ -236,14 +236,11 @@ async def _retire_failing(operator: Operator, active: ProjectionTarget, output: 
     """A faulty or removed version can never acknowledge these. Its follower or next cutover applies their events."""
     async with operator.readers.connection() as reading:
         failing = await projection_routes.failing(reading, active.name, active.version)
-    with connected(operator.settings.database) as outbox:
-        for version, destination in failing:
-            queued = projection_routes.backlog(outbox, ProjectionTarget(active.name, version))
-            for start in reversed(range(0, len(queued), RETIRE_BATCH)):  # no later delivery may become the first
-                selection = Selection(destination=destination, event_ids=queued[start : start + RETIRE_BATCH])
-                preview = await operator.redelivery.preview("retire", selection)
-                _ = await operator.redelivery.run(preview, key=str(uuid4()), case="projection-rollback")
-                output.note(f"retired {preview.total} deliveries to version {version}, which readers no longer see")
+    for version in sorted({version for version, _ in failing}):
+        with connected(operator.settings.database) as outbox:
+            found = projection_routes.unfinished(outbox, ProjectionTarget(active.name, version))
+        count = await retire_deliveries(operator, found, case="projection-rollback")
+        output.note(f"retired {count} deliveries to version {version}, which readers no longer see")
 
 
 def abandon(

@@ -2,29 +2,43 @@
 
 from __future__ import annotations
 
+import asyncio
+from contextlib import suppress
 from dataclasses import asdict
 from enum import StrEnum
 from functools import partial
 from typing import TYPE_CHECKING, Annotated
 from uuid import UUID
 
+import psycopg
 import typer
 
-from seapost.cli.projection_producers import LocalOption, ProjectionArgument, connected, database_of, producers_of
-from seapost.model.errors import InvalidArgument
+from seapost.cli.projection_producers import (
+    LocalOption,
+    ProjectionArgument,
+    connected,
+    database_of,
+    outboxes_of,
+    producers_of,
+    retire_deliveries,
+)
+from seapost.model.errors import InvalidArgument, SeapostError
 from seapost.projections import completeness
 from seapost.projections.changes import describe
 from seapost.projections.problems import doubts
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, ConsumerOption, DsnOption, JsonOption, actor_name
 from seapost.runtime.cli.output import Block, Fields, Output, Table
+from seapost.runtime.operator.client import Operator
 from seapost.runtime.user_code import load_projection
 from seapost.store import completeness as store
-from seapost.store import projection_changes
+from seapost.store import projection_changes, projection_routes, projections
 from seapost.upkeep.origins import LISTED_MAX
 
 if TYPE_CHECKING:
+    from seapost.model.delivery_set import ProjectionTarget
     from seapost.projections.completeness import Proof
+    from seapost.runtime.settings import DatabaseSettings
 
 
 class Lost(StrEnum):
@@ -141,8 +155,9 @@ def waive(
 ) -> ExitCode:
     """Let a version go without something that it can never apply.
 
-    A waiver is permanent and audited, and every proof lists it. Rebuild afterwards to apply the later revisions. A
-    revision is not waived while a producer that the settings name has its event.
+    A waiver is permanent and audited, and every proof lists it. A delivery of a waived event to this version is
+    retired, so that later deliveries go on. If a rebuild had stopped, run it again. A revision is not waived while a
+    producer that the settings name has its event.
     """
     # Revisions come last, because waiving an event or archive frees its revisions.
     named = {"event": [str(one) for one in events or ()], "archive": archives, "revision": revisions}
@@ -176,4 +191,42 @@ def waive(
         )
     document = {"projection": target.name, "version": target.version, "waived": waived}
     output.emit(document, Fields(document))
-    return ExitCode.DONE
+    outboxes = outboxes_of(consumer=consumer, dsn=dsn, config=config, local=local) if events else []
+    return _retire_waived([Operator(settings=one, actor=actor) for one in outboxes], target, events or [], case, output)
+
+
+def _retire_waived(
+    outboxes: list[Operator], target: ProjectionTarget, events: list[UUID], case: str, output: Output
+) -> ExitCode:
+    """The first outbox is the projection's own database. One that fails does not keep the others waiting."""
+    code = ExitCode.DONE
+    for operator in outboxes:
+        try:
+            if count := _end_deliveries(operator, outboxes[0].settings.database, target, events, case):
+                output.note(f"Retired deliveries: {count}.")
+        except psycopg.errors.InvalidSchemaName:
+            continue  # the application's database has no outbox
+        except (psycopg.Error, SeapostError) as error:
+            code = ExitCode.PARTIAL
+            output.note(
+                f"The waiver is stored, but deliveries could not be retired ({type(error).__name__}), so the version "
+                "may still wait. Run this again, or run `seapost destination retire DESTINATION --event ID` in the "
+                "producer's database."
+            )
+    return code
+
+
+def _end_deliveries(
+    operator: Operator, own: DatabaseSettings, target: ProjectionTarget, events: list[UUID], case: str
+) -> int:
+    """Retire one outbox's deliveries of waived events, and return their number.
+
+    The version passes over an event's revision only if its `own` database has the event. One that kills its worker
+    never arrives there, so it is copied first. Without the consumer's role, that revision remains a gap to waive.
+    """
+    with connected(operator.settings.database) as outbox:
+        found = projection_routes.unfinished(outbox, target, events)
+        envelopes = store.envelopes(outbox, event_ids=[one for part in found.values() for one in part])
+    with connected(own) as connection, suppress(psycopg.errors.InsufficientPrivilege):
+        _ = projections.accept(connection, events=envelopes)
+    return asyncio.run(retire_deliveries(operator, found, case=case))

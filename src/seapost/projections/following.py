@@ -22,7 +22,6 @@ from seapost.model.errors import ClaimFenced, SeapostError, SwitchUnderWay
 from seapost.projections.batch_reader import OnPoison, Poisoned
 from seapost.projections.feed import BACKOFF_SECONDS_MAX, FULL_PASS_SECONDS, IDLE_SECONDS, Feed
 from seapost.projections.projection import ProjectionInbox
-from seapost.store import projection_cutover
 from seapost.store import projection_feed as store
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -71,8 +70,8 @@ def _run(followers: Sequence[Follower], stop: Event) -> None:
 class Follower:
     """Follows one version whenever it has the lease.
 
-    An event that the handler cannot apply is recorded with the version, and is tried again with the next full pass. It
-    holds back only its aggregate if the version is active or concurrent. Any other version stops there (ORD-02).
+    An event that the handler cannot apply is recorded with the version, and is tried again with the next full pass. The
+    version stops there, unless it is concurrent: then the event holds back only its aggregate (ORD-02).
     """
 
     def __init__(self, projection: Projection, pool: SyncPool) -> None:
@@ -118,10 +117,8 @@ class Follower:
             if error.event_id != self._poison:
                 key, cause = self._projection.inbox.key, error.__cause__
                 _log.error(LogEvent.FOLLOWING_FAILED, consumer=key, event_id=error.event_id, exc_info=cause)
-            self._poison, target = error.event_id, self._projection.target
-        with self._pool.connection() as connection:
-            is_active = projection_cutover.current(connection, name=target.name) == target.version
-        self._is_stalled = not (is_active or target.concurrent)
+            self._poison = error.event_id
+        self._is_stalled = not self._projection.target.concurrent
         self._feed = Feed(self._projection, self._pool, self._token, on_poison=OnPoison.SKIP)
         return self._once()
 

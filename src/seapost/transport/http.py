@@ -195,8 +195,7 @@ class HttpTransport(BaseTransport):
             else:
                 for position, answer in zip(parcel.positions, answers, strict=True):
                     outcomes[position] = answer
-                attempts = (one.attempt_number for one in parcel.request.deliveries)
-                if claims[0].member.is_in_line and any(map(holds_line, answers, attempts, strict=False)):
+                if claims[0].member.is_in_line and any(map(holds_line, answers)):
                     for position in (position for later in waiting for position in later.positions):
                         outcomes[position] = SKIPPED
                     break

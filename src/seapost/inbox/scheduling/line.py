@@ -40,14 +40,14 @@ class Line:
                 events.append((delivery.event_id.int, (item.received.producer, one.kind, one.id), one.revision))
         self.places = {position: place for place, position in enumerate(line_order(events))}
         firsts = {deliveries[position].event_id.int: position for position in reversed(range(len(deliveries)))}
-        self._attempts = {at: deliveries[at].attempt_number for at in self.places if firsts[events[at][0]] == at}
+        self._firsts = [at for at in self.places if firsts[events[at][0]] == at]
 
     def held(self, starting: set[int], outcomes: Mapping[int, Outcome]) -> set[int]:
-        """Those of the starting positions that would overtake an event which is unfinished, or must be tried again."""
-        rest = starting & self._attempts.keys()
-        for position, attempt_number in self._attempts.items():
+        """Those of the starting positions that would overtake an event which is unfinished, or has failed."""
+        rest = starting.intersection(self._firsts)
+        for position in self._firsts:
             if position in rest:
                 rest.remove(position)
-            elif not rest or position not in outcomes or holds_line(outcomes[position], attempt_number):
+            elif not rest or position not in outcomes or holds_line(outcomes[position]):
                 break
         return rest

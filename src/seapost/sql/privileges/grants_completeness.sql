@@ -21,4 +21,4 @@ grant execute on function seapost.projection_fetched_v1, seapost.projection_held
     seapost.projection_newest_v1, seapost.projection_left_over_v1 to seapost_consumer;
 -- In either.
 grant execute on function seapost.projection_need_v1 to seapost_operator, seapost_auditor;
-grant select on seapost.projection_backlog to seapost_operator, seapost_auditor;
+grant select on seapost.projection_backlog, seapost.line_quarantine to seapost_operator, seapost_auditor;

@@ -1,7 +1,7 @@
 -- Purpose: chooses and locks the next deliveries of the line whose routes are `p_routes`, in the order of their event
--- IDs; null while another batch is leased, or its first delivery backs off. The batch ends at a quota, and with a
--- delivery that has been tried, because an inbox stops a batch only at a first attempt. A suspect goes alone, so that a
--- crash counts against its cause only. Batches shrink eightfold each time their deliveries come back untried (ORD-02).
+-- IDs; null while another batch is leased, or its first delivery backs off or is quarantined. The batch ends at a
+-- quota, and with a delivery that has failed, since the rest may well come back untried. A suspect goes alone, so that
+-- a crash counts against its cause only. Batches shrink eightfold each time their deliveries come back so (ORD-02).
 -- Locks: the advisory lock "line", without waiting; the chosen delivery_ready rows, SKIP LOCKED.
 -- Errors: SP012 not READ COMMITTED: an older snapshot could miss the leases of the previous lock holder.
 create or replace function seapost.line_choose(
@@ -29,6 +29,9 @@ begin
         return;
     end if;
     with clock as materialized (select seapost.clock_now() as now),  -- read after the snapshot, so new rows are due
+    stop as materialized (  -- in the same snapshot, because a redelivery moves it into the queue
+        select q.event_id from seapost.line_quarantine as q
+        where q.destination = p_destination and q.line = p_line order by 1 limit 1),
     front as (
         select r.* from unnest(p_routes) as m (member_id), unnest('{0,1,2,3}'::smallint[]) as s (standing)
         cross join lateral (
@@ -36,21 +39,21 @@ begin
                 r.attempt_count = 0 or r.available_at <= (select c.now from clock as c) as is_due
             from seapost.delivery_ready as r
             where r.member_id = m.member_id and r.standing = s.standing and not r.scheduled
-              and (r.standing = 1 or r.attempt_count = 0 or r.available_at <= (select c.now from clock as c))
+              and (r.standing in (1, 2) or r.attempt_count = 0 or r.available_at <= (select c.now from clock as c))
             order by r.event_id limit p_limit) as r
         order by r.event_id limit p_limit),
     placed as (
         select f.*, row_number() over (order by f.event_id) as place,
             row_number() over (partition by f.member_id order by f.event_id)
                 > coalesce(p_numbers[array_position(p_members, f.member_id)], p_others) as is_beyond_quota
-        from front as f)
+        from front as f where (f.event_id > (table stop)) is not true)
     select array_agg(n.row_id order by n.place), array_agg(n.event_id order by n.place) into row_ids, event_ids
     from placed as n
     where n.place <= (
         select min(case
             when e.is_beyond_quota or not e.is_due then e.place - 1
             when e.suspect then greatest(1, e.place - 1)
-            when e.standing = 1 then e.place
+            when e.standing in (1, 2) then e.place
             when e.standing = 0 then greatest(e.place, p_limit >> least(3 * e.attempt_count, 30))
             else p_limit end)
         from placed as e);

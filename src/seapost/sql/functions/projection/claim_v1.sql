@@ -30,7 +30,8 @@ begin
     insert into seapost.projection_rebuild as r (projection_name, projection_version, started_at,
         moved_at, expected_count)
     values (p_name, p_version, seapost.clock_now(), seapost.clock_now(), 0)
-    on conflict (projection_name, projection_version) do nothing;
+    on conflict (projection_name, projection_version)
+    do update set moved_at = excluded.moved_at where r.passes = 0;  -- see line_awaits_feed
     perform seapost.audit_append(p_actor, 'projection.claim', p_name || '@' || p_version, null);
     return v_token;
 end $$;
