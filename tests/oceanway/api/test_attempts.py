@@ -1,14 +1,10 @@
 """A call of `meter` that was served is billed once, or is in review."""
 
 import asyncio
-import socket
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, ExitStack, nullcontext, suppress
 from decimal import Decimal
-from importlib import import_module
 from uuid import uuid4
 
-import aiohttp
 import httpx2
 import pytest
 
@@ -97,11 +93,14 @@ def test_a_late_count_corrects_the_interim_one_that_the_expiry_has_billed(api, c
     assert books() == ({}, 0, COST)
 
 
-def test_an_expired_call_stays_in_review_only_if_it_was_served(client, expire, books, oceanway):
-    """An interim report shows that, and a failure the opposite. A waived call stays free."""
+def test_an_expired_call_stays_in_review_only_if_it_may_have_been_served(client, expire, books, oceanway):
+    """An interim report shows that it was, and closing it as failed the opposite. A waived call stays free."""
     with suppress(ConnectionError), meter(client, run_id="hung"):
         expire()
         raise ConnectionError
+    client.admit("acme", "mini", reserve=HOLD, run_id="failed", attempt_id=uuid4())
+    expire()
+    client.close_run("failed", outcome="failed")
     with suppress(Conflict), meter(client, run_id="streamed") as call:
         expire()
         call.report(USAGE, interim=True)
@@ -110,7 +109,7 @@ def test_an_expired_call_stays_in_review_only_if_it_was_served(client, expire, b
         oceanway("review", "waived", "--waive")
         call.report(USAGE)
     expire()
-    assert books() == ({"streamed": "no_count"}, 0, 0)
+    assert books() == ({"hung": "unanswered", "streamed": "no_count"}, 0, 0)
 
 
 @BOTH
@@ -158,10 +157,10 @@ async def test_the_async_block_lists_a_refused_count(api, tenant, books, is_canc
 
 
 @BOTH
-def test_a_block_that_is_cut_off_is_listed_and_holds_nothing(api, client, books, own_run):
-    """Another error is a failure. An interim report is billed, and a call that the block has closed stays so."""
-    cuts = TimeoutError, httpx2.ReadTimeout, KeyboardInterrupt, SystemExit, GeneratorExit
-    for kind in (*cuts, httpx2.ConnectError):
+def test_a_block_that_raises_is_listed_and_holds_nothing(api, client, books, own_run):
+    """Whatever the error. An interim report is billed, and a call that the block has closed stays so."""
+    cuts = TimeoutError, httpx2.ConnectError, ValueError, KeyboardInterrupt, SystemExit, GeneratorExit
+    for kind in cuts:
         with pytest.raises(kind), meter(client, run_id=kind.__name__, reserve="0.1", own_run=own_run):
             raise kind("cut")
     with suppress(TimeoutError), meter(client, run_id="interim", reserve="0.2", own_run=own_run) as call:
@@ -174,60 +173,14 @@ def test_a_block_that_is_cut_off_is_listed_and_holds_nothing(api, client, books,
     assert books() == ({kind.__name__: "unanswered" for kind in cuts}, 0, COST)
 
 
-async def _ask_with_aiohttp(url):
-    async with aiohttp.ClientSession() as session, session.post(url) as response:
-        await response.read()
-
-
-def _ask_with_requests(url):
-    with import_module("requests").Session() as session:
-        session.trust_env = False
-        session.post(url, timeout=60)
-
-
-ASKS = {
-    "httpx": lambda url: httpx2.post(url, trust_env=False, timeout=60),
-    "requests": _ask_with_requests,
-    "aiohttp": lambda url: asyncio.run(_ask_with_aiohttp(url)),
-}
-
-
-def test_a_lost_connection_is_listed_and_a_refused_one_is_not(client, books):
-    """The provider hangs up before or within its answer, and an SDK wraps the library's error in its own."""
-
-    def hang_up(listener, answer):
-        with listener.accept()[0] as connection:
-            connection.recv(65_536)
-            connection.sendall(answer)
-
-    def call(name, ask, listener):
-        with pytest.raises(RuntimeError), meter(client, run_id=name, reserve="0.1"):  # noqa: PT012
-            try:
-                ask(f"http://127.0.0.1:{listener.getsockname()[1]}")
-            except Exception as error:
-                raise RuntimeError from error
-
-    answers = {"before": b"", "within": b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n{"}
-    with socket.create_server(("127.0.0.1", 0)) as provider, socket.socket() as deaf, ThreadPoolExecutor(1) as pool:
-        deaf.bind(("127.0.0.1", 0))
-        provider.settimeout(60)
-        for library, ask in ASKS.items():
-            call(f"{library}-refused", ask, deaf)
-            for when, answer in answers.items():
-                pool.submit(hang_up, provider, answer)
-                call(f"{library}-{when}", ask, provider)
-    assert books() == ({f"{library}-{when}": "unanswered" for library in ASKS for when in answers}, 0, 0)
-
-
-def test_a_fallback_does_not_inherit_the_timeout_that_it_handles(client, books):
-    """Its own error has that timeout as its context."""
-    try:
-        with meter(client, run_id="first"):
-            raise TimeoutError
-    except TimeoutError:
-        with suppress(ValueError), meter(client, run_id="fallback"):
-            raise ValueError  # noqa: B904
-    assert books() == ({"first": "unanswered"}, 0, 0)
+async def test_the_async_block_lists_any_error_by_its_name(api, client, tenant, books):
+    """Its message can have the customer's text."""
+    async with AsyncClient(api.url, api.key(tenant)) as service:
+        with pytest.raises(LookupError):
+            async with meter(service):
+                raise LookupError("secret")
+    assert books() == ({"a": "unanswered"}, 0, 0)
+    assert client.run("a").error == "unanswered: LookupError ended the block before a report"
 
 
 @pytest.mark.parametrize("is_inside", [False, True])
@@ -268,8 +221,7 @@ def test_a_retry_gets_the_id_of_a_call_that_billed_nothing(api, client, expire, 
 @pytest.mark.parametrize(
     ("usage", "is_interim", "error", "cause"),
     [
-        (None, False, ConnectionError, None),
-        (None, False, TimeoutError, "unanswered"),
+        (None, False, ConnectionError, "unanswered"),
         (USAGE, False, None, None),
         (USAGE, True, None, "no_count"),
         (SEARCHED, False, None, "unpriced"),
@@ -283,7 +235,7 @@ async def test_a_slow_attempt_leaves_the_call_of_its_retry_alone(
     name = "a" * 128
     async with AsyncClient(api.url, api.key(tenant)) as service:
         with ExitStack() as retry:
-            with suppress(ConnectionError, TimeoutError, InvalidRequest, Conflict):
+            with suppress(ConnectionError, InvalidRequest, Conflict):
                 async with AsyncExitStack() as stack:
                     block = meter(service if is_async else client, run_id=name, reserve="0.3")
                     slow = await stack.enter_async_context(block) if is_async else stack.enter_context(block)

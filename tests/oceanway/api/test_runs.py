@@ -134,16 +134,16 @@ def test_a_closed_whole_run_admits_no_second_call(api, client):
     with pytest.raises(ConnectionError), client.meter("acme", "mini", **terms):
         raise ConnectionError
     api.settle()
-    with pytest.raises(Conflict, match="already failed"), client.meter("acme", "mini", **terms):
+    with pytest.raises(Conflict, match="already expired"), client.meter("acme", "mini", **terms):
         pytest.fail("the model was called")
 
 
 @BOTH
 def test_unfinished_runs_release_their_funds(api, client, tenant):
     """A failed call, a forgotten report and an expired run cost nothing, but reported usage is billed at expiry."""
-    with pytest.raises(ConnectionError), client.meter("acme", "mini", reserve="0.1", run_id="failed"):
+    with pytest.raises(ConnectionError), client.meter("acme", "mini", reserve="0.1", run_id="raised"):
         raise ConnectionError
-    with pytest.raises(InvalidRequest, match="report"), client.meter("acme", "mini", reserve="0.1"):
+    with pytest.raises(InvalidRequest, match="report"), client.meter("acme", "mini", reserve="0.1", run_id="failed"):
         pass
     for name in ("silent", "reported"):
         client.admit("acme", "mini", reserve="0.1", run_id=name)
