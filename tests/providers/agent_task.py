@@ -3,13 +3,10 @@
 OceanWay runs from `.venv`. Each fault in `SHOP` happens once, in the first task.
 """
 
-import json
 import os
-import signal
 import subprocess
 import sys
-import time
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from decimal import Decimal
 from http.server import ThreadingHTTPServer
 from pathlib import Path
@@ -18,15 +15,13 @@ from threading import Thread
 
 import psycopg
 
-from oceanway.client import Client
 from tests.oceanway.kit.recipes import agent_recipe
 from tests.providers import answers, frameworks
-from tests.providers.sdks import UPCOMING, Provider
+from tests.providers.sdks import LOST, UPCOMING, Provider
+from tests.providers.server import SERVER, running, start, until
 
-SERVER = Path(__file__).parents[2] / ".venv/bin"
 WORKER = Path(sys.executable).parent / "seapost"
 ROUND = Decimal("0.003")
-WAIT_SECONDS_MAX = 240
 STATES = {"acknowledged": "succeeded", "quarantined": "failed", "waiting": "waiting"}
 SETTINGS = "[destinations.queue-default]\nlease_seconds = 6\nbackoff_max_seconds = 1\n"
 SHOP = """
@@ -36,10 +31,8 @@ from pathlib import Path
 from threading import Timer
 
 import psycopg
-from pydantic_ai import Agent
 from pydantic_ai.messages import ModelMessagesTypeAdapter
 from pydantic_ai.models.openai import OpenAIResponsesModel
-from pydantic_ai.providers.openai import OpenAIProvider
 
 
 def fail_once(name, kill, kind=ConnectionError):
@@ -65,8 +58,7 @@ class Model(OpenAIResponsesModel):
         return response
 
 
-provider = OpenAIProvider(base_url=os.environ["PROVIDER"], api_key="local")
-assistant = Agent(Model("gpt-6.1-sol", provider=provider), instructions="Help.")
+assistant.model = Model(assistant.model.model_name, provider=provider)
 assistant.tool_plain(name="clock")(lambda: "noon")
 
 
@@ -86,24 +78,6 @@ ENQUEUE = "import shop, seapost.runtime as r\nwith r.connect() as c: shop.ask.en
 DSN = "import pathlib, seapost.database as d\nprint(d.EmbeddedServer(pathlib.Path.cwd() / '.oceanway/postgres').dsn())"
 
 
-def _until(look):
-    deadline = time.monotonic() + WAIT_SECONDS_MAX
-    while not (found := look()):
-        if time.monotonic() > deadline:
-            raise TimeoutError(look)
-        time.sleep(0.2)
-    return found
-
-
-@contextmanager
-def _running(command, **options):
-    with subprocess.Popen(command, **options) as process:
-        try:
-            yield process
-        finally:
-            process.send_signal(signal.SIGINT)
-
-
 def _run_task(connection, options):
     """Enqueue the task, restart its worker whenever it dies, and return how the task has ended."""
     subprocess.run([sys.executable, "-c", ENQUEUE], check=True, **options)
@@ -114,37 +88,32 @@ def _run_task(connection, options):
         return STATES.get(connection.execute(query).fetchone()[0])
 
     for _ in range(3):
-        with _running([WORKER, "dispatch", "--app", "shop:jobs"], **options) as worker:
-            _until(lambda: ended() or worker.poll() is not None)
+        with running([WORKER, "dispatch", "--app", "shop:jobs"], **options) as worker:
+            until(lambda: ended() or worker.poll() is not None)
         if ended():
             break
     return ended()
 
 
 def _cases(folder, url, stack):
-    log = stack.enter_context((folder / "log").open("w"))
-    options = {"cwd": folder, "stdout": log, "stderr": log}
-    server = stack.enter_context(_running([SERVER / "oceanway", "up", "--port=0", "--no-console"], **options))
-    stack.callback(server.send_signal, signal.SIGCONT)
-    _until(lambda: "is ready" in (folder / "log").read_text())
-    saved = json.loads((folder / ".oceanway/client.json").read_text())
-    client = stack.enter_context(Client(saved["url"], saved["key"]))
+    server, client, options = start(folder, stack)
     client.create_account("acme")
     client.top_up("acme", "0.90", reference="first")  # not enough for two holds
     client.publish_prices("large-model", {"input_tokens": 1, "output_tokens": 10}, per=10**6)
     dsn = subprocess.check_output([SERVER / "python", "-c", DSN], cwd=folder, text=True).strip()
     connection = stack.enter_context(psycopg.connect(dsn, autocommit=True))
-    options["env"] = os.environ | {"SEAPOST_DATABASE_DSN": dsn, "PROVIDER": url, "SERVER_PID": str(server.pid)}
+    options["env"] = os.environ | {"SEAPOST_DATABASE_DSN": dsn, "SERVER_PID": str(server.pid)}
+    options["env"] |= {"OPENAI_BASE_URL": url, "OPENAI_API_KEY": "local"}
     (folder / "seapost.toml").write_text(SETTINGS)
-    (folder / "shop.py").write_text(SHOP + agent_recipe())
+    (folder / "shop.py").write_text(agent_recipe() + SHOP)
     subprocess.run([WORKER, "migrate", "--app", "shop:jobs"], check=True, **options)
 
     def books(state):
         causes = sorted(one.error.partition(":")[0] for one in client.list_runs(state="expired").runs)
         return state, len(UPCOMING), client.account("acme").charged, client.account("acme").reserved, causes
 
-    listed = ["expired", "unanswered"]
-    UPCOMING.extend([frameworks.CALLS] * 4 + [frameworks.SAYS] * 3)
+    listed = ["expired", *["unanswered"] * 3]  # the kill; no connection, a timeout and a lost answer
+    UPCOMING.extend([frameworks.CALLS] * 4 + [LOST] + [frameworks.SAYS] * 3)
     yield "failures and a kill", books(_run_task(connection, options)), ("succeeded", 1, 4 * ROUND, 0, listed)
     UPCOMING.clear()
     filtered = {"status": "incomplete", "incomplete_details": {"reason": "content_filter"}, "output": []}
@@ -162,7 +131,6 @@ def check():
     """Yield a description of each wrong result."""
     with ExitStack() as stack:
         folder = Path(stack.enter_context(TemporaryDirectory()))
-        folder.chmod(0o755)  # for PostgreSQL's user, if this one is root
         server = stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), Provider))
         Thread(target=server.serve_forever, daemon=True).start()
         stack.callback(server.shutdown)

@@ -21,6 +21,8 @@ PRICES = {unit: Decimal(price) for unit, price in (_PRICES | {"svg_input_tokens"
 TOKENS, IMAGE, SEARCH, REFUSED = 3000, 9000, 10_000, None
 ASK = {"model": "m", "messages": [{"role": "user", "content": "q"}]}
 UPCOMING = deque()
+LOST = object()
+"""In place of an answer: the connection closes."""
 
 
 class Provider(BaseHTTPRequestHandler):
@@ -29,7 +31,12 @@ class Provider(BaseHTTPRequestHandler):
     def do_POST(self):
         """Answer any request."""
         self.rfile.read(int(self.headers["content-length"]))
-        answer = UPCOMING.popleft()
+        self.send(UPCOMING.popleft())
+
+    def send(self, answer):
+        """Write the response."""
+        if answer is LOST:
+            return
         is_stream = isinstance(answer, list)
         body = ("".join(map(_event, answer)) if is_stream else json.dumps(answer)).encode()
         self.send_response(200)

@@ -16,6 +16,7 @@ PRICES = TOKENS | {"web_search_requests": 10_000}
 USAGE = {"input_tokens": 1000, "output_tokens": 200, "total_tokens": 1200}
 SEARCHES = [answers.SEARCH | {"id": name} for name in "ab"]
 MESSAGE = {"type": "ai", "content": SEARCHES, "usage_metadata": USAGE}
+CACHED = MESSAGE | {"usage_metadata": USAGE | {"total_cost": 0}}
 SEPARATE = {"web_search_requests": 2}
 PLAIN, OWN, WHOLE = Decimal("0.004"), Decimal("0.02"), Decimal("0.024")
 RULES = pytest.mark.parametrize("rules", [None, 3])
@@ -78,10 +79,11 @@ def test_an_accounts_separate_reports_win(api, client, rules):
     )
 
 
-def test_a_log_that_was_imported_without_its_searches_is_not_billed_again(client, oceanway, tmp_path, monkeypatch):
-    """Its rows have no IDs, so they are known by their counts."""
+@pytest.mark.parametrize(("message", "cost"), [(MESSAGE, WHOLE), (CACHED, 0)])
+def test_a_log_that_was_imported_without_notes_keeps_its_bills(client, oceanway, tmp_path, monkeypatch, message, cost):
+    """Its rows have no IDs, so they are known by their counts. A new row has its searches, or is free if cached."""
     client.publish_prices("large", PRICES, per=10**6, rules=3)
-    rows = [json.dumps({"time": f"2025-01-0{day}T09:30:01Z", "response": MESSAGE}) + "\n" for day in (1, 2)]
+    rows = [json.dumps({"time": f"2025-01-0{day}T09:30:01Z", "response": message}) + "\n" for day in (1, 2)]
     log = tmp_path / "log.jsonl"
     command = "import", str(log), "--account=acme", "--price-book=large", "--column=usage=response"
     log.write_text(rows[0])
@@ -89,7 +91,14 @@ def test_a_log_that_was_imported_without_its_searches_is_not_billed_again(client
         earlier.setattr("oceanway.usage.providers.notes.collect", lambda *_: {})
         assert oceanway(*command)[0] == 0
     log.write_text("".join(rows))
-    assert (oceanway(*command)[0], client.account("acme").charged) == (0, PLAIN + WHOLE)
+    assert (oceanway(*command)[0], client.account("acme").charged) == (0, PLAIN + cost)
+
+
+@pytest.mark.parametrize("rules", [1, 2, 3])
+def test_an_answer_from_langchains_cache_is_free(client, rules):
+    """Live and in a record."""
+    client.publish_prices("large", PRICES, per=10**6, rules=rules)
+    assert (bill(client, CACHED), record(client, CACHED), client.account("acme").charged) == (0, [0], 0)
 
 
 def test_a_codex_log_is_billed_as_its_live_calls_are(client, oceanway, tmp_path):

@@ -21,6 +21,13 @@ def agent_recipe():
     return re.search(r"## An agent in a task.*?```python\n(.*?)```", page, re.DOTALL)[1]
 
 
+def metered_model():
+    """The class of openai-agents' models that meter their requests."""
+    page, names = (DOCS / "oceanway/api.md").read_text(), {}
+    exec(re.search(r"### Agent frameworks.*?```python\n(.*?)```", page, re.DOTALL)[1], names)  # noqa: S102
+    return names["MeteredModel"]
+
+
 def tutorial(client, response):
     """The bill of the tutorial's `meter` block, if the model gives this response."""
     page = (DOCS / "tutorials/bill-llm-usage.md").read_text()

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from oceanway.contracts.errors import InvalidValue
 from oceanway.usage.providers import beside, chat
-from oceanway.usage.providers.counts import CACHED, OUTPUT_IMAGES, PER_PROMPT, REASONING
+from oceanway.usage.providers.counts import CACHED, INPUT, OUTPUT_IMAGES, PER_PROMPT, REASONING
 from oceanway.usage.providers.members import as_dict, items, member
 
 _LANGCHAIN: Final = "langchain"
@@ -18,24 +18,57 @@ _LANGCHAIN: Final = "langchain"
 _UNCOUNTED: Final = "uncounted"
 """The units that the response shows to have been used."""
 _FORMAT: Final = "format"
-_NAMES: Final = (_LANGCHAIN, _UNCOUNTED, _FORMAT)
+_REPLAYED: Final = "replayed"
+"""LangChain answered from its own cache, with the counts of the first answer."""
+_CACHE_WRITES: Final = "cache_writes"
+"""The provider's details of cache writes, which LangChain's counts omit."""
+_NAMES: Final = (_LANGCHAIN, _UNCOUNTED, _FORMAT, _REPLAYED, _CACHE_WRITES)
+_WRITE_DETAILS: Final = ("cache_write_tokens_details", "cache_creation_tokens", "cache_creation_token_details")
+_OUTPUT_AUDIO: Final = ("output_audio_tokens", "audio_tokens")
 _IMAGE_EVENTS: Final = ("image_generation.completed", "image_edit.completed")
 
 
 def collect(usage: Mapping[str, Any], response: object, events: Sequence[object]) -> dict[str, Any]:
     """The notes on the response that has the usage, and on the events of its stream."""
     messages = [one for one in events if member(one, "type") in ("ai", "AIMessageChunk")]
+    if any(member(member(one, "usage_metadata"), "total_cost") == 0 for one in messages):
+        return {_REPLAYED: True}
+    is_spoken = any(map(_has_audio, messages)) and not member(usage.get("output_token_details"), "audio")
+    original = member(member(member(response, "response_metadata"), "token_usage"), "prompt_tokens_details")
     is_drawn = (
         member(response, "type") in _IMAGE_EVENTS
         or any(member(one, "b64_json", "url") for one in items(response, "data"))
         or any(member(block, "type") == "image_url" for one in messages for block in items(one, "content"))
     )
-    found = {
+    found: dict[str, Any] = {
         _LANGCHAIN: beside.of_langchain(usage, messages),
-        _UNCOUNTED: [*items(response, _UNCOUNTED), *([OUTPUT_IMAGES] if is_drawn else [])],
+        _UNCOUNTED: [
+            *items(response, _UNCOUNTED),
+            *([OUTPUT_IMAGES] if is_drawn else []),
+            *(_OUTPUT_AUDIO if is_spoken else []),
+        ],
+        _CACHE_WRITES: {name: one for name in _WRITE_DETAILS if (one := member(original, name))},
         _FORMAT: member(response, "type") == "turn.completed" and "codex",
     }
     return {name: one for name, one in found.items() if one}
+
+
+def _has_audio(message: object) -> bool:
+    blocks = (member(one, "type") for one in items(message, "content"))
+    return bool(member(member(message, "additional_kwargs"), "audio")) or "audio" in blocks
+
+
+def on_langchains_usage(reported: object) -> object:
+    """A message's `usage_metadata` with its note, if it is from LangChain's cache. Anything else is returned as it is.
+
+    The cache appends `total_cost`. A sum of several messages inherits that field, but sorts its fields by name.
+    """
+    usage = (as_dict(reported) if member(reported, "input_token_details") is not None else None) or {}
+    if usage.get("total_cost") != 0 or beside.NAME in usage:
+        return reported
+    if list(usage)[-1] != "total_cost":
+        raise InvalidValue("usage", "includes answers from LangChain's cache, which are free; report each message")
+    return usage | {beside.NAME: {_REPLAYED: True}}
 
 
 def without(usage: Mapping[str, Any], names: Collection[str] = _NAMES) -> Mapping[str, Any]:
@@ -69,7 +102,11 @@ def applied(usage: Mapping[str, Any], units: Collection[str]) -> Mapping[str, An
     """The usage without notes, in the form that the readers know."""
     if beside.NAME not in usage:
         return usage
-    found = without(usage)
+    if member(usage[beside.NAME], _REPLAYED):
+        return {INPUT: 0}
+    found: Mapping[str, Any] = without(usage)
+    if writes := as_dict(member(usage[beside.NAME], _CACHE_WRITES)):
+        found = {**found, "prompt_tokens_details": writes}
     if tools := {name: _langchain(usage)[name] for name in langchain_units(usage, units)}:
         found = {**found, beside.NAME: found.get(beside.NAME, {}) | tools}
     return _of_codex(found) if member(usage[beside.NAME], _FORMAT) == "codex" else found

@@ -149,6 +149,8 @@ def _require_langchain(events: Sequence[object], last: int) -> None:
     if is_running and not any(map(_is_last_chunk, events)):
         raise InvalidValue("usage", _CUT.format("the chunk with a finish reason"))
     runs = [(str(member(one, "id")), one) for one in events if member(one, "type") in ("AIMessageChunk", "ai")]
+    if sum(member(one, "type") == "ai" and bool(member(one, "usage_metadata")) for one in events) > 1:
+        raise InvalidValue("usage", SEVERAL)  # such as a graph's messages, which include those of earlier runs
     begun = {name for name, one in runs if name.startswith(("lc_run-", "run-")) and member(one, "content")}
     if len(begun) > 1 and begun - {name for name, one in runs if member(one, "usage_metadata")}:
         raise InvalidValue("usage", SEVERAL)
