@@ -34,6 +34,7 @@ def test_the_last_release_works_until_post(last_release, kind):
     with empty() as site:
         old, new, deployment = Release(site, last_release), Release(site, ROOT), kind(site)
         deployment.install(old)
+        probes = deployment.refusals()  # Orbit's first `migrate` tries to read a table that it has yet to create
         with deployment.serving(old) as surviving:
             deployment.use(old, surviving)
             deployment.migrate(new)
@@ -60,7 +61,7 @@ def test_the_last_release_works_until_post(last_release, kind):
         deployment.migrate(new, "--post")
         with deployment.serving(new) as finished:
             deployment.use(new, finished)
-        assert deployment.refusals() == set()
+        assert deployment.refusals() == probes
         deployment.assert_refused(old)
 
 

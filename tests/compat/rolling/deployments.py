@@ -78,7 +78,7 @@ class Deployment:
     def refusals(self):
         """The errors with which PostgreSQL has refused a statement, including those that a process survived."""
         log = (self.site.folder / DATA / "server.log").read_text(encoding="utf-8")
-        return set(re.findall(r"ERROR: +(permission denied.*|(?:function|column|relation) .* does not exist)", log))
+        return re.findall(r"ERROR: +(permission denied.*|(?:function|column|relation) .* does not exist)", log)
 
 
 class Seapost(Deployment):
