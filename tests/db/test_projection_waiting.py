@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from types import SimpleNamespace
 
@@ -14,13 +15,14 @@ from seapost.database.installer import GuardLevel
 from seapost.projections.batch_reader import Poisoned
 from seapost.projections.rebuild import Rebuild
 from seapost.runtime.operator.diagnosis import Evidence, diagnose
-from seapost.store import projection_routes
+from seapost.store import projection_routes, projections
 from seapost.testing import run_until_idle
-from tests.db.test_projection_lines import FAILED, OUTAGE, Line
+from tests.db.test_projection_lines import FAILED, OUTAGE, WAITING, Line
 from tests.db.test_projection_rollback import errors, follow, status
 from tests.kit import commands
 from tests.kit import dashboard as kit
 from tests.kit.clock import Clock
+from tests.kit.eventually import eventually_row
 from tests.kit.kernel import Kernel
 from tests.kit.tree import ROOT
 
@@ -223,6 +225,27 @@ def test_several_quarantined_events_are_applied_in_order_however_they_are_redeli
     for number, journal in (2, [0]), (1, [0, 1, 2]), (3, [0, 1, 2, 3, 4]):
         site.run("quarantine", "redeliver", "--event", str(line.ids[number]), "--case", "INC-1", "--yes")
         assert site.deliver() == journal
+
+
+def test_a_delivery_that_races_the_follower_of_a_former_version_is_no_conflict(database, database_server):
+    """The follower commits the event after the delivery has looked for its receipt. A quarantine would be a stop."""
+    views = database_server.create(GuardLevel.LEAN)
+    former = kit.dashboard("2")
+    database.route(kit.routes(former))
+    with database.connect(autocommit=True) as shop, views.connect(autocommit=True) as reader:
+        for version in kit.first, former:
+            version.register(reader, actor="tester")
+        Rebuild(former, views.dsn, actor="tester").run()
+        kit.append(shop, [0])
+        projections.accept(reader, events=shop.execute("select event_id, envelope from seapost.event").fetchall())
+        with ThreadPoolExecutor(1) as pool, views.connect(autocommit=True) as watcher:
+            with reader.transaction():
+                assert follow(reader, kit.dashboard("2")) == 1
+                delivering = pool.submit(run_until_idle, database, former, consumer_database=views)
+                eventually_row(watcher, WAITING)
+            drained = delivering.result(30)
+        assert (drained.acknowledged, drained.quarantined, kit.journal(reader, "2")) == (1, 0, [0])
+    database_server.drop(views)
 
 
 def test_a_concurrent_version_waits_for_nothing(database):
