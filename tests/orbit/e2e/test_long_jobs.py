@@ -250,7 +250,7 @@ async def test_an_overdue_thread_holds_no_slot(access, client, orbit_scene, monk
 
 
 @pytest.mark.req("orbit:SDK-01")
-async def test_a_runner_goes_on_if_its_overdue_threads_return_soon(access, client, orbit_scene, monkeypatch):
+async def test_a_runner_goes_on_if_its_overdue_threads_return_soon(access, client, orbit_scene, monkeypatch, caplog):
     """It starts nothing meanwhile, so a function that is only slow does not end a worker with one slot."""
     monkeypatch.setattr(timeouts, "CANCEL_SECONDS", 0)
     release, runner = threading.Event(), TaskRunner(*access, concurrency=1, poll_seconds=0.02, tasks_max=2)
@@ -260,6 +260,7 @@ async def test_a_runner_goes_on_if_its_overdue_threads_return_soon(access, clien
     await eventually_async(lambda: orbit_scene.rows(states)[0] == ("needs_review",))
     await asyncio.sleep(0.2)  # ten polls
     assert orbit_scene.rows(states)[1] == ("queued",)
+    assert caplog.text.count("claiming no more tasks") == 1
     release.set()
     assert await running == 0
 
