@@ -16,6 +16,7 @@ from orbit.sdk.callbacks import check_callback
 from orbit.sdk.connection import WAIT_SECONDS_MAX, checked_capacity
 from orbit.sdk.consuming import GRACE_SECONDS, Consumption, ErrorReport
 from orbit.sdk.sentry import prepare_report
+from orbit.sdk.termination import buffer_by_line
 from orbit.sdk.values import ConsumerStats, ReceivedEvent
 from orbit.sdk.waiting import Backoff
 
@@ -77,6 +78,7 @@ class BaseConsumer(ABC):
         if self._has_run:
             raise RuntimeError("run() can be called only once; create a new consumer")
         self._has_run = True
+        buffer_by_line()
 
     def _terminated(self, _number: int, _frame: object) -> None:
         self._core.stop(GRACE_SECONDS if self._core.deadline is None else 0)

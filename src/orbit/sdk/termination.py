@@ -1,12 +1,14 @@
-"""Delays SIGTERM's default action until the asynchronous runners and consumers have stopped."""
+"""Prepares runners and consumers for the end of their process: by SIGTERM, which waits for them, or by a kill."""
 
 from __future__ import annotations
 
 import signal
+import sys
 import threading
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
-from typing import Final
+from io import TextIOWrapper
+from typing import Final, cast
 
 from orbit.sdk.log_relay import RELAY
 
@@ -14,6 +16,12 @@ Stop = Callable[[int, object], None]
 
 _running: Final[set[Stop]] = set()
 _stopping: Final[set[Stop]] = set()
+
+
+def buffer_by_line() -> None:
+    """Write standard output at each line's end, or a kill would lose what handlers have printed."""
+    if isinstance(sys.stdout, TextIOWrapper) and not (stdout := cast("TextIOWrapper", sys.stdout)).closed:
+        stdout.reconfigure(line_buffering=True)
 
 
 @contextmanager

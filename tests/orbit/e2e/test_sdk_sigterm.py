@@ -86,3 +86,32 @@ def test_a_kill_loses_nothing_that_a_task_has_printed(orbit_server, orbit_scene,
     arguments = ["-c", KILLED, orbit_server.base_url, orbit_scene.owner.token, QUEUE]
     done = finished(Path(sys.executable), arguments, folder=tmp_path, env={"PYTHONUNBUFFERED": ""})
     assert (done.code, done.stdout) == (-signal.SIGKILL, "started 17\n"), done.stderr
+
+
+KILLED_CONSUMER = """
+import asyncio, signal, sys
+from orbit import sdk
+
+def handle(_):
+    print("started")
+    signal.raise_signal(signal.SIGKILL)
+
+async def handle_async(event):
+    handle(event)
+
+kind, *access = sys.argv[1:]
+if kind == "threads":
+    sdk.EventConsumer(*access, handle).run()
+else:
+    asyncio.run(sdk.AsyncEventConsumer(*access, handle_async).run())
+"""
+
+
+@pytest.mark.parametrize("kind", ["threads", "asyncio"])
+def test_a_kill_loses_nothing_that_a_consumer_has_printed(orbit_server, orbit_scene, tmp_path, kind):
+    """As for a task."""
+    access = [orbit_server.base_url, orbit_scene.owner.token, str(orbit_scene.subscribe())]
+    orbit_scene.result()
+    arguments = ["-c", KILLED_CONSUMER, kind, *access]
+    done = finished(Path(sys.executable), arguments, folder=tmp_path, env={"PYTHONUNBUFFERED": ""})
+    assert (done.code, done.stdout) == (-signal.SIGKILL, "started\n"), done.stderr
