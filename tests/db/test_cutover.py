@@ -96,8 +96,10 @@ def test_what_was_frozen_to_the_old_version_goes_on_and_the_new_one_is_fed(
             token = feed_store.claim(connection, target=projection.target, actor="feeder")
         assert Feed(projection, pool, token).catch_up() == 0  # "b" waits for the delivery of "seed"
         kernel.quarantine(*kernel.claim(kit.DESTINATION), *kernel.claim(kit.DESTINATION))
-        assert Feed(projection, pool, token).catch_up() == 1
-    assert [row[0] for row in kit.balances(kernel, "1")] == ["a", "b"]
+        assert Feed(projection, pool, token).catch_up() == 0  # also while that is quarantined
+        kernel.retire_all(kit.DESTINATION)
+        assert Feed(projection, pool, token).catch_up() == 2
+    assert [row[0] for row in kit.balances(kernel, "1")] == ["a", "b", "seed"]
 
 
 @pytest.mark.req("ORD-16", "ORD-18", "SEC-20", "NEG-36")

@@ -271,7 +271,7 @@ def test_deliveries_wait_for_a_stored_event_that_the_active_version_cannot_apply
         else:
             with pytest.raises(Poisoned):
                 Rebuild(faulty, database.dsn, actor="tester").run()
-        connection.execute("update seapost.projection_rebuild set moved_at = moved_at - interval '1 hour'")
+        Clock(connection).advance(3_600)
         run_until_idle(database, faulty, attempts_max=1)
         assert kit.journal(connection) == [0]
         assert f"could not apply the event {ids[1]}" in status(database).projection_notices[-1]

@@ -209,6 +209,16 @@ class Kernel:
             [traceback] * size,
         )
 
+    def retire_all(self, destination: str) -> None:
+        """Retire a destination's waiting and quarantined deliveries."""
+        self.run(
+            """select seapost.delivery_give_up(d.name,
+                   array(select seapost.redelivery_dequeue(d.name, array(select event_id from seapost.delivery_ready))),
+                   array(select event_id from seapost.outbox_quarantine where destination = d.name), 'test')
+               from (values (%s::text)) as d (name)""",
+            destination,
+        )
+
     def renew(self, *claims: Claim, destination: str | None = None, lease: timedelta = HALF_MINUTE) -> set[UUID]:
         """Lengthen leases; the renewed events."""
         found = self.rows(

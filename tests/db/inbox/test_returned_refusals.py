@@ -6,6 +6,7 @@ import seapost
 from seapost import runtime
 from seapost.testing import run_until_idle
 from tests.kit.consumer import NAME, Ordered
+from tests.kit.kernel import Kernel
 
 RESULTS = {
     "reject": (seapost.Reject("no"), (0, 1)),
@@ -48,3 +49,4 @@ def test_a_returned_refusal_is_raised(database, kind):
             seapost.append(connection, Ordered(do=name), key=name, revision=1)
         drained = run_until_idle(database, inbox, attempts_max=1)
         assert (drained.acknowledged, drained.quarantined) == expected, name
+        Kernel(database.connect(autocommit=True)).retire_all(NAME)  # a projection would wait at the event

@@ -1,7 +1,7 @@
 -- Purpose: whether these deliveries to the active version would overtake events that no delivery brings: those that
 -- its first rebuild is applying, or that were routed to the former version. The command that applies them may have
 -- died, so they hold the line only for 30 s after its last step. One that a rebuild or follower could not apply holds
--- it until it is applied, or the next rebuild begins (ORD-02).
+-- it until it is applied, a rebuild has skipped it and gone on, or the next rebuild begins (ORD-02).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.line_awaits_feed(p_name text, p_version text, p_event_ids uuid[])
@@ -20,9 +20,12 @@ begin
                  and r.cursor_event_id is not null and r.moved_at > v_since)
        or exists (select from seapost.projection_version as v
                   where v.projection_name = p_name and v.projection_version = p_version
-                    and v.stalled_event_id is not null and v.stalled_event_id < all (p_event_ids) and not exists (
-                        select from seapost.inbox_receipt as i
-                        where i.consumer = v.receipt_key and i.event_id = v.stalled_event_id)) then
+                    and v.stalled_event_id is not null and v.stalled_event_id < all (p_event_ids)
+                    and not exists (select from seapost.inbox_receipt as i
+                                    where i.consumer = v.receipt_key and i.event_id = v.stalled_event_id)
+                    and not exists (select from seapost.projection_rebuild as r
+                                    where r.projection_name = p_name and r.projection_version = p_version
+                                      and r.moved_at > v.stalled_at)) then
         return true;
     end if;
     perform from seapost.projection_pointer as p
