@@ -16,7 +16,7 @@ from pathlib import Path
 import httpx
 import openai
 
-from tests.gateway import breaks, calls, costs, pages, parity, processes, stops
+from tests.gateway import breaks, calls, costs, failures, pages, parity, processes, stops
 from tests.gateway.check import HOLD_SECONDS, Check, client_of, say
 from tests.oceanway.kit.stripe_events import event, signed
 
@@ -296,6 +296,7 @@ async def run(check, count):
     await parity.compare(check)
     await costs.compare(check)
     await stops.every_route(check)
+    await failures.compare(check)
     await asyncio.gather(misconfigured(check), tutorial(check))
     await pages.compare(check)
     await prove(check)
@@ -310,6 +311,7 @@ def main():
     part = {"dest": "part", "action": "store_const"}
     parser.add_argument("--streams", **part, const=parity, help="only compare streams with whole answers")
     parser.add_argument("--prices", **part, const=costs, help="only compare bills with LiteLLM's costs")
+    parser.add_argument("--failures", **part, const=failures, help="only make calls that fail before any output")
     parser.add_argument("--console", **part, const=pages, help="only follow a payment and a call to the console")
     options = parser.parse_args()
     say(f"seed {options.seed}; " + ", ".join(f"{one} {version(one)}" for one in ("litellm", "openai", "stripe")))

@@ -87,7 +87,7 @@ async def compare(check):
         for kind, script in pending:
             results.append(await _call(check, client, kind, script, "even"))
 
-    faulty, sound = ((case for case in cases if case[0].fate != "ok"), (case for case in cases if case[0].fate == "ok"))
+    faulty, sound = ((case for case in cases if _fails(case[0])), (case for case in cases if not _fails(case[0])))
     await asyncio.gather(*(caller(faulty) for _ in range(CALLERS)))
     await _exhaust(check, client)
     await asyncio.gather(*(caller(sound) for _ in range(CALLERS)))
@@ -96,6 +96,11 @@ async def compare(check):
     proxy.stop()
     seconds = time.monotonic() - began
     say(f"compared {len(ROWS)} rows, {len(SIMULATED)} of them simulated, in {len(cases)} calls and {seconds:.0f} s")
+
+
+def _fails(kind):
+    """Through OpenAI's SDK, LiteLLM fails a stream without a finish reason. Otherwise it takes a last count for one."""
+    return kind.fate != "ok" or (kind.stream and kind.option == "endless" and kind.model in {"server", "azure"})
 
 
 def _cases(random):
@@ -177,6 +182,8 @@ async def _audit(check, results):
             wanted = (0, ["no_count"], is_kept) if is_streamed else (0, ["unanswered"], False)
         elif kind.fate == "uncounted" or write is formats.flow:
             wanted = 0, ["no_count"], True
+        elif _fails(kind):
+            wanted = 0, ["no_count"], False
         else:
             wanted = oracle.full_cost(served[0]), [], False
             answers[row].add(wanted[0])
@@ -195,7 +202,7 @@ def _may_be_complete(kind, write):
     """Whether a cut stream looks like that of a provider that sends no count."""
     if write is formats.gemini:
         return kind.fate == "short" and kind.option in {"late", "bare"}
-    return kind.fate in {"ended", "short"} and write in {formats.chat, formats.converse}
+    return kind.fate == "short" and kind.option != "endless" and write in {formats.chat, formats.converse}
 
 
 async def _exhaust(check, client):

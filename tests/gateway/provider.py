@@ -54,7 +54,7 @@ class Provider:
         is_first = self.tries[number] == 1
         if fate == "error" or (fate == "retry" and is_first) or (fate == "fallback" and body["model"] != "spare"):
             return web.json_response({"error": {"message": "overloaded", "type": "server_error"}}, status=500)
-        if fate in {"hung", "reset", "dropped"} and body["model"] != "spare":
+        if fate in {"hung", "reset", "dropped", "garbled"} and body["model"] != "spare":
             return await self._fail(request, write, body, fate)
         served = self._serve(int(number), write, body.get("models", [body["model"]])[0].removeprefix("openrouter/"))
         whole, events = write(served, body, has_count=fate != "uncounted")
@@ -92,7 +92,9 @@ class Provider:
         return response
 
     async def _fail(self, request, write, body, fate):
-        """An outage: no answer in time, a lost connection, or a stream that breaks before its first word."""
+        """An outage: no answer in time, a lost connection, a stream that breaks before its first word, or no JSON."""
+        if fate == "garbled":
+            return web.Response(text="<html>")
         response = web.StreamResponse(headers={"content-type": "text/event-stream"})
         if fate == "dropped":
             first = write(Served(body["model"], 9, 0, 1), body, has_count=True)[1][0]
@@ -107,7 +109,7 @@ class Provider:
     def _other(self, path):
         if path == "/v1/moderations":
             return web.json_response({"id": "modr_1", "model": "omni-moderation-latest", "results": []})
-        if path != "/v1/models":
+        if path not in {"/v1/models", "/v1/models/user"}:
             self.strays.append(path)
         return web.Response(status=404)
 

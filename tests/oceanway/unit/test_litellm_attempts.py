@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from oceanway.litellm import versions
-from oceanway.litellm.attempts import Attempt
+from oceanway.litellm.attempts import Attempt, was_not_served
 from oceanway.litellm.deployments import Deployment
 from oceanway.litellm.spool import ProviderCall
 from tests.kit.documents import ROOT
@@ -114,6 +114,27 @@ def test_a_broken_response_has_its_id(attempt):
     attempt.see_response_event({"type": "response.created", "response": {"id": "resp_1"}})
     attempt.see_response_event({"type": "response.output_text.delta", "delta": "a"})
     assert attempt.call.response_id == "resp_1"
+
+
+class RustUpstreamError(Exception):
+    """LiteLLM's, with the provider's status and body."""
+
+
+@pytest.mark.req("REF-59")
+@pytest.mark.parametrize(
+    ("cause", "is_free"),
+    [
+        (RustUpstreamError(529, "overloaded"), True),
+        (RustUpstreamError(200, "<html>"), False),
+        (RuntimeError("could not reach the provider: tcp connect error"), True),
+        (RuntimeError("upstream network error: connection closed before message completed"), False),
+    ],
+)
+def test_only_an_error_status_or_no_connection_frees_a_call_from_rust(attempt, cause, is_free):
+    """LiteLLM raises its own error from these."""
+    attempt.is_sent, error = True, Exception("mapped")
+    error.__cause__ = cause
+    assert was_not_served(error, attempt) is is_free
 
 
 @pytest.mark.parametrize(
