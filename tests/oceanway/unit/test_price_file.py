@@ -98,7 +98,12 @@ def test_a_field_without_a_unit_skips_its_model_unless_ignored(fields):
 
 @pytest.mark.parametrize(
     "fields",
-    [{"fedramp_uplift_multiplier": 1.1}, {"search_free_requests": {"count": 5}}, {"output_cost_per_character": 0}],
+    [
+        {"fedramp_uplift_multiplier": 1.1},
+        {"search_free_requests": {"count": 5}},
+        {"output_cost_per_character": 0},
+        {"background_completion_window_discount_multiplier_2h": 0.7},
+    ],
 )
 def test_a_field_that_no_ordinary_call_needs_is_only_named(fields):
     """The model is imported without options."""
