@@ -58,10 +58,6 @@ def _justified(kind, served, entry):
     fresh, output = entry["input_cost_per_token"], entry["output_cost_per_token"]
     discount = served.cached * (fresh - entry.get("cache_read_input_token_cost", fresh))
     match kind:
-        case Kind(option="blocked" | "unsafe"):
-            # LiteLLM drops the thoughts and cache reads. Google prices both, and charges for answers with status 200.
-            # https://cloud.google.com/vertex-ai/generative-ai/pricing
-            return served.reasoning * output - discount
         case Kind(model="server" | "azure", option="beside"):
             # Under another provider's name, LiteLLM prices the larger of xAI's two output counts. xAI charges for both.
             # https://docs.x.ai/developers/pricing
@@ -70,11 +66,9 @@ def _justified(kind, served, entry):
             # LiteLLM misses a top-level `cached_tokens`. Moonshot has a lower price for cache hits.
             # https://platform.kimi.ai/docs/pricing/chat
             return -discount
-        case Kind(api="chat", model="openai", option="tools") | Kind(model="invoke", option="tools"):
-            # LiteLLM prices one search, whatever the usage counts. OpenAI and Anthropic charge for each.
-            # https://developers.openai.com/api/docs/pricing
-            # https://docs.anthropic.com/en/docs/build-with-claude/tool-use/web-search-tool
-            return (served.searches - 1) * entry["search_context_cost_per_query"]["search_context_size_medium"]
+        case _ if "cache_creation_input_token_cost" not in entry:
+            # For a model without a price for cache writes, LiteLLM assumes twice the input price for those of an hour.
+            return -served.kept * fresh
     return 0
 
 
@@ -87,6 +81,7 @@ def _is_unpriced(served, entry):
 async def compare(check):
     """Ask for each row's whole answer, and read LiteLLM's cost from its header."""
     books = {name: model if model in ENTRIES else model.rpartition("/")[2] for name, (model, _) in MODELS.items()}
+    books["london"] = f"bedrock/eu-west-2/{QWEN}"
     proxy, pending, costs = await _start(check, books), iter(ROWS), {}
 
     async def note(answer):
