@@ -160,6 +160,7 @@ def test_a_batchs_sum_never_gets_a_long_context_price(client, load):
         (batch(usage=None), "missing from the batch"),
         ({"id": "msgbatch_1", "type": "message_batch"}, "missing from the batch"),
         (openai(1, completion(1) | {"usage": None}), "missing from the response"),
+        (anthropic(1) | {"result": {"type": "succeeded"}}, "missing from the response"),
     ],
 )
 @pytest.mark.usefixtures("load")
@@ -198,6 +199,7 @@ def test_a_log_with_similar_columns_is_no_batch(client, load):
     assert load([{"id": "c", "model": "nano", "key": "k", "response": generated(1)}], "--column=usage=response")[0] == 0
     assert bill(client, {"response": generated(2)}) == FULL
     assert client.account("acme").charged == 4 * FULL
+    assert "no usage column" in load([{"id": "d", "processed_time": 12, "status": "ok", "prompt": 1000}])[1]
 
 
 def test_what_was_billed_without_its_batch_keeps_its_amount(client, load):

@@ -40,27 +40,28 @@ def result_of(line: object) -> Result | None:
     """Read a line of a batch's output file, or an SDK's object for it."""
     label, outcome = member(line, "custom_id"), member(line, "result")
     if label is not None and member(outcome, "type") in _OUTCOMES:  # Anthropic
-        return Result("result", member(outcome, "message", "response"), label)
+        is_served = member(outcome, "type") == "succeeded"
+        return Result("result", (member(outcome, "message") or outcome) if is_served else None, label)
     if type(line).__name__ == "InlinedResponse":  # Gemini's SDK
         return Result("response", member(line, "response"))
     return _of_line(cast("Mapping[str, object]", line)) if isinstance(line, Mapping) else None
 
 
 def _of_line(line: Mapping[str, object]) -> Result | None:
-    response, has_failed = line.get("response"), bool(line.get("error") or line.get("status"))
-    is_answered = line.get("status") == "" and isinstance(line.get("response"), Mapping)
-    if "processed_time" in line and (is_answered or (has_failed and not response)):  # Vertex AI
-        return Result("response", response, member(line, "custom_id", "key"))
+    """A failure is free, so only its provider's exact sign of one counts."""
+    response, status, error = line.get("response"), line.get("status"), line.get("error")
+    if "processed_time" in line and isinstance(line.get("response"), Mapping) and (status == "") == bool(response):
+        return Result("response", response, member(line, "custom_id", "key"))  # Vertex AI
     if "custom_id" in line and "response" in line:  # OpenAI, and the APIs that imitate it
-        if status := member(response, "status_code"):
+        if code := member(response, "status_code"):
             body = member(response, "body")
-            is_served = status == HTTPStatus.OK or member(body, "usage")
-            return Result("response", body if is_served else None, line["custom_id"])
-        return Result("response", None, line["custom_id"]) if has_failed and not response else None
-    if "recordId" in line and "modelInput" in line and ("modelOutput" in line or has_failed):  # Bedrock
+            is_served = code == HTTPStatus.OK or member(body, "usage")
+            return Result("response", (body or response) if is_served else None, line["custom_id"])
+        return Result("response", None, line["custom_id"]) if error and not response else None
+    if "recordId" in line and "modelInput" in line and (line.get("modelOutput") or error):  # Bedrock
         return Result("modelOutput", line.get("modelOutput"), line["recordId"])
-    if "key" in line and line.keys() <= _GEMINI and (response or has_failed):  # any log can have these, among others
-        return Result("response", response, line["key"])
+    if "key" in line and line.keys() <= _GEMINI and (response or error or member(status, "code")):
+        return Result("response", response, line["key"])  # Gemini; with further members, it could be any log
     return None
 
 
