@@ -290,17 +290,21 @@ def test_sqlite_may_be_scratch_space(database):
     assert run_all(database, inbox, ["adds", "flushes", "changes", "updates"]) == Drained(acknowledged=4)
 
 
-def test_a_handler_may_merge_an_object_into_the_session_that_it_gets(database, engine, sessions, column):
+@pytest.mark.parametrize("is_closed", [True, False])
+def test_a_handler_may_merge_an_object_into_the_session_that_it_gets(database, engine, sessions, column, is_closed):
     """The inbox flushes that session only after the handler has returned."""
     inbox = seapost.Inbox("jobs", transactions=SessionTransactions(sessions))
 
     @inbox.consumer(Asked)
     def _(session, _event):
-        with Session(engine) as own:
-            (user := own.get(User, "ada")).language = "de"
+        (user := own.get(User, "ada")).language = "de"
+        if is_closed:
+            own.close()
         session.merge(user)
 
-    assert (run_all(database, inbox, "a"), column('select language from "user"')) == (Drained(acknowledged=1), ["de"])
+    with Session(engine) as own:
+        assert run_all(database, inbox, "a") == Drained(acknowledged=1)
+    assert column('select language from "user"') == ["de"]
 
 
 def test_a_session_that_no_job_closes_blames_the_job_that_wrote(database, engine):
