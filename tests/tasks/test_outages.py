@@ -57,11 +57,16 @@ def linked(fleet, database):
 
 
 def take_down(*networks):
-    """Return once each worker has found the database gone."""
+    """Return once a connection of each worker has been refused."""
     for network in networks:
         network.is_refusing = True
         network.cut()
     eventually(lambda: all(network.refused for network in networks))
+
+
+def await_failed_recovery(worker):
+    """As in any real outage that outlasts a lease. One refused connection may be that of its listener alone."""
+    eventually(lambda: "dispatcher.recover_failed" in "".join(worker.stderr), deadline_seconds=60)
 
 
 def await_rounds_of_recovery(fleet):
@@ -78,9 +83,11 @@ def test_the_first_worker_to_reconnect_leaves_the_jobs_of_the_other_alone(fleet,
     _, busy = linked()
     jobs = {"charge": fleet.enqueue("charge", "during", "after"), "export": fleet.enqueue("export", "after")}
     started = fleet.notes(3)
-    _, idle = linked(is_refusing=other == "starting")
+    first, idle = linked(is_refusing=other == "starting")
     eventually(lambda: other == "starting" or len(fleet.column(WAITING)) == 2)
     take_down(busy, idle)
+    if other == "idle":
+        await_failed_recovery(first)
     fleet.open("during")
     fleet.notes(4)
     clock.advance(70)
@@ -107,9 +114,10 @@ def test_a_worker_that_dies_in_an_outage_loses_its_job_one_lease_period_after_it
     worker, busy = linked()
     fleet.enqueue("export", "after")
     fleet.notes(1)
-    _, idle = linked()
+    survivor, idle = linked()
     eventually(lambda: len(fleet.column(WAITING)) == 2)
     take_down(busy, idle)
+    await_failed_recovery(survivor)
     worker.signal(signal.SIGKILL)
     fleet.connection.execute("update seapost.delivery_lease set expires_at = now(); delete from seapost.inbox_owner")
     (back_at,), idle.is_refusing = fleet.column("select clock_timestamp()"), False
