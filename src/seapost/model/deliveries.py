@@ -45,7 +45,8 @@ class DeliverySummary:
     Attributes:
         event_type, key: None if the event is only in an archive. The key is the aggregate's kind and ID.
         since: when it became or becomes due, or when it was quarantined or retired.
-        available_at: the earliest time of its next attempt; None during an attempt and in quarantine.
+        available_at: the earliest time of its next attempt; None during an attempt, in quarantine, and while it waits
+            for its group.
         cause: the label of the last error, such as `handler-KeyError` or `http-401`, or else its code.
         reviewed_at: when an operator acknowledged its quarantine.
         error_message: the last error's message, if it has one and messages were requested.
@@ -64,6 +65,11 @@ class DeliverySummary:
     cause: str | None
     reviewed_at: datetime | None
     error_message: str | None = None
+
+    @property
+    def waits_for_group(self) -> bool:
+        """Whether it is the follow-up of a group that has not ended. `since` is then when it was enqueued."""
+        return self.state == "scheduled" and self.available_at is None
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,12 +13,13 @@ from seapost.model.causes import AFTER_STEP, TASK_CANCELLED, cause_of, has_faile
 from seapost.model.failure import Blame, Failure
 from seapost.model.marks import NO_RESULTS
 from seapost.model.outcome import ErrorCode
-from seapost.model.task_names import QUEUE_TYPE_PREFIX, task_name
+from seapost.model.task_names import QUEUE_TYPE_PREFIX, GroupResult, task_name
 from seapost.runtime.calls import progress_text
 from seapost.runtime.masking import shown_value
 from seapost.store import call_facts
 from seapost.store.call_facts import CallState, Facts, Retirement
 from seapost.store.inspection import summaries
+from seapost.tasks import groups
 from seapost.tasks.packing import unpacked
 
 if TYPE_CHECKING:
@@ -42,7 +43,7 @@ _WORKERS_CASES: Final = {
 
 
 class Relative(NamedTuple):
-    """A call's hook, or a hook's call."""
+    """A call's hook, a hook's call, or a group's follow-up."""
 
     event_id: UUID
     task: str | None
@@ -58,6 +59,9 @@ class CallReport:
         notes: plain sentences on how it came to that state.
         outcomes: a word or two for each attempt, by its number.
         last_run: the outcome of the last attempt that started the task and has ended.
+        group: that of which it is a member or the follow-up, unless retention has deleted a member.
+        follow_up: that of its group, which may be the job itself.
+        waits_for_group: it is a follow-up, and no attempt can start yet.
         value, progress: the kept value and the last committed place as masked JSON, if the reader may see payloads.
     """
 
@@ -69,6 +73,9 @@ class CallReport:
     retirement: Retirement | None
     hooks: Sequence[Relative]
     hook_of: Relative | None
+    group: GroupResult | None
+    follow_up: Relative | None
+    waits_for_group: bool
     has_value: bool
     value: str | None
     has_progress: bool
@@ -95,10 +102,14 @@ async def describe_call(
         is_retired = (state, delivery.status) == ("failed", "retired")
         retirement = await call_facts.retirement(connection, delivery) if is_retired else None
         hooks, hook_of = await _relatives(connection, facts.hooks), await _call_of(connection, event)
+        group = groups.result_of(await call_facts.group_of(connection, event.event_id))
+        follow_ups = await _relatives(connection, [group.id] if group else [])
+    awaited = group.waiting + group.running if group and (group.id, state) == (event.event_id, "waiting") else 0
     outcomes = {one.attempt_number: _outcome(one, state) for one in attempts}
     runs = [(number, word) for number, word in outcomes.items() if word not in {"running", "waiting", "not started"}]
     notes = [
         _last_run_note(*runs[-1], state) if runs else None,
+        f"It waits for its group. Members that have not ended: {awaited:,}." if awaited else None,
         _CELERYS.get(state),
         f"Its value was not kept, because {facts.problem}." if state == "succeeded" and facts.problem else None,
         _ending(facts) if state == "running" else None,
@@ -114,6 +125,9 @@ async def describe_call(
         retirement=retirement,
         hooks=hooks,
         hook_of=hook_of,
+        group=group,
+        follow_up=next(iter(follow_ups), None),
+        waits_for_group=awaited > 0,
         has_value=value is not None,
         value=_value_text(event, value, hidden) if may_read and value else None,
         has_progress=place is not None,

@@ -64,6 +64,12 @@ async def inspect(connection: Connection, event_id: UUID) -> Facts:
     return Facts(*(await call_async(connection, query, (event_id,)))[0])
 
 
+async def group_of(connection: Connection, event_id: UUID) -> str | None:
+    """The answer of `task_group_v1` for the group of which this job is a member or the follow-up."""
+    query = "select seapost.task_group_v1(seapost.task_group_of_v1(%s))"
+    return (await call_async(connection, query, (event_id,)))[0][0]
+
+
 async def places(connection: Connection, event_ids: list[UUID]) -> dict[UUID, str]:
     """The unmasked JSON of each call's last committed place, if it has one."""
     query = "select event_id, place from seapost.task_progress where event_id = any (%s::uuid[])"

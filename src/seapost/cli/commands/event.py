@@ -113,6 +113,8 @@ def _call_document(call: CallReport) -> dict[str, object]:
         "retired": retired and {"by": retired.actor, "case": retired.case, "at": retired.at},
         "hooks": [one.event_id for one in call.hooks],
         "hookOf": call.hook_of and call.hook_of.event_id,
+        "group": call.group and call.group.id,
+        "waitsForGroup": call.waits_for_group,
         "progress": call.progress and json.loads(call.progress),
         "hasValue": call.has_value,
         **value,
@@ -127,6 +129,7 @@ def _call_fields(call: CallReport) -> dict[str, object]:
         "retired": call.retirement and call.retirement.at,
         "hook": "; ".join(map(_relative, call.hooks)),
         "hook of": call.hook_of and _relative(call.hook_of),
+        "group": call.group and call.group.id,
         "value": call.has_value and not call.value and "kept; --payload shows it",
     }
     return {name: value for name, value in fields.items() if value}

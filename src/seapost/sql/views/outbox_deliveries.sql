@@ -16,7 +16,11 @@ select d.event_id, v.delivery_set_version, d.destination, m.consumer_name,
                 then case when exists (select from seapost.task_cancellation as c
                                        where c.event_id = d.event_id offset 0) then 'cancelled' else 'retired' end
             end as status,
-       d.created_at, r.available_at,
+       d.created_at,
+       case when not (r.scheduled and exists (
+           select from seapost.waiting_follow_ups as w
+           where w.event_id = d.event_id and w.destination = d.destination offset 0))
+           then r.available_at end as available_at,
        case when l.event_id is not null then s.owner end as lease_owner,
        l.token as lease_token, l.expires_at as lease_expires_at,
        case when r.event_id is null then s.attempt_id end as current_attempt_id,

@@ -48,4 +48,5 @@ begin
     else
         update seapost.retention_setting set deleted_at = seapost.clock_now();
     end if;
+    perform seapost.task_groups_expire(coalesce(last_seen, seapost.retention_border(v_cutoff)));
 end $$;

@@ -31,6 +31,7 @@ begin
             format('%s events must be retained, but a purge can carry over at most %s: %s', v_staying,
                 seapost.retention_stay_max(), v_reasons)
             || case when p_stay_counts ? 'scheduled'
-                then '; scheduled events wait for their not_before time, so set keep_days above the longest delay'
+                then '; scheduled events wait for their not_before time, so set keep_days above the longest delay, '
+                    'or for the follow-up of their group'
                     else '' end end;
 end $$;
