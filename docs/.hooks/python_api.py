@@ -49,7 +49,6 @@ INTERNAL: Final = frozenset(
         "Access.allow_address",
         "Access.check_host",
         "Access.identify",
-        "Access.new_session",
         "Application.producer_of",
         "AsyncSessionTransactions.database_names",
         "AsyncSessionTransactions.own_connections",

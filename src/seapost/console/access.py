@@ -7,25 +7,24 @@ import inspect
 import os
 import re
 import secrets
-import time
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import KW_ONLY, dataclass
 from hashlib import sha256
 from typing import Final
 
-import jwt
 from starlette.concurrency import run_in_threadpool
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 
 from seapost.console.problems import Problem
+from seapost.console.sessions import Sessions
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.identity import actor_name
+from seapost.runtime.submissions import Answers
 
 VARIABLE: Final = "SEAPOST_CONSOLE_TOKEN"
 CSRF_COOKIE: Final = "seapost_csrf"
-SESSION_SECONDS: Final = 12 * 3_600
 _LOOPBACK: Final = ("localhost", "127.0.0.1", "[::1]")
 _HOST: Final = r"[a-z0-9_.-]{1,253}|\[[0-9a-f:.]{2,45}\]"
 
@@ -90,7 +89,7 @@ class Access:
         self.token_is_random = token is None and authenticate is None
         self.token = token or secrets.token_urlsafe(24)
         self._user = User(actor_name(actor), actions=actions, payloads=payloads)
-        self._key = jwt.Key.from_secret(hmac.digest(self.token.encode(), b"seapost console session", "sha256"), "HS256")
+        self.sessions = Sessions(self.token)
 
     def allow_address(self, address: str) -> None:
         """Accept the listener's own IP address as a host; DNS rebinding cannot produce one."""
@@ -106,11 +105,7 @@ class Access:
         """Whether this is the login token."""
         return self.authenticate is None and hmac.compare_digest(token.encode(), self.token.encode())
 
-    def new_session(self) -> str:
-        """A session cookie's value. It is valid in every process that has the same token."""
-        return jwt.encode({"exp": int(time.time()) + SESSION_SECONDS}, self._key)
-
-    async def identify(self, request: Request, prefix: str = "") -> User | Response | None:
+    async def identify(self, request: Request, prefix: str, logouts: Answers | None) -> User | Response | None:
         """The request's user, the hook's own response, or None. `prefix` is the console's path."""
         if self.authenticate is not None:
             try:
@@ -124,11 +119,8 @@ class Access:
         scheme, _, token = request.headers.get("authorization", "").partition(" ")
         if scheme.lower() == "bearer" and self.accepts(token):
             return self._user
-        try:
-            jwt.decode(request.cookies.get(cookie_name(request, "session", prefix), ""), self._key)
-        except jwt.InvalidTokenError:
-            return None
-        return self._user
+        cookie = request.cookies.get(cookie_name(request, "session", prefix), "")
+        return self._user if await self.sessions.is_open(cookie, logouts) else None
 
 
 def cookie_name(request: Request, purpose: str, prefix: str) -> str:

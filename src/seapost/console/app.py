@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, nullcontext
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from dataclasses import KW_ONLY, dataclass, field
-from functools import cache
+from functools import cache, partial
 from hashlib import sha256
 from importlib.resources import files
 from typing import Final, cast
 from urllib.parse import parse_qsl, unquote
+from uuid import UUID
 
 from jinja2 import ChoiceLoader, Environment, PackageLoader, StrictUndefined
 from starlette.requests import ClientDisconnect, Request
@@ -19,9 +20,10 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Router, compile_path
 from starlette.types import Receive, Scope, Send
 
-from seapost.console.access import SESSION_SECONDS, Access, cookie_name
+from seapost.console.access import Access, cookie_name
 from seapost.console.formats import FILTERS
 from seapost.console.problems import Problem, problem_of
+from seapost.console.sessions import SESSION_SECONDS
 from seapost.console.visit import Answer, Visit
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.submissions import Answers, once
@@ -51,6 +53,10 @@ _ASSETS: Final = {
     "/static/htmx-2.0.11/htmx.min.js": "text/javascript",
     "/static/logo.svg": "image/svg+xml",
 }
+_LOGOUT_NOT_STORED: Final = (
+    "You are logged out here, but the database did not store that. Another process with the same token, or this one "
+    "after a restart, accepts a copy of your cookie for up to twelve hours. Changing the token ends all logins."
+)
 _log = get_logger("seapost.console")
 
 
@@ -61,7 +67,8 @@ class Section:
     Attributes:
         pages: GET views by path, such as `/tasks/{task_id}`. The entry links to the first.
         actions: POST views. The shell checks the CSRF token and the `actions` permission.
-        answers: internal. With it, a form that is submitted twice runs its action once.
+        answers: internal. With it, a form that is submitted twice runs its action once, and a logout reaches
+            other processes.
         group: the heading above the entry.
         icon: a name from `templates/icons.html`.
         package: the package whose `templates` directory the views use.
@@ -111,6 +118,9 @@ class Console:
         self.prefix = prefix.rstrip("/")
         self._home = sections[0].path
         self._slots = asyncio.Semaphore(VIEWS_MAX)
+        answers = next((section.answers for section in sections if section.answers), None)
+        # No other process has a random token.
+        self._logouts = partial(self._ask, answers) if answers and not access.token_is_random else None
         self._routes = [
             (method, compile_path(section.base + path)[0], section, view)
             for section in sections
@@ -172,7 +182,7 @@ class Console:
             return Response(_asset(visit.path), 200, {"cache-control": "max-age=86400"}, _ASSETS[visit.path])
         if self.access.authenticate is None and visit.path in ("/login", "/logout"):
             return await self._session(visit)
-        user = await self.access.identify(visit.request, visit.prefix)
+        user = await self.access.identify(visit.request, visit.prefix, self._logouts)
         if isinstance(user, Response):
             return user
         if user is None:
@@ -209,15 +219,24 @@ class Console:
         if is_action := visit.request.method == "POST":
             visit.require("actions")
             await visit.read_form(bytes_max=ACTION_BYTES_MAX)
+        async with self._slot():
+            if is_action and answers and visit.get("_once"):
+                return await _act_once(view, visit, answers)
+            return await view(visit)
+
+    async def _ask(self, answers: Answers, form: UUID, answer: str | None) -> str | None:
+        async with self._slot():
+            return await answers(form, answer)
+
+    @asynccontextmanager
+    async def _slot(self) -> AsyncGenerator[None]:
         try:
             async with asyncio.timeout(QUEUE_SECONDS):
                 await self._slots.acquire()
         except TimeoutError:
             raise Problem(503, "The console is busy", "Earlier requests are still waiting for the database.") from None
         try:
-            if is_action and answers and visit.get("_once"):
-                return await _act_once(view, visit, answers)
-            return await view(visit)
+            yield
         finally:
             self._slots.release()
 
@@ -226,7 +245,8 @@ class Console:
         if visit.request.method == "POST":
             await visit.read_form()
             if visit.path == "/logout":
-                response = visit.redirect(home)
+                is_stored = await self.access.sessions.end(visit.request.cookies.get(cookie, ""), self._logouts)
+                response = visit.redirect(home, "" if is_stored else _LOGOUT_NOT_STORED)
                 visit.set_cookie(response, cookie, "", seconds=0)
                 return response
         token, target = visit.get("token") or "", visit.get("next") or home
@@ -235,7 +255,7 @@ class Console:
         # The target is rebuilt as a link of this console, so it cannot lead to another site.
         path, _, query = target.removeprefix(home).partition("?")
         response = visit.redirect(visit.url(unquote(path), **dict(parse_qsl(query))))
-        visit.set_cookie(response, cookie, self.access.new_session(), seconds=SESSION_SECONDS)
+        visit.set_cookie(response, cookie, self.access.sessions.begin(), seconds=SESSION_SECONDS)
         return response
 
 

@@ -56,7 +56,10 @@ async def test_login_and_logout():
         other = client(console(token=token), None)
         other.cookies = browser.cookies
         assert (await other.get("/")).status_code == status
+    cookies = httpx.Cookies(browser.cookies)
     await browser.post("/logout", data=fields(page))
+    assert (await browser.get("/")).status_code == 401
+    browser.cookies = cookies
     assert (await browser.get("/")).status_code == 401
 
 
@@ -78,7 +81,7 @@ async def test_consoles_on_one_host_keep_separate_logins():
 
 async def test_a_session_expires(monkeypatch):
     """The server checks the expiry, even if the browser keeps the cookie."""
-    monkeypatch.setattr("seapost.console.access.SESSION_SECONDS", -1)
+    monkeypatch.setattr("seapost.console.sessions.SESSION_SECONDS", -1)
     response = await client(console(), None).get(f"/login?token={TOKEN}", follow_redirects=True)
     assert (response.url.path, response.status_code) == ("/", 401)
 
