@@ -184,7 +184,6 @@ class Retention(Model):
         left = []
         for side in SIDES:
             tables = [name for (name,) in self.site.rows(side, _EVENT_TABLES)]
-            tables.remove("seapost.schedule_turn")  # one row for each schedule
             query = " union all ".join(f"(select '{name}' from {name} limit 1)" for name in tables)  # noqa: S608
             left += [(side, name) for (name,) in self.site.rows(side, query)]
         return left
