@@ -29,13 +29,13 @@ class Fleet:
     """The workers of `app:jobs` in one folder."""
 
     def __init__(self, database, folder, env, stack):
-        self._database, self._folder, self.env, self._stack = database, folder, env, stack
+        self._database, self.folder, self.env, self._stack = database, folder, env, stack
         self.connection = database.connect(autocommit=True)
 
     def deploy(self, source, settings=""):
         """Save the tasks, and the settings of their queue."""
-        (self._folder / "app.py").write_text(PRELUDE + source)
-        (self._folder / "seapost.toml").write_text(f"[destinations.queue-default]\n{settings}")
+        (self.folder / "app.py").write_text(PRELUDE + source)
+        (self.folder / "seapost.toml").write_text(f"[destinations.queue-default]\n{settings}")
         self.names = {}
         exec(PRELUDE + source, self.names)  # noqa: S102
         self._database.route(self.names["jobs"])
@@ -47,16 +47,16 @@ class Fleet:
 
     def worker(self, **env):
         """Start one."""
-        running = commands.Running("dispatch", "--app", "app:jobs", folder=self._folder, env=self.env | env)
+        running = commands.Running("dispatch", "--app", "app:jobs", folder=self.folder, env=self.env | env)
         return self._stack.enter_context(running)
 
     def open(self, gate):
         """Let the tasks pass that wait for this gate."""
-        (self._folder / gate).touch()
+        (self.folder / gate).touch()
 
     def notes(self, at_least=0):
         """The sorted notes, once there are so many."""
-        (path := self._folder / "notes").touch()
+        (path := self.folder / "notes").touch()
         eventually(lambda: len(path.read_text().splitlines()) >= at_least, deadline_seconds=60)
         return sorted(path.read_text().splitlines())
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import time
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
@@ -25,7 +24,7 @@ from seapost.projections.projection import Projection
 from seapost.runtime.assembly import opened_inboxes, wait_for_database, warn_of_remote_limits
 from seapost.runtime.budget import Budget
 from seapost.runtime.draining import Drain
-from seapost.runtime.event_loop import Loop, run_worker
+from seapost.runtime.event_loop import Loop, freeze_loaded, run_worker
 from seapost.runtime.logs import follow_log_output
 from seapost.runtime.monitor import monitoring
 from seapost.runtime.privileges import CONSUMER
@@ -192,7 +191,7 @@ class Consumer:
         with stop_signals() as orders:  # the first signal cancels `_watch`, the second the drain
             try:
                 async with self:
-                    gc.freeze()
+                    freeze_loaded()
                     await self._watch()
             except asyncio.CancelledError:
                 if not orders.count:

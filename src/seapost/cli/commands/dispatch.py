@@ -94,4 +94,5 @@ def _run(job: Job) -> dict[str, object]:
         destinations=job.destinations,
         wait_seconds=job.wait_seconds,
         maintain=job.maintain,
+        initializer=None,
     ).run(loop=job.loop)

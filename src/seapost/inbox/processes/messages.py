@@ -1,0 +1,59 @@
+"""What a worker and its child say to each other about one job.
+
+The child runs the same function as a thread would, and logs its own failure. So only an outcome comes back, and no
+exception of the application is ever pickled.
+"""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+from typing import Final, NamedTuple
+
+from seapost.inbox.failures import Cancelled, HandlerTimedOut, Paused
+from seapost.inbox.receipts import ReceiptSubject
+from seapost.transport.protocol import IncomingDelivery
+
+CLEAN_UP_SECONDS: Final = 30.0
+"""How long a child has after its job's end, for the log handlers and Sentry."""
+
+
+class Job(NamedTuple):
+    """Goes to an idle child. `modules` declare the task, and `subject` is that of its receipt."""
+
+    task: str
+    modules: tuple[str, ...]
+    delivery: IncomingDelivery
+    subject: ReceiptSubject
+    has_checkpoint: bool
+    timeout_seconds: float
+    is_timeout_default: bool
+    traceparent: str | None
+
+
+class Order(Enum):
+    """Goes to a busy child, which gets no further job. Each but the first comes with SIGTERM."""
+
+    STOP_AFTER_STEP = b"s"
+    TIME_OUT = b"t"
+    CANCEL = b"c"
+    ABANDON = b"a"
+
+
+ERRORS: Final[dict[Order, type[Exception]]] = {
+    Order.TIME_OUT: HandlerTimedOut,
+    Order.CANCEL: Cancelled,
+    Order.ABANDON: Paused,
+}
+"""How an order ends the attempt."""
+
+
+class Report(Enum):
+    """Comes from the child, in this order, each with a value."""
+
+    DEADLINE = auto()
+    """The import is over, or the deadline has moved. Its value is by `monotonic`, which all processes share."""
+    RETURNED = auto()
+    """The task's own function has succeeded. Storing its value may take as long as an outage."""
+    ENDED = auto()
+    """With the kept value, None or `FailedInChild`."""
+    CLEANED_UP = auto()
