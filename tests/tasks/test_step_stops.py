@@ -19,7 +19,7 @@ from tests.tasks.test_steps import NOTES, note, results
 pytestmark = [pytest.mark.req("TSK-10"), pytest.mark.usefixtures("sessions")]
 
 UNFINISHED = "select 1 from seapost.delivery_queue"
-LISTED = """select state from seapost.delivery_list_v2('queue-default', '{pending,retrying}', null, null, null, null,
+LISTED = """select state from seapost.delivery_list_v3('queue-default', '{pending,retrying}', null, null, null, null,
     null, false, '00000000-0000-0000-0000-000000000000', 100, 100)"""
 
 

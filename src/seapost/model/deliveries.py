@@ -8,11 +8,14 @@ from datetime import datetime
 from typing import Final, Literal, get_args
 from uuid import UUID
 
-DeliveryState = Literal["quarantined", "retrying", "blocked", "running", "pending", "scheduled", "retired"]
+DeliveryState = Literal[
+    "quarantined", "retrying", "interrupted", "blocked", "running", "pending", "scheduled", "retired"
+]
 ALL_STATES: Final[tuple[DeliveryState, ...]] = get_args(DeliveryState)
 STATES: Final = ALL_STATES[:-1]
 """The states of unfinished deliveries."""
 WAITING: Final = ("pending", "scheduled", "blocked")
+LEASED: Final = ("running", "interrupted")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -20,13 +23,14 @@ class DeliveryFilter:
     """The unfinished deliveries to list. All filters must match.
 
     Attributes:
-        states: any of `quarantined`, `retrying`, `blocked`, `running`, `pending` and `scheduled`. `retired` is listed
-            only if it is named.
+        states: any of `quarantined`, `retrying`, `interrupted`, `blocked`, `running`, `pending` and `scheduled`.
+            `retired` is listed only if it is named.
         event_type: `order.placed@1`, `order.placed` for all versions, or a task's name.
         error_code, cause: of the last attempt, as in `DeliverySummary`.
         key: the aggregate ID, the kind and ID as in `order/17`, or a whole kind as in `order/`. Events that are only
             in an archive have none.
         message_id: the last attempt's message, as identified by a `MessageGroup`.
+        since: the earliest `DeliverySummary.since`, with a time zone.
     """
 
     destination: str | None = None
@@ -36,6 +40,7 @@ class DeliveryFilter:
     cause: str | None = None
     key: str | int | UUID | None = None
     message_id: str | None = None
+    since: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)

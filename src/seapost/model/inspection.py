@@ -20,6 +20,7 @@ class EventFilter:
         key: the aggregate ID, or the kind and ID as in `order/17`.
         event_type: `order.placed@1`, `order.placed` for all versions, or a task's name.
         since, until: the time in the event ID, with a time zone. `until` is exclusive.
+        acknowledged_by, acknowledged_since: a destination that has acknowledged the event, and the earliest such time.
     """
 
     event_id: UUID | str | None = None
@@ -28,6 +29,8 @@ class EventFilter:
     correlation_id: str | None = None
     since: datetime | None = None
     until: datetime | None = None
+    acknowledged_by: str | None = None
+    acknowledged_since: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)

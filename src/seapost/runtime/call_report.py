@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, cast
 from uuid import UUID
 
 from seapost.model.causes import AFTER_STEP, TASK_CANCELLED, cause_of, has_failed
+from seapost.model.deliveries import LEASED
 from seapost.model.failure import Blame, Failure
 from seapost.model.marks import NO_RESULTS
 from seapost.model.outcome import ErrorCode
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
 
 _SINGLE_START: Final = Failure(Blame.EVENT, may_have_applied=True)  # an earlier attempt has left its mark
 _STOPS: Final[Mapping[str | None, str]] = {AFTER_STEP: "paused", TASK_CANCELLED: "cancelled"}
-_ARCHIVED: Final = {"acknowledged": "succeeded", "cancelled": "cancelled"}
+_ARCHIVED: Final = {"acknowledged": "succeeded", "cancelled": "cancelled", "retired": "retired"}
 _CELERYS: Final = {
     "relayed": "It was published to Celery's broker. Celery has the outcome.",
     "finished": "Celery has the outcome. A run that asked for a retry, or had expired, also ends in this way.",
@@ -55,7 +56,8 @@ class CallReport:
     """One call. Only `value` and `progress` are the application's data.
 
     Attributes:
-        state: that of a `TaskResult`; for Celery's tasks, `finished` or `relayed` in place of `succeeded`.
+        state: that of a `TaskResult`, or more exactly `interrupted` for `running`, `retired` for `failed`, and for
+            Celery's tasks `finished` or `relayed` for `succeeded`.
         notes: plain sentences on how it came to that state.
         outcomes: a word or two for each attempt, by its number.
         last_run: the outcome of the last attempt that started the task and has ended.
@@ -99,8 +101,7 @@ async def describe_call(
         state = stored.state if stored else _ARCHIVED.get(delivery.status, "failed")
         facts = await call_facts.inspect(connection, event.event_id)
         place = (await call_facts.places(connection, [event.event_id])).get(event.event_id)
-        is_retired = (state, delivery.status) == ("failed", "retired")
-        retirement = await call_facts.retirement(connection, delivery) if is_retired else None
+        retirement = await call_facts.retirement(connection, delivery) if state == "retired" else None
         hooks, hook_of = await _relatives(connection, facts.hooks), await _call_of(connection, event)
         group = groups.result_of(await call_facts.group_of(connection, event.event_id))
         follow_ups = await _relatives(connection, [group.id] if group else [])
@@ -112,7 +113,7 @@ async def describe_call(
         f"It waits for its group. Members that have not ended: {awaited:,}." if awaited else None,
         _CELERYS.get(state),
         f"Its value was not kept, because {facts.problem}." if state == "succeeded" and facts.problem else None,
-        _ending(facts) if state == "running" else None,
+        _ending(facts) if state in LEASED else None,
         retirement and _retired(retirement),
     ]
     hidden, value = operator.settings.display.masked_fields, facts.value if state == "succeeded" else None
@@ -170,8 +171,10 @@ async def _call_of(connection: Session, event: EventRecord) -> Relative | None:
 
 def _outcome(attempt: AttemptRecord, state: str) -> str:
     code, reference = attempt.normalized_error_code, attempt.sanitized_error_ref
+    if attempt.outcome is None:
+        return "interrupted" if state == "interrupted" else "running"
     if code is None:
-        return "running" if attempt.outcome is None else state if state in _CELERYS else "succeeded"
+        return state if state in _CELERYS else "succeeded"
     if reference in _STOPS:
         return _STOPS[reference]
     failure = Failure.parse(attempt.failure)

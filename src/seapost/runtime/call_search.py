@@ -17,6 +17,7 @@ from seapost.model.deliveries import DeliveryFilter, DeliverySummary
 from seapost.model.inspection import EventFilter, EventSummary
 from seapost.model.task_names import task_name
 from seapost.runtime.calls import Call, call_in, progress_text, shortened
+from seapost.runtime.operator.present import scheduled_by
 from seapost.store import call_facts, health
 from seapost.store.calls import call_async
 from seapost.store.inspection import ENVELOPES
@@ -61,15 +62,15 @@ async def find(
     seconds: float,
     in_thread: InThread = asyncio.to_thread,
 ) -> Found[DeliverySummary]:
-    """The next matches, until there are `limit` or the time is up. Without `may_read`, only an event ID matches."""
-    if (named := await _with_id(operator, where, text)) or (_words(text) and not may_read):
+    """The next matches, until there are `limit` or the time is up. Without `may_read`, only IDs and names match."""
+    if (named := await _with_id(operator, where, text)) or (_as_id(text) and not may_read):
         return Found(named, await read_calls(operator, named, in_thread) if may_read else {})
 
     async def page_at(cursor: str | None, size: int, seconds: float) -> _Page[DeliverySummary]:
         page = await operator.deliveries(where, limit=size, cursor=cursor, search_seconds=seconds, messages=True)
         return page.items, await read_calls(operator, page.items, in_thread) if may_read else {}, page.next
 
-    return await _scan(page_at, text, cursor, limit, seconds)
+    return await _scan(page_at, await _unscheduled(operator, text), cursor, limit, seconds)
 
 
 async def find_events(
@@ -92,11 +93,17 @@ async def find_events(
 
     if (event_id := _as_id(text)) and (await operator.events(named := replace(where, event_id=event_id))).items:
         where, text = named, ""
-    elif _words(text) and not may_read:
+    elif event_id and not may_read:
         return Found([], {})
-    found = await _scan(page_at, text, cursor, EVENTS_PAGE_SIZE, SECONDS if text or only_calls else SEARCH_SECONDS)
+    seconds = SECONDS if text or only_calls or where.acknowledged_by else SEARCH_SECONDS
+    found = await _scan(page_at, await _unscheduled(operator, text), cursor, EVENTS_PAGE_SIZE, seconds)
     is_cut_short = found.next and len(found.items) < EVENTS_PAGE_SIZE
     return replace(found, searched_to=time_of(UUID(found.next))) if is_cut_short else found
+
+
+async def _unscheduled(operator: Operator, text: str) -> str:
+    """A schedule's name, as `status` and the console show it, stands for its task."""
+    return ("/" in text and await scheduled_by(operator.readers, text.strip())) or text
 
 
 async def _scan(

@@ -102,13 +102,19 @@ async def search(
     key: str | None,
     event_type: str | None,
     correlation_id: str | None,
+    acknowledged: tuple[str | None, datetime | None],
     scan: int,
     limit: int,
 ) -> tuple[list[UUID], UUID | None]:
-    """The matches among the `scan` events below `before`, and the last ID examined, or None at the end."""
-    query = "select event_ids, examined_to from seapost.outbox_search_v1(%s, %s, %s, %s, %s, %s::int, %s::int)"
+    """The matches among the `scan` events below `before`, and the last ID examined, or None at the end.
+
+    `acknowledged` is by which destination, and since when.
+    """
+    query = "select event_ids, examined_to from seapost.outbox_search_v2(%s, %s, %s, %s, %s, %s, %s, %s::int, %s::int)"
     name = event_type and stored_type(event_type)
-    return (await call_async(connection, query, (low, before, key, name, correlation_id, scan, limit)))[0]
+    return (await call_async(connection, query, (low, before, key, name, correlation_id, *acknowledged, scan, limit)))[
+        0
+    ]
 
 
 async def summaries(connection: Connection, event_ids: list[UUID]) -> list[EventSummary]:

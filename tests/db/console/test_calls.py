@@ -120,7 +120,7 @@ async def test_a_call_and_its_hook_link_to_each_other(database, shop):
     assert f"{hooks[calls[0]]} (apologize, succeeded)" in await shown(database, calls[0])
 
 
-@pytest.mark.parametrize("state", ["failed", "running"])
+@pytest.mark.parametrize("state", ["retired", "running"])
 async def test_a_retired_call_names_who_retired_it_and_why(database, shop, state):
     """Also while its last attempt still runs. The reason stays text."""
     [call], browser = enqueue(database, shop[1], "ann"), console(database, actions=True)

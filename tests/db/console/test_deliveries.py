@@ -179,7 +179,7 @@ def test_a_call_reads_a_window_of_a_long_backlog(lean_kernel):
     lean_kernel.run("analyze seapost.delivery_ready")
     fill.waiting(lean_kernel.connection, BILLING, 5_000, envelope_bytes=16)
     watched = Watched(lean_kernel)
-    query = "select * from seapost.delivery_list_v2(%s, %s, null, null, null, null, null, false, %s, 50, 10)"
+    query = "select * from seapost.delivery_list_v3(%s, %s, null, null, null, null, null, false, %s, 50, 10)"
     for states in (["pending", "running", "quarantined"], ["retrying"], ["scheduled", "blocked"]):
         ran, _ = watched.run("delivery_ready", lambda kernel, of=states: kernel.rows(query, BILLING, of, UUID(int=0)))
         assert ran.read < 700, states

@@ -85,7 +85,7 @@ async def test_a_worker_that_joins_takes_the_oldest_waiting_jobs(database, tmp_p
         await seen.start_worker()
         await seen.only_running(2, started=2)
         assert seen.count("delivery_attempt_start") <= 9
-        listed = "delivery_list_v2('jobs', '{pending}', null, null, null, null, null, false, '%s', 1000, 100)"
+        listed = "delivery_list_v3('jobs', '{pending}', null, null, null, null, null, false, '%s', 1000, 100)"
         await eventually_async(lambda: seen.count(listed % UUID(int=0)) == 98)
         await seen.start_worker()
         await seen.only_running(4, started=4)

@@ -25,6 +25,7 @@ _FILTERS: Final = {
     "error": "the error code",
     "cause": "the cause",
     "message": "the message",
+    "since": "a time since",
 }
 
 

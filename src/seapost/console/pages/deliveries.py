@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from starlette.responses import Response
 
 from seapost.console.glances import previews
 from seapost.console.visit import Visit
-from seapost.model.deliveries import STATES, DeliveryFilter
+from seapost.model.deliveries import ALL_STATES, STATES, DeliveryFilter
 from seapost.model.errors import InvalidSetting
+from seapost.model.outcome import ErrorCode
 from seapost.runtime import Operator
 from seapost.runtime.call_search import SECONDS, find, unsearched_note
-from seapost.runtime.operator.present import unmatched_types
+from seapost.runtime.operator.present import other_name, unmatched_types
 
 PAGE_SIZE: Final = 50
 PAGE_SECONDS: Final = 0.08  # leaves time for the groups
@@ -24,9 +27,13 @@ async def search(visit: Visit, operator: Operator) -> Response:
     where, cursor = filter_of(visit), visit.get("cursor")
     text, may_read = search_text(visit), visit.user.payloads
     seconds = SECONDS if text or where.event_type else PAGE_SECONDS
-    page = await find(operator, where, text, cursor, may_read=may_read, limit=PAGE_SIZE, seconds=seconds)
+    page_of = partial(find, operator, text=text, cursor=cursor, may_read=may_read, limit=PAGE_SIZE, seconds=seconds)
+    page = await page_of(where)
+    other = where.event_type and not (page.items or cursor) and await other_name(operator.readers, where.event_type)
+    if other and (page.next or (await page_of(replace(where, event_type=other))).items):
+        return visit.redirect(visit.here(type=other))
     groups = [] if cursor or text else await operator.delivery_groups(where, messages=True)
-    destinations = {one.destination for one in (*groups, *page.items)} if groups or text else ()
+    destinations = {one.destination for one in (*groups, *page.items)}
     hint = ""
     if where.event_type and not (page.items or page.next or cursor):
         hint = await unmatched_types(operator.readers, [where.event_type], where.destination, where.states)
@@ -39,7 +46,7 @@ async def search(visit: Visit, operator: Operator) -> Response:
         groups=groups[:GROUPS_MAX],
         groups_left_out=len(groups[GROUPS_MAX:]),
         jobs=[] if cursor else await operator.redelivery.jobs(limit=5),
-        states=STATES,
+        states=ALL_STATES,
         wanted=where.states,
         target=where.destination or (next(iter(destinations)) if len(destinations) == 1 else None),
         filtered=bool(text) or where != DeliveryFilter(),
@@ -55,8 +62,10 @@ async def quarantine(visit: Visit, _operator: Operator) -> Response:
 def filter_of(visit: Visit) -> DeliveryFilter:
     """The list's filter."""
     states = visit.get("state")
-    if states and not {*states.split(",")} <= {*STATES}:
-        raise InvalidSetting(f"state: must be one or more of {', '.join(STATES)}, separated by commas.")
+    if states and not {*states.split(",")} <= {*ALL_STATES}:
+        raise InvalidSetting(f"state: must be one or more of {', '.join(ALL_STATES)}, separated by commas.")
+    if (code := visit.get("error")) and code not in ErrorCode:
+        raise InvalidSetting(f"error: there is no error code {code}. The codes are {', '.join(sorted(ErrorCode))}.")
     if visit.get("message"):
         visit.require("payloads")  # a match would confirm a guessed text
     return DeliveryFilter(
@@ -67,6 +76,7 @@ def filter_of(visit: Visit) -> DeliveryFilter:
         cause=visit.get("cause"),
         key=visit.get("key"),
         message_id=visit.get("message"),
+        since=visit.time("since"),
     )
 
 

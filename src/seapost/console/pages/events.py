@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from functools import partial
+
 from starlette.responses import Response
 
 from seapost.console.glances import previews
 from seapost.console.visit import Visit
 from seapost.model.deliveries import ALL_STATES
+from seapost.model.errors import InvalidSetting
 from seapost.runtime import EventFilter, Operator
 from seapost.runtime.call_report import call_states, describe_call
 from seapost.runtime.call_search import find_events, unsearched_note
 from seapost.runtime.masking import shown_payload
-from seapost.runtime.operator.present import unmatched_types
+from seapost.runtime.operator.present import other_name, unknown_destinations, unmatched_types
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
@@ -28,12 +32,20 @@ async def search(visit: Visit, operator: Operator) -> Response:
         correlation_id=visit.get("correlation"),
         since=visit.time("since"),
         until=visit.time("until"),
+        acknowledged_by=visit.get("succeeded_in"),
+        acknowledged_since=visit.time("succeeded_since"),
     )
+    if wanted.acknowledged_by and (unknown := await unknown_destinations(operator.readers, [wanted.acknowledged_by])):
+        raise InvalidSetting(unknown[0])
     if text := (visit.get("q") or "").strip():
         visit.require("payloads")  # a match would confirm a guessed value
-    page = await find_events(operator, wanted, text, visit.get("cursor"), may_read=visit.user.payloads)
-    hint = None
-    if wanted.event_type and not (page.items or page.next or text or visit.get("cursor")):
+    cursor, hint = visit.get("cursor"), None
+    page_of = partial(find_events, operator, text=text, cursor=cursor, may_read=visit.user.payloads)
+    page = await page_of(wanted)
+    other = wanted.event_type and not (page.items or cursor) and await other_name(operator.readers, wanted.event_type)
+    if other and (page.next or (await page_of(replace(wanted, event_type=other))).items):
+        return visit.redirect(visit.here(type=other))
+    if wanted.event_type and not (page.items or page.next or text or cursor):
         hint = await unmatched_types(operator.readers, [wanted.event_type], None, ALL_STATES)
     return visit.render(
         "outbox/events.html",

@@ -20,6 +20,13 @@ BAD_CURSOR: Final = "cursor: must be the complete `next` of the previous page."
 _UNSTORABLE: Final = re.compile("[\x00\ud800-\udfff]")
 
 
+def check_times(**times: object) -> None:
+    """Raise `InvalidSetting` unless each is None or a datetime with a time zone."""
+    for name, at in times.items():
+        if at is not None and (not isinstance(at, datetime) or at.utcoffset() is None):
+            raise InvalidSetting(f"{name}: must be a datetime with a time zone.")
+
+
 def check_uuid(event_id: UUID | str) -> UUID:
     """Parse an event ID."""
     try:

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from uuid import UUID, uuid4
 
 from seapost.model.causes import in_words
-from seapost.model.deliveries import STATES, WAITING, DeliveryFilter, DeliverySummary
+from seapost.model.deliveries import LEASED, STATES, WAITING, DeliveryFilter, DeliverySummary
 from seapost.model.errors import InvalidSetting
 from seapost.model.redelivery import LEFT_OUT_BY_RULE, JobKind, Selection, left_out_lines
 from seapost.model.task_names import task_name
@@ -111,7 +111,7 @@ class Change:
             spares_healthy: leave out the waiting deliveries that have not failed.
         """
         states = [one for one in where.states if one in ACTIONS[self.action]]
-        extra = ["running"] if self.action == "retire" and "retrying" in states and "running" not in states else []
+        extra = [one for one in LEASED if self.action == "retire" and "retrying" in states and one not in states]
         where = replace(where, states=states + extra)
         found = await find(
             self.operator, where, text, cursor, may_read=bool(text), limit=SELECTION_MAX, seconds=SELECT_SECONDS
@@ -252,7 +252,9 @@ class Change:
         if count := sum(one.state not in LEFT_OUT_BY_RULE for one in left):
             lines.insert(0, _left(count, is_cut_short=is_cut_short, is_retry=is_retry))
         verb = "queued for another attempt" if is_retry else "retired"
-        return " ".join([f"{done:,} of {len(event_ids):,} {verb}.", *lines]), not lines
+        are_all_running = not (is_retry or is_cut_short) and count == len(event_ids)
+        totals = [] if are_all_running else [f"{done:,} of {len(event_ids):,} {verb}."]
+        return " ".join([*totals, *lines]), not lines
 
     @property
     def _kind(self) -> JobKind:

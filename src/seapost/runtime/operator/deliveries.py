@@ -12,7 +12,7 @@ from uuid import UUID
 from seapost.model.deliveries import ALL_STATES, DeliveryFilter, DeliveryGroup, DeliverySummary
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.databases import Session
-from seapost.runtime.operator.arguments import BAD_CURSOR, check_limit, check_texts
+from seapost.runtime.operator.arguments import BAD_CURSOR, check_limit, check_texts, check_times
 from seapost.runtime.operator.present import unknown_destination
 from seapost.runtime.operator.results import Page, page_of
 from seapost.store import delivery_list, health
@@ -80,6 +80,7 @@ def _checked(where: DeliveryFilter) -> DeliveryFilter:
     )
     key = str(where.key) if isinstance(where.key, int | UUID) else where.key
     check_texts(key=key, message_id=where.message_id)
+    check_times(since=where.since)
     if where.message_id is not None and not re.fullmatch(r"[0-9a-f]{16}", where.message_id):
         raise InvalidSetting("message_id: must be the 16 hexadecimal digits that identify a group's message.")
     if isinstance(where.states, str) or not all(state in ALL_STATES for state in where.states):

@@ -1,4 +1,4 @@
-"""Says what the database has, when a destination or a type selects nothing."""
+"""Says what the database has, or what a name may mean, when a destination or a type selects nothing."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from collections.abc import Collection, Sequence
 from typing import Final
 
 from seapost.model.deliveries import STATES
-from seapost.model.task_names import stored_type
+from seapost.model.task_names import ANY_MODULE, TYPE_PREFIXES, stored_type
 from seapost.runtime.databases import Session
 from seapost.runtime.operator.connections import Readers
-from seapost.store import delivery_list, health
+from seapost.store import delivery_list, health, schedules
 
 NAMES_MAX: Final = 20
 
@@ -28,6 +28,26 @@ async def unknown_destinations(readers: Readers, names: Sequence[str]) -> list[s
     async with readers.connection() as connection:
         known = await health.routed(connection)
         return [await unknown_destination(connection, name) for name in names if name not in known]
+
+
+async def scheduled_by(readers: Readers, name: str) -> str | None:
+    """The task or event type of the schedule with this name, which may have its application as `status` shows it."""
+    async with readers.connection() as connection:
+        runs = await schedules.last_runs(connection)
+    return next((last.runs for shown, (last, *_) in runs.items() if name in (shown, shown.partition("/")[2])), None)
+
+
+async def other_name(readers: Readers, name: str) -> str | None:
+    """What a filter by type may mean instead: the task of a schedule, or a task without its module."""
+    if (scheduled := await scheduled_by(readers, name)) not in (None, name):
+        return scheduled
+    if "." in name or "/" in name:
+        return None
+    async with readers.connection() as connection:
+        types = await delivery_list.routed_types(connection, sorted(await health.routed(connection)))
+    has_tasks = any(one.startswith(TYPE_PREFIXES) for one in types)
+    is_type = name.partition("@")[0] in {one.partition("@")[0] for one in types}
+    return ANY_MODULE + name if has_tasks and not is_type else None
 
 
 async def unmatched_types(

@@ -9,7 +9,7 @@ from uuid import UUID
 
 from seapost.model.errors import InvalidSetting
 from seapost.model.inspection import EventFilter, EventPage
-from seapost.runtime.operator.arguments import BAD_CURSOR, check_limit, check_texts, check_uuid
+from seapost.runtime.operator.arguments import BAD_CURSOR, check_limit, check_texts, check_times, check_uuid
 from seapost.runtime.operator.connections import Readers
 from seapost.store import inspection
 
@@ -29,6 +29,8 @@ async def search_events(
     """One page of matches. Every call advances, however small `seconds` is."""
     key = str(where.key) if isinstance(where.key, int | UUID) else where.key
     check_texts(key=key, event_type=where.event_type, correlation_id=where.correlation_id)
+    check_texts(acknowledged_by=where.acknowledged_by)
+    check_times(since=where.since, until=where.until, acknowledged_since=where.acknowledged_since)
     check_limit(limit)
     if not seconds >= 0:
         raise InvalidSetting("search_seconds: must be at least 0.")
@@ -44,6 +46,7 @@ async def search_events(
                 key=key,
                 event_type=where.event_type,
                 correlation_id=where.correlation_id,
+                acknowledged=(where.acknowledged_by, where.acknowledged_since),
                 scan=SCAN_EVENTS,
                 limit=limit + 1 - len(found),
             )
@@ -64,8 +67,8 @@ def time_of(event_id: UUID) -> datetime:
 
 
 def _id_range(where: EventFilter, cursor: str | None) -> tuple[UUID, UUID]:
-    low = 0 if where.since is None else _first_id("since", where.since)
-    before = _LAST_ID if where.until is None else _first_id("until", where.until)
+    low = 0 if where.since is None else _first_id(where.since)
+    before = _LAST_ID if where.until is None else _first_id(where.until)
     if where.since is not None and where.until is not None and where.since >= where.until:
         raise InvalidSetting("since: must be before until.")
     if where.event_id is not None:
@@ -77,7 +80,5 @@ def _id_range(where: EventFilter, cursor: str | None) -> tuple[UUID, UUID]:
         raise InvalidSetting(BAD_CURSOR) from None
 
 
-def _first_id(name: str, at: object) -> int:
-    if not isinstance(at, datetime) or at.utcoffset() is None:
-        raise InvalidSetting(f"{name}: must be a datetime with a time zone.")
+def _first_id(at: datetime) -> int:
     return max(0, (at - _EPOCH) // _MILLISECOND) << _TIME_SHIFT

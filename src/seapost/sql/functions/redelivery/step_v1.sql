@@ -3,7 +3,7 @@
 -- it. `p_envelopes` are the purged events among them, in any order. A null `p_last` finishes the job, except that the
 -- retirement of a whole destination starts another pass if deliveries are left. That of a selection keeps its cursor
 -- until the batch's leases have ended, or with `lastAttempt` are marked. A reconciliation waits for the leases of a
--- held destination.
+-- held destination. A running delivery counts as processed once its attempt is marked as the last.
 -- Locks: the advisory locks "retention hold", shared, and "redelivery"; the job's row; its authorization's row, shared;
 -- for a retirement the advisory lock "delivery set", shared, and the queue rows; those of reconcile_finish.
 -- Errors: SP012 wrong isolation level, SP013 invalid argument, SP070 not authorized, SP071 the routes do not allow the
@@ -22,6 +22,7 @@ declare
     v_count bigint;
     v_is_whole boolean;
     v_marked uuid[] := '{}';
+    v_marked_before uuid[] := '{}';
 begin
     if current_setting('transaction_isolation') <> 'read committed' then
         raise exception using errcode = 'SP012', message = 'redelivery must run in a READ COMMITTED transaction';
@@ -47,6 +48,10 @@ begin
         v_count := case v_job.kind when 'retire' then seapost.redelivery_retire(v_job, p_event_ids)
             else seapost.redelivery_open(v_job, p_event_ids, p_envelopes) end;
         if v_job.selection ? 'lastAttempt' then
+            v_marked_before := array(
+                select m.event_id from seapost.last_attempt as m
+                join seapost.delivery_lease as l using (event_id, destination, attempt_id)
+                where m.destination = v_destination);
             v_marked := seapost.redelivery_mark_running(v_job, p_event_ids);
             perform seapost.delivery_recover_v2(10000, '0', null) where v_marked <> '{}';  -- its worker may be gone
         end if;
@@ -57,6 +62,7 @@ begin
             perform seapost.delivery_recover_v2(10000, '0', null);
             p_last := p_after;
         end if;
+        v_count := v_count + (select count(*) from unnest(v_marked) as m (id) where m.id <> all (v_marked_before));
         update seapost.redelivery_job as j set last_event_id = p_last, processed = j.processed + v_count
         where j.job_id = p_job_id;
     elsif v_job.kind = 'retire' and v_is_whole
@@ -68,6 +74,8 @@ begin
         update seapost.redelivery_job as j set state = 'finished', ended_at = seapost.clock_now()
         where j.job_id = p_job_id;
         perform seapost.audit_append(p_operator, 'redelivery.finish',
-            format('%s: %s, %s deliveries', p_job_id, v_job.kind, v_job.processed), null);
+            format('%s: %s, %s deliveries', p_job_id, v_job.kind, v_job.processed) || case
+                when jsonb_array_length(v_job.selection -> 'eventIds') = 1
+                then ', event ' || (v_job.selection #>> '{eventIds,0}') else '' end, null);
     end if;
 end $$;

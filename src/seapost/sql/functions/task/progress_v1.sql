@@ -12,8 +12,9 @@ set enable_seqscan = off
 set jit = off
 as $$
     select c.event_id, c.destination::text, c.state, p.place
-    from (select l.event_id, l.destination, 'running' as state
-          from (select l.event_id, l.destination from seapost.delivery_lease as l
+    from (select l.event_id, l.destination,
+              case when l.expires_at > seapost.clock_now() then 'running' else 'interrupted' end as state
+          from (select l.event_id, l.destination, l.expires_at from seapost.delivery_lease as l
                 where l.destination = any (p_destinations) limit 1000) as l
           union all
           select r.event_id, r.destination, 'waiting'

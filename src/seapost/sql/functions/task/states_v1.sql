@@ -1,6 +1,7 @@
 -- Purpose: for operators, the state of each of these events that is a call of a task. Celery's calls do not read
 -- `succeeded`, because Celery has the outcome: one that went to its broker is `relayed`, and one that ran here is
 -- `finished`, also if it asked for a retry or had expired. The path of a task is at the end of its envelope (TSK-08).
+-- A job whose lease has expired is `interrupted`, and one that was given up is `retired`.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.task_states_v1(p_event_ids uuid[])
@@ -15,6 +16,13 @@ as $$
 begin
     return query
     select u.id, c.destination, case
+        when c.state = 'running' and exists (
+            select from seapost.delivery_lease as l
+            where l.event_id = u.id and l.destination = c.destination and l.expires_at <= seapost.clock_now())
+            then 'interrupted'
+        when c.state = 'failed' and exists (
+            select from seapost.delivery_retired as g where g.event_id = u.id and g.destination = c.destination)
+            then 'retired'
         when c.state <> 'succeeded' then c.state
         when position(',"task":"celery:'::bytea in substring(c.envelope from length(c.envelope) - 1024)) = 0
             then c.state

@@ -1,12 +1,12 @@
 -- Purpose: examines the newest `p_scan` events with `p_low` <= ID < `p_before`, and returns up to `p_limit` that match
 -- all given filters, newest first. `examined_to` is the last ID of that window, or null if the range ends in it.
--- `p_key` is an aggregate ID or kind/ID, and `p_type` is a type or a task. Only the primary key is used, so appends
--- maintain no index for searching.
+-- `p_key` is an aggregate ID or kind/ID, and `p_type` is a type or a task. `p_acknowledged_by` is a destination. Only
+-- the primary key is used, so appends maintain no index for searching.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
-create or replace function seapost.outbox_search_v1(
-    p_low uuid, p_before uuid, p_key text, p_type text, p_correlation_id text, p_scan int, p_limit int,
-    out event_ids uuid[], out examined_to uuid
+create or replace function seapost.outbox_search_v2(
+    p_low uuid, p_before uuid, p_key text, p_type text, p_correlation_id text, p_acknowledged_by text,
+    p_acknowledged_since timestamptz, p_scan int, p_limit int, out event_ids uuid[], out examined_to uuid
 )
 returns record
 language plpgsql
@@ -40,5 +40,9 @@ begin
           and (v_member is null or v_member = substring(
               e.envelope from position('"correlationId":'::bytea in substring(e.envelope for 2048))
               for length(v_member)))
+          and (p_acknowledged_by is null and p_acknowledged_since is null or exists (
+              select from seapost.delivery_acknowledgement as a
+              where a.event_id = e.event_id and a.destination = coalesce(p_acknowledged_by, a.destination)
+                and a.acknowledged_at >= coalesce(p_acknowledged_since, '-infinity') offset 0))
         order by e.event_id desc limit p_limit);
 end $$;

@@ -1,16 +1,17 @@
 -- Purpose: lists up to `p_limit` unfinished deliveries of a destination with an event ID above `p_after`, in ID order.
--- The states are pending, retrying, running, scheduled, blocked and quarantined. `since` is when the delivery became
--- due, or was quarantined. `cause` is the label of the error's reference, such as http-401, or else its code. `p_type`
--- is a type or a task. One call considers at most `p_scan` waiting and `p_scan` quarantined deliveries. If that may
+-- The states are pending, retrying, running, interrupted (its lease has expired), scheduled, blocked and quarantined.
+-- `since` is when the delivery became due, or was quarantined, and `p_since` is the earliest to list.
+-- `cause` is the label of the error's reference, such as http-401, or else its code. `p_type` is a type or a task.
+-- One call considers at most `p_scan` waiting and `p_scan` quarantined deliveries. If that may
 -- not be all, a last row without a state has the ID to continue after. `p_key` is an aggregate ID, kind/ID or kind/.
 -- The state retired lists stored events instead, with their last error and the time of their retirement.
 -- `p_messages` adds the error's message, and `message_id`, a digest of it that `p_message_id` matches.
 -- A follow-up that waits for its group is scheduled without a time, and `since` is when it was enqueued (TSK-38).
 -- Locks: none.
 -- Errors: SP013 invalid argument.
-create or replace function seapost.delivery_list_v2(
+create or replace function seapost.delivery_list_v3(
     p_destination text, p_states text[], p_type text, p_error_code text, p_cause text, p_key text, p_message_id text,
-    p_messages boolean, p_after uuid, p_scan int, p_limit int
+    p_messages boolean, p_after uuid, p_scan int, p_limit int, p_since timestamptz default null
 )
 returns table (
     event_id uuid, state text, since timestamptz, available_at timestamptz, error_code text, error_ref text, cause text,
@@ -30,6 +31,8 @@ declare
     v_now constant timestamptz := seapost.clock_now();
     v_last constant uuid := 'ffffffff-ffff-ffff-ffff-ffffffffffff';
     v_attempts_min constant int := (coalesce(p_error_code, p_cause, p_message_id) is not null)::int;
+    v_since constant timestamptz := coalesce(p_since, '-infinity');
+    v_leases constant boolean := p_states && '{running,interrupted}';
     v_members constant int[] := array(
         select m.member_id from seapost.delivery_set_member as m where m.destination = p_destination
           and seapost.outbox_is_named(to_jsonb(array[p_type]), m.event_type, null) is not false);
@@ -39,7 +42,7 @@ declare
     v_to uuid;
 begin
     if (p_scan between 1 and 100000 and p_limit >= 1 and p_after is not null
-        and p_states <@ '{pending,retrying,running,scheduled,blocked,quarantined,retired}') is not true then
+        and p_states <@ '{pending,retrying,running,interrupted,scheduled,blocked,quarantined,retired}') is not true then
         raise exception using errcode = 'SP013',
             message = 'p_scan must be 1 to 100000, p_limit at least 1, p_after not null and p_states known states';
     end if;
@@ -76,15 +79,16 @@ begin
     v_quarantined := array(
         select q.event_id from seapost.outbox_quarantine as q
         where 'quarantined' = any (p_states) and q.event_id > p_after and q.destination = p_destination
-          and (p_error_code is null or q.reason = p_error_code)
+          and (p_error_code is null or q.reason = p_error_code) and q.quarantined_at >= v_since
         order by q.event_id limit p_scan);
     if 'retired' = any (p_states) then
         v_retired := array(select g.event_id from seapost.delivery_retired as g
-                           where g.event_id > p_after and g.destination = p_destination order by 1 limit p_scan);
+                           where g.event_id > p_after and g.destination = p_destination and g.retired_at >= v_since
+                           order by 1 limit p_scan);
     end if;
     v_to := least(v_to, v_quarantined[p_scan], v_retired[p_scan]);
     if v_waiting || v_quarantined || v_retired = '{}' and v_to is null and not exists (
-        select from seapost.delivery_lease as l where 'running' = any (p_states) and l.destination = p_destination)
+        select from seapost.delivery_lease as l where v_leases and l.destination = p_destination)
     then
         return;  -- planning the next statement would cost more than everything above
     end if;
@@ -101,8 +105,9 @@ begin
                   null as reason, null as ref, null::timestamptz as reviewed_at, null::bigint as attempt_id
               from seapost.delivery_ready as r where r.event_id = any (v_waiting) and r.destination = p_destination
               union all
-              select l.event_id, l.member_id, l.attempt_count - 1, l.created_at, null, 'running', null, null, null, null
-              from seapost.delivery_lease as l where 'running' = any (p_states) and l.destination = p_destination
+              select l.event_id, l.member_id, l.attempt_count - 1, l.created_at, null,
+                  case when l.expires_at > v_now then 'running' else 'interrupted' end, null, null, null, null
+              from seapost.delivery_lease as l where v_leases and l.destination = p_destination
               union all
               select q.event_id, null, 0, q.quarantined_at, null, 'quarantined', q.reason, q.sanitized_error_ref,
                   q.acknowledged_at, q.attempt_id
@@ -112,7 +117,7 @@ begin
               select g.event_id, g.member_id, g.attempt_count, g.retired_at, null, 'retired', null, null, null, null
               from seapost.delivery_retired as g
               where g.event_id = any (v_retired) and g.destination = p_destination) as u
-          where u.event_id > p_after and u.event_id <= coalesce(v_to, v_last)
+          where u.event_id > p_after and u.event_id <= coalesce(v_to, v_last) and u.since >= v_since
             and coalesce(u.state = any (p_states), p_states && '{pending,retrying}')
           order by u.event_id offset 0) as d
     left join lateral (
