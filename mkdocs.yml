@@ -94,6 +94,7 @@ nav:
       - Background jobs:
           - guides/slow-work.md
           - guides/scheduling.md
+          - guides/groups.md
           - guides/tenants.md
           - guides/ordering.md
       - In your application:

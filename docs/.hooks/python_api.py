@@ -29,7 +29,10 @@ MODULES: Final[dict[str, tuple[str, ...] | None]] = {
     "seapost.adapters.asyncpg": ("append_async", "append_many_async", "AsyncpgTransactions"),
     "seapost.adapters.django": ("append", "append_many", "DjangoTransactions"),
     "seapost.django.project": ("settings",),
-    "seapost.django.tasks": ("options", "unique", "received", "resume", "step", "progress", "cancel"),
+    "seapost.django.tasks": (
+        *("options", "unique", "received", "resume", "step", "progress", "cancel"),
+        *("enqueue_all", "group", "cancel_group"),
+    ),
     "seapost.django.testing": ("run_until_idle",),
     "seapost.alembic": None,
     "seapost.contracts": ("Receipt", "ProjectionReceipt", "kernel_receipts"),
