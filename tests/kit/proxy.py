@@ -15,8 +15,10 @@ import socket
 import struct
 import sys
 import threading
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from enum import StrEnum
+from functools import partial
 from types import TracebackType
 from typing import Final, Self
 
@@ -71,6 +73,7 @@ class Proxy:
 
     Attributes:
         connections, refused: how many callers were connected, and how many were turned away.
+        round_trips: for each connection in order, how often its caller has sent something first or after an answer.
         is_refusing: set it to turn away whoever calls, as where nobody listens.
     """
 
@@ -87,6 +90,8 @@ class Proxy:
         self.port: int = self._listening.getsockname()[1]
         self.connections = 0
         self.refused = 0
+        self.round_trips: list[int] = []
+        self._last_ways: list[Way] = []
         self.is_refusing = False
 
     @classmethod
@@ -202,14 +207,22 @@ class Proxy:
             with self._lock:
                 self._pairs.append((near, far))
                 gates = self._gates
-            for gate, from_socket, to_socket in ((gates[Way.UP], near, far), (gates[Way.DOWN], far, near)):
-                pump = threading.Thread(target=self._pump, args=(gate, from_socket, to_socket), daemon=True)
+            self.round_trips.append(0)
+            self._last_ways.append(Way.DOWN)
+            for way, from_socket, to_socket in ((Way.UP, near, far), (Way.DOWN, far, near)):
+                count = partial(self._count, len(self.round_trips) - 1, way)
+                pump = threading.Thread(
+                    target=self._pump, args=(gates[way], from_socket, to_socket, count), daemon=True
+                )
                 self._pumps.append(pump)
                 pump.start()
 
-    def _pump(self, gate: _Gate, from_socket: socket.socket, to_socket: socket.socket) -> None:
+    def _pump(
+        self, gate: _Gate, from_socket: socket.socket, to_socket: socket.socket, count: Callable[[], None]
+    ) -> None:
         try:
             while block := from_socket.recv(BLOCK_BYTES):
+                count()
                 self._wait(gate)
                 if gate.bytes_left is not None and len(block) >= gate.bytes_left:
                     to_socket.sendall(block[: gate.bytes_left])
@@ -223,6 +236,10 @@ class Proxy:
             to_socket.shutdown(socket.SHUT_WR)
         except OSError:
             _reset((from_socket, to_socket))
+
+    def _count(self, number: int, way: Way) -> None:
+        self.round_trips[number] += (self._last_ways[number], way) == (Way.DOWN, Way.UP)
+        self._last_ways[number] = way
 
     def _wait(self, gate: _Gate) -> None:
         gate.waiting += 1
