@@ -223,6 +223,29 @@ def test_a_command_does_not_load_what_it_does_not_need(tmp_path: Path) -> None:
     assert done.stdout.split() == ["seapost.cli.commands.migrate"]
 
 
+@pytest.mark.parametrize("arguments", [["--help"], [], ["statsu"]])
+def test_the_list_of_commands_loads_none_of_them(tmp_path: Path, arguments: list[str]) -> None:
+    """Nor does a misspelt name."""
+    code = (
+        f"import sys; from seapost.cli.main import run; run({arguments});"
+        " print([name for name in sys.modules if '.cli.commands.' in name])"
+    )
+    done = finished(Path(sys.executable), ("-c", code), folder=tmp_path, env=None)
+    assert "status" in done.stdout + done.stderr
+    assert done.stdout.splitlines()[-1] == "[]"
+
+
+def test_the_list_of_commands_repeats_their_own_help() -> None:
+    """Each has the first paragraph of its help, under its heading."""
+
+    def lines(*arguments: str) -> dict[str, tuple[str, str]]:
+        group: Any = get_command(program(arguments=arguments))
+        commands = group.commands
+        return {name: (one.help.partition("\n\n")[0], one.rich_help_panel) for name, one in commands.items()}
+
+    assert lines("--help") == lines()
+
+
 @pytest.mark.parametrize("name", ["seapost", "orbit", "oceanway"])
 def test_the_version_loads_no_command_and_no_driver(tmp_path: Path, name: str) -> None:
     """A command, and what it depends on, is imported only when it runs."""

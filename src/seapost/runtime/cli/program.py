@@ -54,18 +54,23 @@ def add_commands(
     arguments: Sequence[str] = (),
     *,
     panels: Mapping[str, str] | None = None,
+    summaries: Mapping[str, str] | None = None,
 ) -> None:
     """Import and add the commands that a command line needs: its own, none for `--version`, or else all.
 
     Args:
         commands: each name, and its function or `typer.Typer` as `module:attribute` within `package`.
         panels: headings of the help, and their commands separated by spaces. The others are under "Advanced".
+        summaries: the commands' lines in the help. With them, a command line that names no command imports none.
     """
     first = arguments[0] if arguments else ""
     headings = {name: heading for heading, names in (panels or {}).items() for name in names.split()}
     for name in [first] if first in commands else [] if first == "--version" else commands:
-        found = pkgutil.resolve_name(f"{package}.{commands[name]}")
         panel = headings.get(name, "Advanced") if panels else None
+        if summaries and arguments and commands.keys().isdisjoint(arguments):
+            _ = app.command(name, help=summaries[name], rich_help_panel=panel)(lambda: None)
+            continue
+        found = pkgutil.resolve_name(f"{package}.{commands[name]}")
         if isinstance(found, typer.Typer):
             app.add_typer(found, name=name, rich_help_panel=panel)
         else:
