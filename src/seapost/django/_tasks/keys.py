@@ -8,12 +8,9 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any, Final, ParamSpec, Protocol, TypeVar, cast
 
-from django.db import transaction
-
 from seapost.adapters._django.routing import project_alias
-from seapost.adapters.django import _append_anywhere
+from seapost.adapters.django import _append_unless_held
 from seapost.contracts.envelope import PreparedEvent
-from seapost.django._queues.stored import one_row
 from seapost.django._tasks.options import warn_if_ignored
 from seapost.django._tasks.packages import Task, TaskResult
 from seapost.outbox.append import Key
@@ -79,9 +76,5 @@ def unique(task: Enqueuer[Given, ResultT_co], key: Key | None) -> Enqueuer[Given
 
 
 def append_unique(event: PreparedEvent, key: UniqueKey) -> None:
-    """The key's lock needs a transaction. `AlreadyEnqueued` comes after the block, or the caller's would roll back."""
-    with transaction.atomic(project_alias(), savepoint=False):  # pyright: ignore[reportGeneralTypeIssues]
-        query, arguments = key.locking()
-        if (holder := (one_row(query, *arguments) or [None])[0]) is None:
-            _append_anywhere([event], project_alias())
-    key.require_free(holder)
+    """`AlreadyEnqueued` comes after the statement, so the caller's transaction stays usable."""
+    key.require_free(_append_unless_held(event, key.locking(), project_alias()))
