@@ -14,6 +14,7 @@ security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 set jit = off
+set plan_cache_mode = force_generic_plan
 as $$
     select i.receipt_candidate, i.committed_at,
         exists (select from seapost.inbox_receipt as o where o.consumer = k.consumer offset 0)

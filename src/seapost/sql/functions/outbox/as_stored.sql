@@ -8,6 +8,7 @@ create or replace function seapost.outbox_as_stored(p_envelopes bytea[], p_gener
 returns bytea[]
 language plpgsql
 set search_path = pg_catalog, pg_temp
+set plan_cache_mode = force_generic_plan
 as $$
 declare
     v_envelopes bytea[] := '{}';

@@ -10,6 +10,7 @@ create or replace function seapost.outbox_compare(
 returns void
 language plpgsql
 set search_path = pg_catalog, pg_temp
+set plan_cache_mode = force_generic_plan
 as $$
 #variable_conflict use_column
 declare

@@ -8,6 +8,7 @@ returns void
 language plpgsql
 stable
 set search_path = pg_catalog, pg_temp
+set plan_cache_mode = force_generic_plan
 as $$
 declare
     v_created_at constant timestamptz := (select e.created_at from seapost.event as e where e.event_id = p_event_id);

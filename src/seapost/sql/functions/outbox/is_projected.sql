@@ -6,6 +6,7 @@ returns boolean
 language plpgsql
 stable
 set search_path = pg_catalog, pg_temp
+set plan_cache_mode = force_generic_plan
 as $$
 declare
     v_type constant text := (select e.event_type from seapost.event as e where e.event_id = p_event_id);

@@ -6,6 +6,7 @@ returns boolean
 language sql
 stable
 set search_path = pg_catalog, pg_temp
+set plan_cache_mode = force_generic_plan
 as $$
     select exists (
         select from seapost.archived_event as e

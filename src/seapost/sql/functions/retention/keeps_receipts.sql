@@ -7,6 +7,7 @@ returns boolean
 language plpgsql
 stable
 set search_path = pg_catalog, pg_temp
+set plan_cache_mode = force_generic_plan
 as $$
 begin
     return exists (select from seapost.event as e where e.event_id = p_event_id

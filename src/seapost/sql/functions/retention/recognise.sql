@@ -9,6 +9,7 @@ create or replace function seapost.retention_recognise()
 returns trigger
 language plpgsql
 set search_path = pg_catalog, pg_temp
+set plan_cache_mode = force_generic_plan
 as $$
 begin
     if tg_nargs > 0 and substr(uuid_send(new.event_id), 1, 6)

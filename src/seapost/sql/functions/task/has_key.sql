@@ -6,6 +6,7 @@ returns boolean
 language plpgsql
 stable
 set search_path = pg_catalog, pg_temp
+set plan_cache_mode = force_generic_plan
 as $$
 begin
     return p_named.name ~ '/[0-9a-f]{64}$' and exists (

@@ -17,6 +17,7 @@ set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 set enable_bitmapscan = off
 set jit = off
+set plan_cache_mode = force_generic_plan
 as $$
 declare
     v_type constant text := (select e.event_type from seapost.event as e where e.event_id = p_event_id);

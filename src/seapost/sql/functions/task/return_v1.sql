@@ -9,6 +9,7 @@ security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 set jit = off
+set plan_cache_mode = force_generic_plan
 as $$
 begin
     if exists (select from seapost.inbox_receipt as i where i.consumer = p_consumer and i.event_id = p_event_id) then
