@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple, cast
 from uuid import UUID
 
-from seapost.model.causes import AFTER_STEP, TASK_CANCELLED, cause_of, has_failed
+from seapost.model.causes import AFTER_STEP, SNOOZED, TASK_CANCELLED, cause_of, has_failed
 from seapost.model.deliveries import LEASED
 from seapost.model.failure import Blame, Failure
 from seapost.model.marks import NO_RESULTS
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from seapost.store.status import AttemptRecord, EventRecord
 
 _SINGLE_START: Final = Failure(Blame.EVENT, may_have_applied=True)  # an earlier attempt has left its mark
-_STOPS: Final[Mapping[str | None, str]] = {AFTER_STEP: "paused", TASK_CANCELLED: "cancelled"}
+_STOPS: Final[Mapping[str | None, str]] = {AFTER_STEP: "paused", SNOOZED: "snoozed", TASK_CANCELLED: "cancelled"}
 _ARCHIVED: Final = {"acknowledged": "succeeded", "cancelled": "cancelled", "retired": "retired"}
 _CELERYS: Final = {
     "relayed": "It was published to Celery's broker. Celery has the outcome.",
@@ -44,11 +44,29 @@ _WORKERS_CASES: Final = {
 
 
 class Relative(NamedTuple):
-    """A call's hook, a hook's call, or a group's follow-up."""
+    """A call's hook, a hook's call, a group's follow-up, or a job that fills a limit."""
 
     event_id: UUID
     task: str | None
     state: str
+
+
+class LimitWait(NamedTuple):
+    """What a due job waits for. It shows no argument.
+
+    Attributes:
+        number: its task's limit; None if it waits for an earlier run of its schedule.
+        running: up to 20 of the jobs that count against that.
+    """
+
+    number: int | None
+    running: Sequence[Relative]
+
+    @property
+    def note(self) -> str:
+        """As a sentence."""
+        reason = f"its limit of {self.number:,} at once" if self.number else "an earlier run of its schedule"
+        return f"It waits for {reason}, and uses no attempt."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -78,6 +96,7 @@ class CallReport:
     group: GroupResult | None
     follow_up: Relative | None
     waits_for_group: bool
+    limit_wait: LimitWait | None
     has_value: bool
     value: str | None
     has_progress: bool
@@ -87,6 +106,11 @@ class CallReport:
     def is_retrying(self) -> bool:
         """Whether it waits because an attempt went wrong."""
         return self.state == "waiting" and self.last_run in {"failed", "interrupted"}
+
+    @property
+    def snoozes(self) -> int:
+        """How often it has raised `Snooze`."""
+        return sum(word == "snoozed" for word in self.outcomes.values())
 
 
 async def describe_call(
@@ -105,12 +129,15 @@ async def describe_call(
         hooks, hook_of = await _relatives(connection, facts.hooks), await _call_of(connection, event)
         group = groups.result_of(await call_facts.group_of(connection, event.event_id))
         follow_ups = await _relatives(connection, [group.id] if group else [])
+        found = await call_facts.limit_wait(connection, delivery) if state == "waiting" else None
+        limit_wait = LimitWait(found[0], await _relatives(connection, found[1])) if found else None
     awaited = group.waiting + group.running if group and (group.id, state) == (event.event_id, "waiting") else 0
     outcomes = {one.attempt_number: _outcome(one, state) for one in attempts}
     runs = [(number, word) for number, word in outcomes.items() if word not in {"running", "waiting", "not started"}]
     notes = [
         _last_run_note(*runs[-1], state) if runs else None,
         f"It waits for its group. Members that have not ended: {awaited:,}." if awaited else None,
+        limit_wait.note if limit_wait and not awaited else None,
         _CELERYS.get(state),
         f"Its value was not kept, because {facts.problem}." if state == "succeeded" and facts.problem else None,
         _ending(facts) if state in LEASED else None,
@@ -129,6 +156,7 @@ async def describe_call(
         group=group,
         follow_up=next(iter(follow_ups), None),
         waits_for_group=awaited > 0,
+        limit_wait=limit_wait,
         has_value=value is not None,
         value=_value_text(event, value, hidden) if may_read and value else None,
         has_progress=place is not None,
@@ -190,6 +218,8 @@ def _outcome(attempt: AttemptRecord, state: str) -> str:
 def _last_run_note(number: int, outcome: str, state: str) -> str | None:
     if (outcome, state) == ("paused", "waiting"):
         return "It paused after a step, and goes on from its place. That is no failure."
+    if (outcome, state) == ("snoozed", "waiting"):
+        return "It snoozed, and starts again later. That is no failure, and uses no attempt."
     if outcome != "interrupted":
         return None
     return (

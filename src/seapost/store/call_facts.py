@@ -64,6 +64,13 @@ async def inspect(connection: Connection, event_id: UUID) -> Facts:
     return Facts(*(await call_async(connection, query, (event_id,)))[0])
 
 
+async def limit_wait(connection: Connection, delivery: DeliveryRecord) -> tuple[int | None, list[UUID]] | None:
+    """The row of `limit_inspect_v1`, if the job waits under its limit key."""
+    query = "select number, running from seapost.limit_inspect_v1(%s, %s)"
+    rows = await call_async(connection, query, (delivery.event_id, delivery.destination))
+    return (rows[0][0], rows[0][1]) if rows else None
+
+
 async def group_of(connection: Connection, event_id: UUID) -> str | None:
     """The answer of `task_group_v1` for the group of which this job is a member or the follow-up."""
     query = "select seapost.task_group_v1(seapost.task_group_of_v1(%s))"

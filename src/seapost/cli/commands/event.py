@@ -55,7 +55,7 @@ def show(
     if call:
         call = call if payload else replace(call, value=None, progress=None)
         document["call"], blocks = _call_document(call), [Fields(_call_fields(call)), *map(inert, call.notes), ""]
-    is_stopped = call and call.last_run in {"paused", "cancelled"}
+    is_stopped = call and call.last_run in {"paused", "snoozed", "cancelled"}
     blocks += [
         Fields({**_fields(event, is_call=call is not None), **archive}),
         "",
@@ -105,6 +105,7 @@ async def _read(operator: Operator, event_id: UUID) -> tuple[EventDetails, CallR
 
 def _call_document(call: CallReport) -> dict[str, object]:
     retired, value = call.retirement, {"value": json.loads(call.value)} if call.value else {}
+    wait = call.limit_wait
     return {
         "task": call.task,
         "state": call.state,
@@ -115,6 +116,8 @@ def _call_document(call: CallReport) -> dict[str, object]:
         "hookOf": call.hook_of and call.hook_of.event_id,
         "group": call.group and call.group.id,
         "waitsForGroup": call.waits_for_group,
+        "limitWait": wait and {"limit": wait.number, "running": [one.event_id for one in wait.running]},
+        "snoozes": call.snoozes,
         "progress": call.progress and json.loads(call.progress),
         "hasValue": call.has_value,
         **value,
@@ -130,6 +133,8 @@ def _call_fields(call: CallReport) -> dict[str, object]:
         "hook": "; ".join(map(_relative, call.hooks)),
         "hook of": call.hook_of and _relative(call.hook_of),
         "group": call.group and call.group.id,
+        "waits for": call.limit_wait and "; ".join(map(_relative, call.limit_wait.running)),
+        "snoozes": call.snoozes,
         "value": call.has_value and not call.value and "kept; --payload shows it",
     }
     return {name: value for name, value in fields.items() if value}

@@ -100,7 +100,7 @@ begin
               select r.event_id, r.member_id, r.attempt_count, r.created_at as since, r.available_at,
                   case when r.scheduled then case when r.available_at > v_now then 'scheduled' else 'pending' end
                        when r.blocked then 'blocked'
-                       when r.attempt_count = 0 or seapost.task_is_paused(r.event_id) then 'pending'
+                       when r.attempt_count = 0 or seapost.task_is_paused(r.event_id, p_destination) then 'pending'
                        when r.failure_count + r.lost_count > 0 then 'retrying' end as state,  -- null: see below
                   null as reason, null as ref, null::timestamptz as reviewed_at, null::bigint as attempt_id
               from seapost.delivery_ready as r where r.event_id = any (v_waiting) and r.destination = p_destination
@@ -137,8 +137,8 @@ begin
         limit 1) as f on f.outcome in (2, 4) or d.state = 'retired'
     cross join lateral (
         -- An attempted delivery without counted failures is either an uncounted retry or a redelivery.
-        select coalesce(d.state, case when x.code is null or x.ref in ('rate_limit', 'after_step', 'was_snoozed')
-                                 then 'pending' else 'retrying' end) as state, x.code, x.ref,
+        select coalesce(d.state, case when x.code is null or x.ref in ('rate_limit', 'after_step') then 'pending'
+                                 else 'retrying' end) as state, x.code, x.ref,
             -- The same rule as `cause_of` in Python. A counted repetition would make the pattern much slower.
             case when strpos(reverse(x.ref), '-') between 17 and 33 and x.ref ~ '^[a-z_]+(-\w+)?-[0-9a-f]+$'
                  then left(x.ref, -strpos(reverse(x.ref), '-'))
