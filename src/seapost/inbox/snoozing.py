@@ -1,0 +1,42 @@
+"""What a `Snooze` asks of the dispatcher. Each start is stored, and each claim reads them, hence the bound (TSK-32)."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from seapost.inbox.failures import stored_message
+from seapost.model.causes import RATE_LIMIT, SNOOZED
+from seapost.model.errors import Reject, Snooze
+from seapost.model.failure import Blame, Failure, Want
+from seapost.model.outcome import ErrorCode, Retryable
+
+QUICK_STARTS_MAX: Final = 1_000
+STARTS_MAX: Final = 2_000
+SLOW_SECONDS: Final = 90.0
+"""The shortest wait after the quick starts, so that no job reaches `STARTS_MAX` within a day."""
+SECONDS_MIN: Final = 0.001
+"""A dispatcher takes a wait of zero for none that was asked for."""
+
+
+class Postponed(Snooze):
+    """Signal: the function has not started, because of Celery's `rate_limit`. That has no bound."""
+
+
+def may_snooze(snooze: Snooze, start: int) -> bool:
+    """Whether the start with this number may end so. A redelivery allows as many starts again."""
+    return isinstance(snooze, Postponed) or start % STARTS_MAX != 0
+
+
+def snoozed(snooze: Snooze, start: int) -> Retryable:
+    """The outcome that waits as asked, and uses no attempt."""
+    reference = RATE_LIMIT if isinstance(snooze, Postponed) else SNOOZED
+    is_slow = reference == SNOOZED and start % STARTS_MAX >= QUICK_STARTS_MAX
+    seconds = max(snooze.after_seconds or 0.0, SLOW_SECONDS if is_slow else SECONDS_MIN)
+    failure = Failure(Blame.NONE, wants=Want.DELAY)
+    return Retryable(ErrorCode.DEFERRED, reference, seconds, failure=failure, message=stored_message(snooze))
+
+
+def rejection(snooze: Snooze) -> Reject:
+    """What replaces a `Snooze` that has reached the bound."""
+    reason = f"It still snoozes after {STARTS_MAX:,} starts. {stored_message(snooze) or ''}".rstrip()
+    return Reject(reason).with_traceback(snooze.__traceback__)
