@@ -22,9 +22,12 @@ class Postponed(Snooze):
     """Signal: the function has not started, because of Celery's `rate_limit`. That has no bound."""
 
 
-def may_snooze(snooze: Snooze, start: int) -> bool:
-    """Whether the start with this number may end so. A redelivery allows as many starts again."""
-    return isinstance(snooze, Postponed) or start % STARTS_MAX != 0
+def bounded(error: BaseException, start: int) -> BaseException:
+    """The error of the start with this number, or a `Reject` for a `Snooze` at the bound. A redelivery starts anew."""
+    if not isinstance(error, Snooze) or isinstance(error, Postponed) or start % STARTS_MAX:
+        return error
+    reason = f"It still snoozes after {STARTS_MAX:,} starts. {stored_message(error) or ''}".rstrip()
+    return Reject(reason).with_traceback(error.__traceback__)
 
 
 def snoozed(snooze: Snooze, start: int) -> Retryable:
@@ -34,9 +37,3 @@ def snoozed(snooze: Snooze, start: int) -> Retryable:
     seconds = max(snooze.after_seconds or 0.0, SLOW_SECONDS if is_slow else SECONDS_MIN)
     failure = Failure(Blame.NONE, wants=Want.DELAY)
     return Retryable(ErrorCode.DEFERRED, reference, seconds, failure=failure, message=stored_message(snooze))
-
-
-def rejection(snooze: Snooze) -> Reject:
-    """What replaces a `Snooze` that has reached the bound."""
-    reason = f"It still snoozes after {STARTS_MAX:,} starts. {stored_message(snooze) or ''}".rstrip()
-    return Reject(reason).with_traceback(snooze.__traceback__)
