@@ -63,7 +63,7 @@ def test_position_name_default_and_text_give_one_key():
     """None is a value, and another task counts apart unless it is of the same group."""
     jobs = seapost.Queue()
     one, other, first, second = (
-        jobs.task(name=name, limit=1, per="account", limit_group=group)(lambda note="", account=7: None)
+        jobs.task(name=name, limit=1, per="account", limit_group=group)(lambda note="", account=7: (note, account))
         for name, group in [("one", None), ("other", None), ("first", "one"), ("second", "one")]
     )
     same = [one.event(), one.event("x", 7), one.event(account=7), one.event(account="7")]
@@ -75,8 +75,8 @@ def test_position_name_default_and_text_give_one_key():
 def test_a_failure_task_obeys_its_limit(database, column):
     """Its job is stored with its key, so a claim blocks it without an attempt."""
     jobs = seapost.Queue(max_attempts=1)
-    alert = jobs.task(name="alert", limit=1, per="account")(lambda account: None)
-    charge = jobs.task(name="charge", on_failure=alert)(lambda amount, account: 1 / amount)
+    alert = jobs.task(name="alert", limit=1, per="account")(lambda account: account)
+    charge = jobs.task(name="charge", on_failure=alert)(lambda amount, account: account / amount)
     database.route(jobs)
     with database.connect() as connection:
         charge.enqueue(connection, 0, 7)
@@ -106,8 +106,8 @@ def test_a_limit_that_cannot_hold_is_refused(options, words):
     jobs.task(name="book", limit=1, limit_group="bank")(lambda: None)
     other.task(name="mail", limit=1, limit_group="post office")(lambda: None)
     with pytest.raises(InvalidSetting, match=words):
-        jobs.task(name="sync", **options)(lambda account: None)
-    assert jobs.task(name="sync", limit=1, limit_group="bank")(lambda account: None).event(1).limit
+        jobs.task(name="sync", **options)(lambda account: account)
+    assert jobs.task(name="sync", limit=1, limit_group="bank")(lambda account: account).event(1).limit
 
 
 @pytest.mark.req("TSK-30", "TSK-33")

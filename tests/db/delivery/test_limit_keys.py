@@ -5,6 +5,7 @@ import json
 import random
 from collections import Counter
 from datetime import timedelta
+from itertools import count
 
 import psycopg
 import pytest
@@ -40,8 +41,8 @@ class Bank:
     def deploy(self, **options):
         """Replace the code, and do what its worker does first."""
         self.jobs = seapost.Queue()
-        self.sync = self.jobs.task(name="sync", **options)(lambda name="run", account="a": None)
-        self.mail = self.jobs.task(name="mail")(lambda name, account=None: None)
+        self.sync = self.jobs.task(name="sync", **options)(lambda name="run", account="a": (name, account))
+        self.mail = self.jobs.task(name="mail")(lambda name, account=None: (name, account))
         self.limits = parts_of(self.jobs)[1].limits
         self.kernel.rows(CONFIRM, QUEUE, json.dumps(self.limits.numbers), [], [], [])
 
@@ -211,7 +212,7 @@ async def test_a_scheduled_run_obeys_its_schedule_and_its_task_s_limit(database)
     assert (bank.claim(), bank.claim()) == ("a1 a2", "")
     bank.finish("a1 a2")
     bank.enqueue("a3 a4")
-    assert " ".join([bank.claim(), bank.claim(), bank.claim()]).split() == ["run13", "a3"]
+    assert [name for _ in range(3) for name in bank.claim().split()] == ["run13", "a3"]
     bank.finish("run13")
     assert (bank.claim(), bank.claim()) == ("run14", "")
 
@@ -252,47 +253,60 @@ def test_a_claim_reads_about_as_much_however_many_jobs_wait(database, many):
     assert all(more <= 1.5 * fewer for fewer, more in zip(*pages, strict=True))
 
 
+class History:
+    """Random actions on a bank. The oracle counts the jobs that it has been given, and has not ended itself."""
+
+    def __init__(self, database):
+        self.rng, self.limit, self.owed, self.may_run = random.Random(new_seed()), 2, set(), set()
+        self.bank, self._numbers = Bank(database, limit=self.limit, per="account"), count()
+
+    def enqueue(self):
+        """A job of one of three accounts."""
+        self.owed.add(name := f"{self.rng.choice('abc')}{next(self._numbers)}")
+        due_at = self.rng.choice([None, self.bank.clock.now + timedelta(seconds=2)])
+        self.bank.enqueue(name, priority=self.rng.choice([0, 0, 1]), not_before=due_at)
+
+    def claim(self):
+        """A killed job has counted all along, so only another one can exceed the limit."""
+        self.bank.clock.advance(self.rng.random())
+        for name in self.bank.claim(limit=self.rng.randint(1, 4), suspects=self.rng.random() < 1 / 3).split():
+            if name not in self.may_run:
+                self.may_run.add(name)
+                assert Counter(one[0] for one in self.may_run)[name[0]] <= self.limit, (name, self.may_run)
+
+    def deploy(self):
+        """Another limit."""
+        self.limit = self.rng.randint(1, 3)
+        self.bank.deploy(limit=self.limit, per="account")
+
+    def end(self):
+        """The attempt of a running job. None is killed twice in a row."""
+        if not self.bank.leased:
+            return
+        kernel, job = self.bank.kernel, self.bank.leased.pop(name := self.rng.choice(sorted(self.bank.leased)))
+        ending = self.rng.choice(["success", "success", "retry", "kill"])
+        if ending == "kill" and job.lost_count == 0:
+            expire = "update seapost.delivery_lease set expires_at = %s where event_id = %s returning 1"
+            kernel.rows(expire, self.bank.clock.now, job.fence.event_id)
+            kernel.recover()
+            return
+        self.may_run.remove(name)
+        if ending == "retry":
+            kernel.retry(job, delay=timedelta(seconds=self.rng.choice([0, 3])))
+        else:
+            self.owed.remove(name)
+            kernel.acknowledge(job)
+
+
 @pytest.mark.req("TSK-29", "TSK-31")
 def test_no_random_history_exceeds_a_limit_or_strands_a_job(database):
-    """The oracle counts the jobs that it has been given, and has not ended itself."""
-    rng, limit, owed = random.Random(new_seed()), 2, set()
-    bank, may_run = Bank(database, limit=limit, per="account"), set()
-
-    def claim(**options):
-        for name in bank.claim(limit=rng.randint(1, 4), **options).split():
-            may_run.add(name)
-            is_new = bank.leased[name].lost_count == 0
-            assert not is_new or Counter(one[0] for one in may_run)[name[0]] <= limit, (name, may_run)
-
-    for step in range(150):
-        action = rng.choice(["enqueue"] * 3 + ["claim"] * 4 + ["finish", "finish", "retry", "kill", "deploy"])
-        name = rng.choice(sorted(bank.leased) or [""])
-        if action == "enqueue":
-            owed.add(new := f"{rng.choice('abc')}{step}")
-            due_at = rng.choice([None, bank.clock.now + timedelta(seconds=2)])
-            bank.enqueue(new, priority=rng.choice([0, 0, 1]), not_before=due_at)
-        elif action == "claim":
-            bank.clock.advance(rng.random())
-            claim(suspects=rng.choice([False, False, True]))
-        elif action == "deploy":
-            bank.deploy(limit=(limit := rng.randint(1, 3)), per="account")
-        elif name and action == "kill" and bank.leased[name].lost_count == 0:
-            expire = "update seapost.delivery_lease set expires_at = %s where event_id = %s returning 1"
-            bank.kernel.rows(expire, bank.clock.now, bank.leased.pop(name).fence.event_id)
-            bank.kernel.recover()
-        elif name and action == "retry":
-            may_run.remove(name)
-            bank.kernel.retry(bank.leased.pop(name), delay=timedelta(seconds=rng.choice([0, 3])))
-        elif name:
-            may_run.remove(name)
-            owed.remove(name)
-            bank.finish(name)
-    bank.clock.advance(10)
-    while bank.leased or bank.is_due():
-        if ended := {*bank.leased}:
-            bank.finish(" ".join(ended))
-            owed -= ended
-            may_run -= ended
-        claim()
-        claim(suspects=True)
-    assert (owed, bank.kernel.defects()) == (set(), [])
+    """In the end, a worker claims only when its poll says that something is due."""
+    history = History(database)
+    for _ in range(120):
+        history.rng.choice([history.enqueue] * 3 + [history.claim] * 4 + [history.end] * 4 + [history.deploy])()
+    while history.owed:
+        history.bank.clock.advance(5)
+        assert history.bank.leased or history.bank.is_due(), history.owed
+        history.claim()
+        history.end()
+    assert history.bank.kernel.defects() == []
