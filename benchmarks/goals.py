@@ -57,6 +57,8 @@ GOALS: Final = (
     Goal("Drain, atomic tasks, against Procrastinate", 2.5, BACKLOG, ATOMIC.name),
     Goal("Drain, empty `async def` tasks, against the fastest on Redis", 2.2, against_redis.EMPTY, peers.ASYNC.name),
     Goal("Drain, empty `def` tasks, against the fastest on Redis", 2, against_redis.EMPTY, peers.PLAIN.name),
+    Goal("Drain, empty tasks in children, against Celery", 1, against_redis.IN_CHILDREN, peers.IN_PROCESS.name),
+    Goal("Drain, CPU-bound tasks in children, against Celery", 1, against_redis.COMPUTING, peers.IN_PROCESS.name),
     Goal("Rate kept with `keep_result`", 0.7, against_redis.RESULTS, peers.KEEPING.name),
     Goal("Rate kept with three priorities", 0.9, RANKED, PRIORITIES.name),
     Goal("An urgent task's wait, against Procrastinate", 15, WAIT, SEAPOST.name),

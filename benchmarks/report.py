@@ -57,7 +57,7 @@ TASKS: Final = (
 )
 REDIS_HEADING: Final = "## Tasks beside the queues on Redis"
 REDIS: Final = (
-    "Each system has one worker process and the same concurrency. The reference is the fastest queue on Redis "
+    "Each system has one worker and the same concurrency. The reference is the fastest queue on Redis "
     "{redis}, and for those queues *server* is Redis. A job *on disk* was flushed before its enqueue returned. Redis, "
     "at its defaults, answers from memory, so its crash loses the jobs since its last snapshot. A job that *survives "
     "its worker* runs again if that dies. Memory is the peak resident set of the worker's largest process."

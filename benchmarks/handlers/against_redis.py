@@ -17,9 +17,21 @@ import psycopg
 
 from benchmarks import entrants, machine, meters
 from benchmarks.handlers.measure import DRAIN_SECONDS_MAX, QUEUED, SUCCEEDED
-from benchmarks.handlers.peers import ASYNC, DRAMATIQ, HUEY, KEEPING, PEERS, PLAIN, TASKIQ_PLAIN, Peer
+from benchmarks.handlers.peers import (
+    ASYNC,
+    DRAMATIQ,
+    HUEY,
+    IN_PROCESS,
+    IN_WORKER,
+    KEEPING,
+    PEERS,
+    PLAIN,
+    PREFORK,
+    TASKIQ_PLAIN,
+    Peer,
+)
 from benchmarks.handlers.workers import Workers
-from benchmarks.handlers.workloads import EMPTY_TASKS, SLEEPING_TASKS, Workload
+from benchmarks.handlers.workloads import COMPUTING_TASKS, EMPTY_IN_CHILDREN, EMPTY_TASKS, SLEEPING_TASKS, Workload
 from benchmarks.hosting import SystemFailed
 from benchmarks.rounds import Budget, NotRun, Rounds, Sample, Say, Turns, alternate
 from benchmarks.server import fresh_database
@@ -28,6 +40,8 @@ from benchmarks.settings import Settings
 EMPTY: Final = f"Empty jobs, {EMPTY_TASKS.concurrency} at once"
 SLEEPING: Final = f"Jobs that sleep {SLEEPING_TASKS.wait_seconds * 1e3:.0f} ms, {SLEEPING_TASKS.concurrency} at once"
 ENQUEUE: Final = "Enqueue, one job at a time"
+IN_CHILDREN: Final = f"Empty jobs in {EMPTY_IN_CHILDREN.concurrency} child processes"
+COMPUTING: Final = f"CPU-bound jobs, {COMPUTING_TASKS.concurrency} at once"
 RESULTS: Final = "Empty jobs that keep a result"
 APP: Final = "import benchmarks.handlers.peer_app as app; app."
 JOBS_MAX: Final = 20_000
@@ -41,6 +55,7 @@ class Plan:
     turn_seconds: float
     budget: Budget
     left_out: tuple[Peer, ...] = ()
+    peers: tuple[Peer, ...] = IN_WORKER
     has_worker: bool = True
     favourite: Peer = DRAMATIQ
     """The likely fastest on Redis. Rounds continue until the ratios to it converge."""
@@ -53,6 +68,8 @@ PLANS: Final = {
     ENQUEUE: Plan(
         EMPTY_TASKS, 0.2, Budget(8, 0, 16, 6), (ASYNC, KEEPING, TASKIQ_PLAIN), has_worker=False, favourite=HUEY
     ),
+    IN_CHILDREN: Plan(EMPTY_IN_CHILDREN, 1.0, Budget(8, 0, 16, 30), peers=(IN_PROCESS, PREFORK), favourite=PREFORK),
+    COMPUTING: Plan(COMPUTING_TASKS, 1.0, Budget(6, 0, 12, 30), peers=(IN_PROCESS, PLAIN, PREFORK), favourite=PREFORK),
 }
 
 
@@ -77,7 +94,7 @@ def compare(settings: Settings, dsn: str, say: Say) -> Comparison:
     workloads: dict[str, Rounds] = {}
     for title, plan in PLANS.items():
         say(title)
-        turns = {name: _turns(settings, dsn, plan, one) for name, one in PEERS.items() if one not in plan.left_out}
+        turns = {one.name: _turns(settings, dsn, plan, one) for one in plan.peers if one not in plan.left_out}
         budget = replace(plan.budget, rounds_max=min(plan.budget.rounds_max, settings.goal.rounds_max))
         rounds = alternate(Rounds(plan.favourite.name), turns, dict.fromkeys(turns, budget), say)
         workloads[title] = against_fastest(rounds)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import json
 import logging
 import os
@@ -23,16 +24,24 @@ _REDIS: Final = os.environ["BENCH_BROKER_URL"]
 _WORK: Final = Work()
 _CONCURRENCY: Final = _WORK.workload.concurrency
 _LOCK: Final = Lock()
+_LOCK_FILE: Final = os.open(os.environ["BENCH_PROGRESS"], os.O_WRONLY)
 
 
 def job(number: int, filler: str) -> int | None:
-    """Sleep if the workload says so, and count the call."""
+    """Sleep or compute if the workload says so, and count the call."""
     del filler
     _WORK.progress.note_call()
     if _WORK.workload.wait_seconds:
         time.sleep(_WORK.workload.wait_seconds)
-    with _LOCK:
+    if _WORK.workload.computations:
+        _ = sum(one * one for one in range(_WORK.workload.computations))
+    if _PEER.uses_processes:
+        fcntl.lockf(_LOCK_FILE, fcntl.LOCK_EX)
         _WORK.progress.note_return()
+        fcntl.lockf(_LOCK_FILE, fcntl.LOCK_UN)
+    else:
+        with _LOCK:
+            _WORK.progress.note_return()
     return number if _PEER.keeps_result else None
 
 
@@ -76,7 +85,7 @@ class _Seapost(_System):
     def __init__(self) -> None:
         self._seapost, self._runtime = import_module("seapost"), import_module("seapost.runtime")
         self._jobs = self._seapost.Queue(concurrency=_CONCURRENCY)
-        declare = self._jobs.task(name=ENTRYPOINT, keep_result=_PEER.keeps_result)
+        declare = self._jobs.task(name=ENTRYPOINT, keep_result=_PEER.keeps_result, process=_PEER.uses_processes)
         self._task = declare(job_async if _PEER.is_async else job)
         self._connection: Any = None
 
@@ -98,7 +107,7 @@ class _Seapost(_System):
             _hold()
 
     def work(self) -> None:
-        self._runtime.Worker(self._jobs).run()
+        self._runtime.Worker(self._jobs, initializer=None).run()
 
 
 class _PgQueuer(_System):
@@ -182,6 +191,18 @@ class _Huey(_System):
         _become("huey.bin.huey_consumer", f"{__name__}.app", *options)
 
 
+class _Celery(_System):
+    def __init__(self) -> None:
+        self.app = import_module("celery").Celery(broker=_REDIS)
+        self._task = self.app.task(job, name=ENTRYPOINT, ignore_result=True)
+
+    async def enqueue(self, number: int) -> None:
+        self._task.delay(number, FILLER)
+
+    def work(self) -> None:
+        _become("celery", f"--app={__name__}:app", "worker", "--pool=prefork", f"--concurrency={_CONCURRENCY}")
+
+
 class _Arq(_System):
     def __init__(self) -> None:
         self._arq = import_module("arq")
@@ -207,11 +228,11 @@ class _Arq(_System):
         ).async_run()
 
 
-_SYSTEMS: Final = (_Seapost, _PgQueuer, _Taskiq, _Dramatiq, _Huey, _Arq)
+_SYSTEMS: Final = (_Seapost, _PgQueuer, _Taskiq, _Dramatiq, _Huey, _Celery, _Arq)
 logging.disable(logging.INFO)
 system: Final[_System] = {one.__name__[1:].lower(): one for one in _SYSTEMS}[_PEER.system]()
 app: Final[object] = getattr(system, "app", None)
-"""What the command of Taskiq, Dramatiq or Huey imports."""
+"""What the command of Taskiq, Dramatiq, Huey or Celery imports."""
 
 
 def produce() -> None:

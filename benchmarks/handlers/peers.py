@@ -20,6 +20,7 @@ class Peer:
     is_async: bool = False
     is_on_redis: bool = True
     keeps_result: bool = False
+    uses_processes: bool = False
 
     @property
     def system(self) -> str:
@@ -51,4 +52,14 @@ PGQUEUER: Final = Peer(
     is_async=True,
     is_on_redis=False,
 )
-PEERS: Final = {one.name: one for one in (ASYNC, PLAIN, KEEPING, TASKIQ, TASKIQ_PLAIN, DRAMATIQ, HUEY, ARQ, PGQUEUER)}
+IN_PROCESS: Final = replace(PLAIN, name="seapost, `def` with `process=True`", uses_processes=True)
+PREFORK: Final = Peer(
+    "Celery, prefork",
+    ("celery",),
+    "the prefork pool, no results",
+    "in memory; lost with its worker",
+    uses_processes=True,
+)
+IN_WORKER: Final = (ASYNC, PLAIN, KEEPING, TASKIQ, TASKIQ_PLAIN, DRAMATIQ, HUEY, ARQ, PGQUEUER)
+"""The peers whose jobs run in the worker's own process."""
+PEERS: Final = {one.name: one for one in (*IN_WORKER, IN_PROCESS, PREFORK)}

@@ -44,6 +44,7 @@ class Workload:
     Attributes:
         events: the backlog of one turn.
         statement: what the handler executes, with the event's number as its parameter.
+        computations: how many squares a job of the section `redis` sums up, in pure Python.
         fails_every: the handler always raises for one event in so many; 0 is never.
         is_external: Seapost runs the handler as an external effect, outside any transaction.
         is_prepared: Seapost waits in a `prepare` function, before the handler's transaction.
@@ -68,6 +69,7 @@ class Workload:
     events: int
     statement: str = ""
     wait_seconds: float = 0.0
+    computations: int = 0
     fails_every: int = 0
     filler_bytes: int = len(FILLER)
     is_external: bool = False
@@ -135,6 +137,8 @@ PRIORITIES: Final = replace(PLAIN, name="three priorities", priorities=(-10, 0, 
 URGENT: Final = replace(PLAIN, name="urgent", events=10_000, is_overtaken=True, seconds_max=math.inf)
 EMPTY_TASKS: Final = Workload("empty tasks", "", 600, concurrency=10)
 SLEEPING_TASKS: Final = Workload("sleeping tasks", "", 1_000, wait_seconds=0.1, concurrency=200)
+EMPTY_IN_CHILDREN: Final = Workload("empty tasks in children", "", 200, concurrency=QUEUE_CONCURRENCY)
+COMPUTING_TASKS: Final = replace(EMPTY_IN_CHILDREN, name="computing tasks", events=40, computations=400_000)
 _PEAK: Final = "dispatcher's peak memory on 400 events of 900 kB"
 MEMORY: Final = (
     Workload("memory", f"{_PEAK}, in process", 400, filler_bytes=900_000),
@@ -148,8 +152,9 @@ STORAGE: Final = Workload(
 )
 KEPT: Final = replace(PLAIN, name="task-storage", events=250, filler_bytes=20)
 KEPT_DJANGO: Final = replace(KEPT, name="django-task-storage", is_queue=False, is_django=True, is_task=True)
-_TASKS: Final = (DJANGO_TASK, CELERY, PLAIN, ATOMIC, PRIORITIES, URGENT, EMPTY_TASKS, SLEEPING_TASKS, KEPT, KEPT_DJANGO)
-WORKLOADS: Final = {one.name: one for one in (*COMPARED, _EMPTY, *_TASKS, *MEMORY, STORAGE)}
+_TASKS: Final = (DJANGO_TASK, CELERY, PLAIN, ATOMIC, PRIORITIES, URGENT, KEPT, KEPT_DJANGO)
+_BESIDE_REDIS: Final = (EMPTY_TASKS, SLEEPING_TASKS, EMPTY_IN_CHILDREN, COMPUTING_TASKS)
+WORKLOADS: Final = {one.name: one for one in (*COMPARED, _EMPTY, *_TASKS, *_BESIDE_REDIS, *MEMORY, STORAGE)}
 
 
 class Progress:
