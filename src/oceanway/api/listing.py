@@ -6,7 +6,7 @@ from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Final
+from typing import Final, Literal
 
 from psycopg.types.json import Jsonb
 from pydantic import TypeAdapter, ValidationError
@@ -20,6 +20,9 @@ from oceanway.wire.runs import Listed, RunPage, TagTotal, TagTotals
 
 TOTALS_MAX: Final = 10_000
 """Tag values per page. Every page sums the whole period."""
+
+Selectable = Literal[Listed, "review", "unanswered", "final"]
+"""The console also tells the calls in review from the other settled ones, as `run_list_v1` describes."""
 
 _TAGS: Final = TypeAdapter[dict[str, str] | None](Tags)
 _POSITION: Final = TypeAdapter[tuple[datetime, str]](tuple[Instant, TagValue])
@@ -35,7 +38,9 @@ class Selection:
     tags: Sequence[str]
 
 
-def list_runs(session: Session, selection: Selection, state: Listed | None, after: str | None, limit: int) -> RunPage:
+def list_runs(
+    session: Session, selection: Selection, state: Selectable | None, after: str | None, limit: int
+) -> RunPage:
     """A page of runs, newest first."""
     at, run_id = (None, None) if after is None else _position(after)
     position = at, run_id and session.stored(run_id)

@@ -183,7 +183,7 @@ class Statement(ResponseBody):
     start: datetime | None
     end: datetime | None
     runs: int
-    pending_runs: int = Field(description="Runs in the period that are not settled, so the total can still change.")
+    pending_runs: int = Field(description="Runs that are not settled, or are in review, so the total can still change.")
     top_ups: Number
     lines: list[Line]
     charged: Number = Field(description="Debited from the balance.")

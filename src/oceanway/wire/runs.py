@@ -168,7 +168,7 @@ class TagTotal(ResponseBody):
     value: str | None = Field(description="Null for the runs without the tag.")
     currency: str
     runs: int
-    pending_runs: int = Field(description="Those that are not settled. `total` lacks their latest usage.")
+    pending_runs: int = Field(description="Those that are not settled, or are in review. `total` lacks their usage.")
     total: Number = Field(description="The sum of the runs' totals, including debt.")
 
 

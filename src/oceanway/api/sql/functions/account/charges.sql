@@ -1,6 +1,7 @@
 -- Purpose: an account's charges for usage between each two neighbours of the sorted p_bounds; `part` counts from 1.
 --   They are the shares of its calls, the totals of purged calls, and for all runs except those of windows their
 --   accepted charges or else the ledger's. Numbers in `lines` are decimal text. A part without usage has no row.
+--   A decided call counts once, and one in review is pending.
 -- Locks: none.
 -- Errors: OW003 a bound divides a total of purged calls.
 create or replace function api.account_charges(p_account text, p_bounds timestamptz[])
@@ -25,7 +26,8 @@ begin
     return query
     with charge as (
         select width_bucket(coalesce(a.occurred_at, r.admitted_at), p_bounds) as part, r.run_id, c.*,
-            exists (select from api.call as k where k.call_id = api.run_call_id(a.run_id)) as is_of_call,
+            not exists (select from api.call as k where k.call_id = api.run_call_id(a.run_id))
+                and (a.outcome is distinct from 'expired' or not api.call_is_superseded(a.run_id)) as is_counted,
             exists (select from api.run_accepted(r.run_id)) as is_accepted,
             r.state = 'open' or (a.outcome = 'succeeded' and c.quantity <> c.reported) as is_pending
         from billing.reservation as r
@@ -34,12 +36,14 @@ begin
         where r.billing_account_id = p_account and a.charges is null
           and coalesce(a.occurred_at, r.admitted_at) >= v_start and coalesce(a.occurred_at, r.admitted_at) < v_end
     ), shared as (
-        select width_bucket(c.occurred_at, p_bounds) as part, c.price_book, c.share, 1 as calls,
+        select width_bucket(c.occurred_at, p_bounds) as part, c.price_book, c.share,
+            (c.outcome is distinct from 'expired' or not api.call_is_superseded(c.call_id))::integer as calls,
             case when c.outcome is null or c.run_due_at is not null
+                or (c.outcome = 'expired' and api.call_needs_decision(c.call_id))
                 or (c.is_reduced and api.window_is_pending(c.window_id)) then c.call_id end as pending_id
         from api.call as c where c.account = p_account and c.occurred_at >= v_start and c.occurred_at < v_end
         union all
-        select width_bucket(t.last_at, p_bounds), t.price_book, t.share, t.calls, null
+        select width_bucket(t.last_at, p_bounds), t.price_book, t.share, t.calls - t.superseded, null
         from api.usage_total as t where t.account = p_account and t.last_at >= v_start and t.last_at < v_end
     ), item as (
         select c.part, c.price_book, c.price_book_version, c.unit, c.unit_price, c.quantity, c.amount, c.debt, c.waived
@@ -67,7 +71,7 @@ begin
     ), counted as (
         select n.part, sum(n.runs)::bigint as runs, count(distinct n.pending_id) as pending_runs
         from (
-            select c.part, bool_or(not c.is_of_call)::integer,
+            select c.part, bool_or(c.is_counted)::integer,
                 case when bool_or(c.is_pending) then api.run_call_id(c.run_id) end
             from charge as c group by c.part, c.run_id
             union all

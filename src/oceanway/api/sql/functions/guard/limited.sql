@@ -21,7 +21,8 @@ begin
         if tg_op = 'UPDATE' and old.outcome is null then
             v_held := v_held - api.limit_held(old.reserved, old.price_book, old.reports);
         end if;
-        perform api.limit_count(new.account, new.tags, new.occurred_at, (tg_op = 'INSERT')::integer,
+        perform api.limit_count(new.account, new.tags, new.occurred_at,
+            (tg_op = 'INSERT' and (new.outcome <> 'expired' or not api.call_is_superseded(new.call_id)))::integer,
             new.amount - coalesce(old.amount, 0), v_held);
     end if;
     return null;

@@ -61,12 +61,13 @@ begin
         insert into api.limit_total (limit_id, first_day, value, calls, spent, held)
         select v_limit.limit_id, v_period.first_day, s.value, sum(s.calls), sum(s.spent), sum(s.held)
         from (
-            select c.tags ->> p_tag, 1, c.amount,
+            select c.tags ->> p_tag,
+                (c.outcome is distinct from 'expired' or not api.call_is_superseded(c.call_id))::integer, c.amount,
                 case when c.outcome is null then api.limit_held(c.reserved, c.price_book, c.reports) else 0 end
             from api.call as c
             where c.account = p_account and c.occurred_at >= v_period.start_at and c.occurred_at < v_period.end_at
             union all
-            select t.tags ->> p_tag, t.calls, (api.call_cost(t.price_book, t.share)).amount, 0
+            select t.tags ->> p_tag, t.calls - t.superseded, (api.call_cost(t.price_book, t.share)).amount, 0
             from api.usage_total as t
             where t.account = p_account and t.last_at >= v_period.start_at and t.last_at < v_period.end_at
         ) as s (value, calls, spent, held)

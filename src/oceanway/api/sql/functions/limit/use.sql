@@ -20,7 +20,10 @@ begin
         select t.value, t.calls, t.spent, t.held from api.limit_total as t
         where t.limit_id = p_limit.limit_id and t.first_day = v_period.first_day and p_value is null
         union all
-        select g.value, (c.call_id is null)::integer, coalesce(k.total, r.settled + r.exposure_open),
+        select g.value,
+            (c.call_id is null
+                and (a.outcome is distinct from 'expired' or not api.call_is_superseded(a.run_id)))::integer,
+            coalesce(k.total, r.settled + r.exposure_open),
             case when r.state = 'open' and k.total is null then api.limit_held(r.reserved_amount, (
                 select b.ordinal from api.price_book as b
                 where b.name = a.price_book and b.version = a.price_book_version), a.reports) else 0 end

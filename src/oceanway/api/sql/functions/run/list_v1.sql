@@ -1,6 +1,7 @@
 -- Purpose: a tenant's calls and whole runs in [p_start, p_end), newest first, that come after the position
 --   (p_after_at, p_after_id). A null filter matches all; p_tags matches those that have all of these tags. The state
---   `expired` matches that outcome, until a record bills the usage.
+--   `expired` matches that outcome, until a record bills the usage. For the console, `review` and `unanswered` match
+--   the served and the unanswered calls in review, and `final` the settled ones that are neither.
 -- Locks: none.
 -- Errors: none.
 create or replace function api.run_list_v1(
@@ -22,6 +23,9 @@ declare
     v_start constant timestamptz := coalesce(p_start, '-infinity');
     v_end constant timestamptz := coalesce(p_end, 'infinity');
     v_after constant timestamptz := coalesce(p_after_at, 'infinity');
+    v_is_review constant boolean := p_state in ('review', 'unanswered');
+    v_state constant text :=
+        case when p_state = 'final' then 'settled' when v_is_review then 'expired' else p_state end;
     v_books constant bigint[] := array(select b.ordinal from api.price_book as b where b.tenant = p_tenant);
 begin
     return query
@@ -31,8 +35,14 @@ begin
            and c.occurred_at >= v_start and c.occurred_at < v_end and c.occurred_at <= v_after
            and (c.occurred_at < v_after or c.call_id < p_after_id) and (p_tags is null or c.tags @> p_tags)
            and (p_state is null or (c.outcome is null) = (p_state = 'open'))
-           and (p_state is null or p_state = 'open' or p_state = case
-               when p_state = 'expired' then case when not exists (
+           and (v_is_review is not true or exists (
+               select from api.review as v
+               where v.call_id = c.call_id and v.run_id is null
+                 and (v.cause = 'unanswered') = (p_state = 'unanswered')))
+           and (p_state is distinct from 'final'
+               or not exists (select from api.review as v where v.call_id = c.call_id and v.run_id is null))
+           and (p_state is null or p_state = 'open' or v_state = case
+               when v_state = 'expired' then case when not exists (
                    select from api.record as e where e.record_id = c.call_id || '/expired') then c.outcome end
                when c.run_due_at is not null or c.is_reduced
                    or exists (select from api.run as a where a.run_id = c.call_id)
@@ -45,9 +55,10 @@ begin
            and (a.occurred_at < v_after or a.run_id < p_after_id) and (p_tags is null or a.tags @> p_tags)
            and not exists (select from api.call as c where c.call_id = api.run_call_id(a.run_id))
            and (p_state is null or (a.outcome is null) = (p_state = 'open'))
+           and v_is_review is not true
            and case when p_state = 'expired' then a.outcome = 'expired' and not exists (
                    select from api.record as e where e.record_id = a.run_id || '/expired')
-               else (select p_state is null or r.state = p_state from api.run_read(a.run_id) as r) end
+               else (select p_state is null or r.state = v_state from api.run_read(a.run_id) as r) end
          order by a.occurred_at desc, a.run_id desc limit p_limit)
         order by 2 desc, 1 desc limit p_limit)
     select r.* from api.run_read_v2(array(select p.id from page as p)) as r

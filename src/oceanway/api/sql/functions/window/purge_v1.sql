@@ -16,7 +16,8 @@ begin
     with gone as (
         delete from api.call as c where c.call_id = any (v_calls.call_ids)
         returning c.account, c.price_book, c.occurred_at, c.share, coalesce(c.tags, '{}') as tags,
-            api.period_bin('day', c.occurred_at) as day
+            api.period_bin('day', c.occurred_at) as day,
+            c.outcome = 'expired' and api.call_is_superseded(c.call_id) as is_superseded
     ), quantity as (
         select s.price_book, s.day, s.tags, jsonb_object_agg(s.unit, trim_scale(s.quantity)::text) as share
         from (
@@ -24,9 +25,9 @@ begin
             from gone as g cross join jsonb_each_text(g.share) as u group by g.price_book, g.day, g.tags, u.key) as s
         group by s.price_book, s.day, s.tags
     )
-    insert into api.usage_total (window_id, account, price_book, first_at, last_at, calls, share, tags)
+    insert into api.usage_total (window_id, account, price_book, first_at, last_at, calls, superseded, share, tags)
     select p_window, g.account, g.price_book, min(g.occurred_at), max(g.occurred_at), count(*),
-        coalesce(q.share, '{}'), g.tags
+        count(*) filter (where g.is_superseded), coalesce(q.share, '{}'), g.tags
     from gone as g left join quantity as q using (price_book, day, tags)
     group by g.account, g.price_book, g.day, g.tags, q.share;
     perform from billing.account as a join api.spending_window as w on w.account = a.billing_account_id
