@@ -11,7 +11,7 @@ from oceanway.console import store
 from oceanway.pipeline.operations.queries import Audience
 from oceanway.wire import Run
 
-_FOR_AUDITORS: Final = ("state", "outcome", "cause", "occurred_at", "is_posted")
+_FOR_AUDITORS: Final = ("state", "outcome", "cause", "occurred_at", "decided_at", "is_posted")
 _FOR_SUPPORT: Final = (*_FOR_AUDITORS, "currency", "held", "expires_at", "total")
 _OF_A_LINE: Final = ("unit", "quantity", "unit_price", "amount", "debt", "waived")
 
@@ -24,20 +24,17 @@ def described(session: Session, runs: Sequence[Run]) -> list[Row]:
     calls: list[Row] = []
     for run, ending in zip(runs, endings, strict=True):
         call = run.model_dump() | ending._asdict() | {"name": run.id}
+        call["decided_name"] = ending.decides and ending.decides.removeprefix(session.stored(""))
         call |= {"id": session.stored(run.id), "account": session.stored(run.account)}
         if ending.new_run or ending.cause:  # its own window has no charge for it
             call |= {"window": None, "is_posted": None}
         if ending.new_run:
-            call |= {
-                "state": "billed" if ending.amount else "decided, with no charge",
-                "total": ending.amount,
-                "held": None,
-            }
-            # An import can bill several expired calls with one run, and a run can be purged.
+            call |= {"state": "waived" if ending.is_waived else "billed", "total": ending.amount, "held": None}
+            # A stored run can combine the records of several expired calls, and a run can be purged.
             if (bill := bills.get(ending.new_run)) and bill.id.startswith("expired-"):
                 call |= bill.model_dump(include={"total", "lines"})
         elif ending.cause:
-            call |= {"state": "in review", "total": None}
+            call |= {"state": "unanswered" if ending.cause == "unanswered" else "in review", "total": None}
         elif run.state == "open":
             call |= {"held": run.reserved, "total": None}
         calls.append(call)

@@ -74,11 +74,13 @@ def account(settings: Settings, visit: Visit) -> Response:
         spend = read_spend(billing, visit.get("period"), name)
         funds = read_account(*api_session(billing, name))
         charges = store.charges(billing, name, int(cursor), PAGE_SIZE + 1)
+        waiting = store.in_review(billing, name)
     following = charges[PAGE_SIZE - 1].entry_id if charges[PAGE_SIZE:] else None
     return visit.render(
         "oceanway/account.html",
         one=found[0],
         funds=funds,
+        waiting=waiting,
         spend=spend,
         charges=charges[:PAGE_SIZE],
         amounts=aligned(one.amount for one in charges),

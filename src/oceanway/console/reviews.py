@@ -16,7 +16,7 @@ from oceanway.api.prices import read_price_book
 from oceanway.api.problems import REJECTIONS
 from oceanway.api.runs import read_run
 from oceanway.api.store import Names, Row, Session
-from oceanway.console import decisions, pages
+from oceanway.console import decisions, pages, store
 from oceanway.console.sessions import api_session, reading, writing
 from oceanway.console.spend import exact
 from oceanway.contracts import money
@@ -35,10 +35,19 @@ def listed(settings: Settings, visit: Visit) -> Response:
     """The calls that match the filters."""
     with reading(settings, Database.BILLING) as billing:
         rows, total = _select(billing, visit, pages.offset(visit), pages.PAGE_SIZE)
+        account = _account(visit)
+        unknown = account if account and not store.has_account(billing, account) else None
     following = end if (end := pages.offset(visit) + pages.PAGE_SIZE) < total else None
     only = decisions.filters(visit)
     return visit.render(
-        "oceanway/reviews.html", rows=rows, total=total, next=following, causes=_CAUSES, only=only, money=exact
+        "oceanway/reviews.html",
+        rows=rows,
+        total=total,
+        unknown_account=unknown,
+        next=following,
+        causes=_CAUSES,
+        only=only,
+        money=exact,
     )
 
 
@@ -84,7 +93,7 @@ def preview_all(settings: Settings, visit: Visit) -> Response:
             except InvalidSetting as error:
                 one["problem"] = str(error)
     ready = [one for one in rows if not one["problem"]]
-    charge = money.sums([(one["currency"], one["amount"]) for one in ready])
+    charge = money.sums([(one["currency"], one["amount"]) for one in ready], exact)
     return _preview(visit, "reviews_preview", ready, rows=rows, count=len(ready), total=total, charge=charge)
 
 
@@ -107,13 +116,16 @@ def _checked(one: Row, decision: Decision) -> str:
 def _select(billing: Connection[Any], visit: Visit, offset: int, limit: int) -> tuple[list[Row], int]:
     if (cause := visit.get("cause")) not in (None, *_CAUSES):
         raise InvalidSetting(f"cause: must be one of {', '.join(_CAUSES)}.")
-    account = (visit.get("account") or "").strip() or None
-    only = reviews.Filter(None, cause, account, visit.time("start"), visit.time("end"))
+    only = reviews.Filter(None, cause, _account(visit), visit.time("start"), visit.time("end"))
     try:
         rows, total = reviews.undecided(billing, offset, limit, only)
     except REJECTIONS as error:
         raise InvalidSetting(str(error)) from None
     return [_named(one) for one in rows], total
+
+
+def _account(visit: Visit) -> str | None:
+    return (visit.get("account") or "").strip() or None
 
 
 def _named(one: Row) -> Row:

@@ -9,7 +9,7 @@ from starlette.responses import Response
 
 from oceanway.api.runs import read_runs
 from oceanway.api.store import Row
-from oceanway.console import calls, store
+from oceanway.console import calls, pages, store
 from oceanway.console.sessions import api_session, reading
 from oceanway.console.spend import exact
 from oceanway.contracts.errors import InvalidArgument
@@ -42,11 +42,15 @@ def timeline(audience: Audience, settings: Settings, visit: Visit) -> Response:
     ids = [value, *(call["id"] for call in found)]
     if audience is not Audience.OPERATOR:  # a link to the window would name its tenant
         ids += [call["window"] for call in found if call["window"]]
+        window = None
+    members = _window_calls(settings, value, window, pages.offset(visit)) if window else []
     timelines = _timelines(settings, IdentifierKind(kind), ids, audience) if value else []
     return visit.render(
         "oceanway/runs.html",
         calls=[calls.visible(call, audience) for call in found],
-        window=window if audience is Audience.OPERATOR else None,
+        window=window,
+        members=members[: pages.PAGE_SIZE],
+        next=pages.offset(visit) + pages.PAGE_SIZE if members[pages.PAGE_SIZE :] else None,
         runs=[run for some in timelines for run in some.operations],
         is_truncated=len(found) == TENANTS_MAX or any(some.truncated for some in timelines),
         obstacle=obstacle,
@@ -65,6 +69,15 @@ def _in_billing(settings: Settings, value: str) -> tuple[list[Row], store.Window
             session, name = api_session(billing, stored)
             found += calls.described(session, read_runs(session, [name]))
         return found, store.window(billing, value)
+
+
+def _window_calls(settings: Settings, run_id: str, window: store.Window, offset: int) -> list[Row]:
+    """A page of a window's calls, and one more if there is a next page."""
+    with reading(settings, Database.BILLING) as billing:
+        session, _ = api_session(billing, window.account)
+        stored = store.window_calls(billing, run_id, offset, pages.PAGE_SIZE + 1)
+        found = calls.described(session, read_runs(session, [one.removeprefix(session.stored("")) for one in stored]))
+    return sorted(found, key=lambda call: stored.index(call["id"]))
 
 
 def _timelines(settings: Settings, kind: IdentifierKind, ids: list[str], audience: Audience) -> list[Found]:

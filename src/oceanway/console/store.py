@@ -59,16 +59,38 @@ where exists (select from api.call as c where c.call_id = i.id)
    or exists (select from api.run as a where a.run_id = i.id and a.charges is null)
 order by i.id <> %(id)s, i.id limit %(limit)s"""
 _ENDINGS: Final = """
-select v.cause, v.detail, v.held, v.decided_by, r.run_id, r.amount, w.state in ('posted', 'purged')
+select v.cause, v.detail, v.held, v.decided_by, r.run_id, r.amount, w.state in ('posted', 'purged'),
+    coalesce(n.closed_at, a.closed_at),
+    r.amount = 0 and jsonb_path_exists(coalesce(n.reports, a.reports) -> -1, '$.* ? (@ != "0")') is not true,
+    o.call_id
 from unnest(%s::text[]) with ordinality as i (id, place)
 left join api.review as v on v.call_id = i.id
 left join api.record as r on r.record_id = i.id || '/expired'
+left join api.call as n on n.call_id = r.run_id
+left join api.run as a on a.run_id = r.run_id
+left join api.review as o on o.run_id = i.id
 left join api.call as c on c.call_id = i.id
 left join api.spending_window as w on w.window_id = c.window_id
 order by i.place"""
+_WINDOW_CALLS: Final = """
+select c.call_id from api.spending_window as w join api.call as c using (window_id)
+where w.run_id = %s and not exists (select from api.record as r where r.record_id = c.call_id || '/expired')
+order by c.occurred_at desc, c.call_id desc offset %s limit %s"""
 _WINDOW: Final = """
-select w.account, w.state in ('posted', 'purged'), w.calls, w.amount, a.currency
+select w.account, w.state in ('posted', 'purged'), w.state = 'purged',
+    w.calls - (select coalesce(sum(t.superseded), 0) from api.usage_total as t where t.window_id = w.window_id) - (
+        select count(*) from api.call as c join api.record as r on r.record_id = c.call_id || '/expired'
+        where c.window_id = w.window_id),
+    w.amount, a.currency
 from api.spending_window as w join billing.account as a on a.billing_account_id = w.account where w.run_id = %s"""
+
+_IN_REVIEW: Final = """
+select count(*) filter (where v.cause <> 'unanswered'), count(*) filter (where v.cause = 'unanswered')
+from api.review as v join api.call as c using (call_id)
+where v.account = %s and v.run_id is null and (c.occurred_at >= %s and c.occurred_at < %s) is not false"""
+_HAS_TENANT: Final = """
+select exists (select from api.price_book where tenant = %(tenant)s)
+    or exists (select from billing.account where billing_account_id ^@ %(prefix)s)"""
 
 
 class Balance(NamedTuple):
@@ -115,7 +137,12 @@ class Case(NamedTuple):
 
 
 class Ending(NamedTuple):
-    """A call's review, the run that has billed it after its expiry, and whether its window is posted."""
+    """A call's review, the run that has billed or waived it after its expiry, and whether its window is posted.
+
+    Attributes:
+        decided_at: when `new_run` was stored; None once that is purged.
+        decides: the call in review for which this one is the `new_run`.
+    """
 
     cause: str | None
     detail: str | None
@@ -124,13 +151,24 @@ class Ending(NamedTuple):
     new_run: str | None
     amount: Decimal | None
     is_posted: bool | None
+    decided_at: datetime | None
+    is_waived: bool | None
+    decides: str | None
+
+
+class InReview(NamedTuple):
+    """How many calls in review were served, and so need a decision, and how many were unanswered."""
+
+    served: int
+    unanswered: int
 
 
 class Window(NamedTuple):
-    """A spending window."""
+    """A spending window. A decided call counts in the window of its new run."""
 
     account: str
     is_posted: bool
+    is_purged: bool
     calls: int
     amount: Decimal
     currency: str
@@ -172,6 +210,30 @@ def endings(billing: Connection[Any], calls: list[str]) -> list[Ending]:
 def window(billing: Connection[Any], run_id: str) -> Window | None:
     """The spending window with this run ID."""
     return next((Window(*row) for row in billing.execute(_WINDOW, (run_id,))), None)
+
+
+def window_calls(billing: Connection[Any], run_id: str, offset: int, limit: int) -> list[str]:
+    """The stored IDs of a page of the calls that a spending window counts, newest first."""
+    return [stored for (stored,) in billing.execute(_WINDOW_CALLS, (run_id, offset, limit))]
+
+
+def in_review(
+    billing: Connection[Any], account: str, start: datetime | None = None, end: datetime | None = None
+) -> InReview:
+    """Count an account's calls in review from `start` to just before `end`."""
+    [row] = billing.execute(_IN_REVIEW, (account, start, end))
+    return InReview(*row)
+
+
+def has_account(billing: Connection[Any], stored: str) -> bool:
+    """Whether an account has this stored ID."""
+    return billing.execute("select from billing.account where billing_account_id = %s", (stored,)).rowcount > 0
+
+
+def has_tenant(billing: Connection[Any], tenant: str, prefix: str) -> bool:
+    """Whether a tenant, whose stored names have this prefix, has an account or a price book."""
+    [(found,)] = billing.execute(_HAS_TENANT, {"tenant": tenant, "prefix": prefix})
+    return found
 
 
 def now(billing: Connection[Any]) -> datetime:

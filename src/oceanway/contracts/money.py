@@ -14,7 +14,7 @@ from seapost.errors import ContractError
 from seapost.internal import check_identifier
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Callable, Iterable, Sequence
     from contextlib import AbstractContextManager
 
 INTEGER_DIGITS_MAX: Final = 18
@@ -112,7 +112,7 @@ def _parse(value: object, field: str, places: int, *, signed: bool = False) -> D
     return Decimal(canonical)
 
 
-def sums(amounts: Sequence[tuple[str, Decimal]]) -> str:
+def sums(amounts: Sequence[tuple[str, Decimal]], written: Callable[[Decimal], str] = text) -> str:
     """The total of each currency, as in `2 EUR and 0.5 USD`."""
     totals = {code: total(amount for own, amount in amounts if own == code) for code in sorted(dict(amounts))}
-    return " and ".join(f"{text(amount)} {code}" for code, amount in totals.items()) or "nothing"
+    return " and ".join(f"{written(amount)} {code}" for code, amount in totals.items()) or "nothing"

@@ -56,7 +56,8 @@ async def test_one_call_is_billed_after_its_amount_and_omissions_are_shown(api, 
         )
     page = await read(ana, "/runs", id=f"ow.api/{tenant}|a")
     assert (by, "Call billed" in page) == ("ana", True)
-    assert f"Total 0.0072 USD New run {run} Decided by ana" in page
+    assert f"Total 0.0072 USD New run {run} Billed at 20" in page
+    assert "UTC Billed by ana" in page
 
 
 async def test_a_mistake_returns_to_its_card(client, stage, ana):
@@ -87,7 +88,7 @@ async def test_a_mistake_returns_to_its_card(client, stage, ana):
 
 async def test_a_colleagues_decision_is_named(client, tenant, stage, oceanway, console, ana):
     """Whether it came before the preview or before its confirmation."""
-    decided = "Call a was already decided by ben, with no charge."
+    decided = "Call a was already waived by ben."
     for name in "abc":
         stage(name, "unpriced", COUNT)
     ben, listed = mounted(console(Access(actions=True, actor="ben"))), await ana.get("/reviews")
@@ -99,7 +100,7 @@ async def test_a_colleagues_decision_is_named(client, tenant, stage, oceanway, c
     answer = f"Charged 0.015 USD for 1 of 3 calls. {decided} Call b was already billed through"
     assert answer in (await confirm(ana, every)).text
     assert client.account("acme").charged == Decimal("0.03")
-    assert "Call decided, with no charge" in await read(ana, "/runs", id=f"ow.api/{tenant}|a")
+    assert "Call waived" in await read(ana, "/runs", id=f"ow.api/{tenant}|a")
 
 
 async def test_a_bulk_decision_takes_exactly_what_it_previewed(client, tenant, stage, oceanway, ana, monkeypatch):

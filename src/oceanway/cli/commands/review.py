@@ -133,18 +133,28 @@ def _confirm(output: Output, question: str) -> None:
 
 def _each(output: Output, calls: list[_Call], charge: Callable[[str], str], *, dry_run: bool) -> ExitCode:
     """Decide each call in a transaction of its own, and report the charges."""
-    from oceanway.client import Conflict, InvalidRequest, NotFound
+    from oceanway.client import Conflict, InvalidRequest, NotFound, Unavailable
 
+    outage = None
     with output.progress("calls", len(calls)) as advance:
         for one in calls:
+            one["problem"] = one["problem"] or (outage and "not tried")
             try:
                 one["charge"] = None if one["problem"] else charge(one["id"])
             except (Conflict, InvalidRequest, NotFound) as error:
                 one["problem"] = str(error)
+            except Unavailable as error:
+                if dry_run:
+                    raise
+                one["problem"], outage = f"may or may not be decided: {error}", error
             advance()
     done = [(one["currency"], Decimal(one["charge"])) for one in calls if not one["problem"]]
     summary = f"{'Would charge' if dry_run else 'Charged'} {money.sums(done)} for {len(done)} of {len(calls)} calls."
-    if calls and not done:
+    if outage:
+        summary += " Then the API was unavailable. Repeat the command for the rest; no call is charged twice."
+    elif calls and not done:
         summary = "No selected call can be decided; see the column `problem`."
     output.emit({"dry_run": dry_run, "reviews": calls}, table(calls, "charge", "problem"), summary)
+    if outage:
+        return ExitCode.UNREACHABLE
     return ExitCode.DONE if len(done) == len(calls) else ExitCode.CHECK_FAILED
