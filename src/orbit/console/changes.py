@@ -32,7 +32,7 @@ async def preview_ending(visit: Visit, database: Database) -> Response:
     visit.require("actions")
     task = await task_of(visit, database)
     if task.state not in (_OPEN if visit.get("action") == "cancel" else ["needs_review"]):
-        return _to_task(visit, task.task_id, f"The task is {_as_it_is(task.state, ())}.")
+        return _to_task(visit, task.task_id, f"Nothing to preview. The task was {_as_it_is(task.state, ())}.")
     inputs = await operator.input_previews(database, [task.task_id]) if visit.user.payloads else {}
     return visit.render("orbit/end_task.html", task=task, inputs=inputs, reason_max=REASON_LENGTH_MAX)
 
@@ -57,32 +57,33 @@ async def resolve(visit: Visit, database: Database) -> Response:
     change = operator.resolve_task(
         database, visit.text("id"), outcome=outcome, reason=reason, result_json=_result(visit), revision=revision
     )
-    return await _answer(visit, database, change, ["needs_review"])
+    return await _answer(visit, database, change, ["needs_review"], f"The task was resolved as {outcome}.")
 
 
 async def cancel(visit: Visit, database: Database) -> Response:
     """Cancel a task, unless it changed after the user saw it."""
     reason, revision = _signed_reason(visit), whole_number(visit, "revision")
     change = operator.cancel_task(database, visit.text("id"), reason=reason, revision=revision)
-    return await _answer(visit, database, change, _OPEN)
+    return await _answer(visit, database, change, _OPEN, "The cancellation was recorded.")
 
 
 async def rerun(visit: Visit, database: Database) -> Response:
     """Rerun a task, unless it changed after the user saw it."""
     reason, revision = _signed_reason(visit), whole_number(visit, "revision")
     change = operator.rerun_task(database, visit.text("id"), reason=reason, revision=revision)
-    return await _answer(visit, database, change, RERUN_STATES)
+    return await _answer(visit, database, change, RERUN_STATES, "The rerun was requested.")
 
 
 async def _answer(
-    visit: Visit, database: Database, change: Awaitable[operator.Members], takes: Collection[str]
+    visit: Visit, database: Database, change: Awaitable[operator.Members], takes: Collection[str], notice: str
 ) -> Response:
+    """The notice tells what happened, and the page the present state, which a worker can change before it loads."""
     try:
-        notice = f"New state: {(await change)['state'].replace('_', ' ')}."
+        _ = await change
     except OrbitError as error:
         if error.code not in _OUTDATED:
             raise
-        notice = f"Nothing was changed. The task is {_as_it_is((await task_of(visit, database)).state, takes)}."
+        notice = f"Nothing was changed. The task was {_as_it_is((await task_of(visit, database)).state, takes)}."
     return _to_task(visit, visit.text("id"), notice)
 
 
@@ -140,8 +141,12 @@ async def retry(visit: Visit, database: Database) -> Response:
                 )
                 done += 1
             except OrbitError as error:
-                if error.code != ErrorCode.DELIVERY_NOT_EXPIRED:
+                if error.code == ErrorCode.DELIVERY_NOT_EXPIRED:
+                    continue
+                if not done:
                     raise
+                detail = f"{error.detail}; {done} of {len(chosen)} deliveries were queued before {row.delivery_id}"
+                raise OrbitError(error.code, detail) from error
     notice = f"Queued {done} of {len(chosen)} deliveries."
     notice += f" {len(chosen) - done} already retried." * (done < len(chosen))
     return visit.redirect(visit.url(f"/subscriptions/{visit.text('id')}"), notice)

@@ -96,12 +96,7 @@ def _deliveries_have(count: int) -> str:
 
 
 _ATTEMPTS: Final[dict[str | None, Diagnosis]] = {
-    "FAILED": Diagnosis(
-        "handler failed",
-        "bad",
-        "The handler failed in the last attempt.",
-        "The worker's log has the traceback of an unexpected exception.",
-    ),
+    "FAILED": Diagnosis("handler failed", "bad", "The handler failed in the last attempt."),
     "EXPIRED": Diagnosis(
         "lease lost",
         "warn",
@@ -120,7 +115,9 @@ _ATTEMPTS: Final[dict[str | None, Diagnosis]] = {
 def of_task(one: Task) -> Diagnosis | None:
     """Why a task is in `needs_review` or `failed`; None in other states."""
     if one.is_resolved:
-        return Diagnosis("resolved", "info", "It was reviewed and resolved as failed.", "A bulk rerun leaves it out.")
+        earlier = f"{found.cause} " if (found := _ATTEMPTS.get(one.attempt_state)) else ""
+        cause = f"{earlier}The task was then reviewed and resolved as failed."
+        return Diagnosis("resolved", "info", cause, "A bulk rerun leaves it out.")
     if one.state == "needs_review" and one.attempt_state is None:
         return Diagnosis("rerun cancelled", "warn", "Its rerun was cancelled, so the earlier outcome is still unknown.")
     return _ATTEMPTS.get(one.attempt_state) if one.state in RERUN_STATES else None

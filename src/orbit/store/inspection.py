@@ -165,6 +165,12 @@ async def tasks(
     return await _read(database, Task, query, queue_id, application, state, *(after or (None, "")), limit)
 
 
+async def has_application(database: Database, name: str, queue_id: str | None) -> bool:
+    """Whether an application has this name, in the queue's namespace or else in any."""
+    ((found,),) = await database.call("select orbit.status_has_application_v1(%s, %s)", name, queue_id)
+    return found
+
+
 async def task(database: Database, task_id: str) -> TaskDetails | None:
     """Return a task, or None if it does not exist."""
     return next(iter(await _read(database, TaskDetails, "select orbit.status_task_v2(%s)", task_id)), None)

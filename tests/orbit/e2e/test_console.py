@@ -114,11 +114,29 @@ async def test_failures_are_counted_filtered_and_kept_for_each_attempt(shared, s
     assert int(re.search(r"Failed (\d+) Stalled", await read(client, "/"))[1]) >= 1
     for path in ("/tasks", f"/queues/{scene.queue_id}"):
         assert task in await read(client, path, state="failed", application="shop")
-        assert "No tasks of this application" in await read(client, path, state="failed", application="other")
+        assert "No tasks of this application" in await read(client, path, state="cancelled", application="shop")
+        assert "No application is named “shpo”" in await read(client, path, state="failed", application="shpo")
     scene.run("select orbit.admin_rerun_task_v2(%s, null, 'r', false)", task)
     page = await read(_client(shared, payloads=True), "/task", id=task)
     assert re.search('Attempt 1 failed.*KeyError Rerun.*Attempt 2 failed.*"no tax rate" Rerun', page)
     assert "KeyError" not in await read(client, "/task", id=task)
+
+
+@pytest.mark.parametrize(
+    ("result", "effect", "cause"),
+    [
+        ('{"error":"TaskTimedOut"}', "unknown", "It ran longer than its timeout."),
+        ('{"error":"Declined","message":"no funds"}', "unknown", "Declined: no funds The handler failed"),
+        ('{"error":"Declined"}', "none", "Declined The handler failed"),
+    ],
+)
+async def test_a_failure_without_an_exception_points_to_no_traceback(shared, scene, result, effect, cause):
+    """A user who may not see the result is told of one only if the effect is unknown, as an exception's is."""
+    task = scene.result(result, outcome="failed", effect=effect)["task_id"]
+    page = await read(_client(shared, payloads=True), "/task", id=task)
+    assert (cause in page, "traceback" in page) == (True, False)
+    hidden = await read(_client(shared), "/task", id=task)
+    assert ("Declined" in hidden, "If it raised an unexpected exception" in hidden) == (False, effect == "unknown")
 
 
 async def test_payloads_need_their_permission(shared, scene):

@@ -219,7 +219,7 @@ async def test_the_console_explains_and_reruns(console, orbit_scene):
     assert "Queued 1 of 1" in (await _post(console, "/tasks/rerun", task=page[1])).text
     assert _states(scene) == ["queued", "queued", "needs_review"]
     assert "Queued 1 of 3 tasks. 2 already queued." in (await _post(console, "/tasks/rerun", task=page)).text
-    assert "The task is already queued." in (await _post(console, "/task/rerun", id=tasks[0], revision=3)).text
+    assert "The task was already queued." in (await _post(console, "/task/rerun", id=tasks[0], revision=3)).text
     assert _states(scene) == ["queued"] * 3
 
 
