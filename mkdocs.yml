@@ -93,6 +93,7 @@ nav:
   - Guides:
       - Background jobs:
           - guides/slow-work.md
+          - guides/stop-a-job.md
           - guides/scheduling.md
           - guides/groups.md
           - guides/tenants.md

@@ -118,7 +118,7 @@ async def test_a_failed_prepare_is_its_events_outcome(database, is_async):
     """The handler does not run, and each new attempt calls `prepare` again."""
     async with rig_of("psycopg", database) as rig, quoting(rig, is_async=is_async, prepare_timeout_seconds=1) as shop:
         failing = {
-            "wait": "timeout",
+            **({"wait": "timeout"} if is_async else {}),  # a thread is never timed out
             "raises": "dependency_unavailable",
             "rejects": "handler_rejected",
             "returns retry": "revision_gap",
@@ -130,9 +130,7 @@ async def test_a_failed_prepare_is_its_events_outcome(database, is_async):
         assert rig.effects(claims) == rig.receipts(claims) == []
         assert not any(shop.written[event_id] for event_id in ids(claims[:-1]))
         shop.release()
-        if not is_async:  # the thread returns after all, and its result is written
-            await eventually_async(lambda: rig.receipts(claims))
-        assert await shop.deliver(claims) == ["applied", *list(failing.values())[1:]]
+        assert await shop.deliver(claims) == ["applied" if one == "timeout" else one for one in failing.values()]
         assert [shop.asked[event_id] for event_id in ids(claims)] == [1 + is_async] + [2] * (len(claims) - 1)
 
 

@@ -23,7 +23,7 @@ from tests.kit.drivers.inboxes import INBOXES
 from tests.kit.drivers.sqlalchemy_drivers import engine_of
 from tests.kit.drivers.urls import url_of
 from tests.kit.eventually import eventually_async
-from tests.kit.paused_job import SESSION_NAME, TABLE, PausedJob, in_thread, run_in_django
+from tests.kit.paused_job import TABLE, PausedJob, in_thread, run_in_django
 
 pytestmark = pytest.mark.req("DLV-23", "DJG-02", "DJG-04")
 
@@ -33,22 +33,17 @@ HANDLERS = [*(f"{one} handler" for one in LIBRARIES), "atomic task"]
 EFFECTS = [*(f"{one} effect" for one in LIBRARIES), "plain task", "celery task"]
 
 # What closes the connection, and for each point the number of calls and the committed rows.
-AGAIN, COMPLETE, SWALLOWED, REPEATED = (2, [1, 2]), (1, [1, 2]), (1, [1]), (2, [1, 1, 2])
-CUT_OFF = dict.fromkeys(["between", "driver", "earlier_cursor", "reconnects", "running"], REPEATED)
+AGAIN, COMPLETE, SWALLOWED = (2, [1, 2]), (1, [1, 2]), (1, [1])
 OUTCOMES = {
     **{(row, "server"): {"before": AGAIN, "between": AGAIN, "after": COMPLETE} for row in HANDLERS},
     **{(row, "server"): {"before": COMPLETE, "between": SWALLOWED, "after": COMPLETE} for row in EFFECTS},
     **{(row, "timeout"): {"before": AGAIN, "between": AGAIN} for row in HANDLERS},
-    **{
-        (row, "timeout"): {"before": COMPLETE, **CUT_OFF, "after": COMPLETE}
-        for row in ("django effect", "plain task")  # Seapost closes no connection of the other effects
-    },
 }
 SETTINGS = """
 INSTALLED_APPS.remove("examples.django_shop")
 OPTIONS = {{"ATOMIC_QUEUES": {atomic}, "MAX_ATTEMPTS": 1000, "TIMEOUT_SECONDS": {seconds}}}
 TASKS = {{"default": {{"BACKEND": "seapost.django.tasks.SeapostBackend", "OPTIONS": OPTIONS}}}}
-SEAPOST = {{"SETTINGS": {{"database": {limits}, "destinations": {{"tasks-default": {quick}}}}}}}
+SEAPOST = {{"SETTINGS": {{"destinations": {{"tasks-default": {quick}}}}}}}
 CELERY_BROKER_URL = "seapost://"
 """
 TASKS = """
@@ -149,7 +144,7 @@ async def perform(library, dsn, transactions, job, handed):
 
 
 @asynccontextmanager
-async def inbox_worker(site, row, seconds, limits):
+async def inbox_worker(site, row, seconds):
     """Run a worker in this process, and yield the function that stores a job."""
     (library, kind), dsn = row.split(), site.database.dsn
     async with AsyncExitStack() as stack:
@@ -174,16 +169,16 @@ async def inbox_worker(site, row, seconds, limits):
             with psycopg.connect(dsn) as connection:
                 seapost.append(connection, Due(point=point))
 
-        settings = runtime.load_settings({"database": {"dsn": dsn} | limits, "destinations": {"jobs": QUICK}})
+        settings = runtime.load_settings({"database": {"dsn": dsn}, "destinations": {"jobs": QUICK}})
         async with runtime.Worker(inbox, settings=settings):
             yield store
 
 
 @asynccontextmanager
-async def task_worker(site, row, seconds, limits):
+async def task_worker(site, row, seconds):
     """The same for a Django project, whose worker is a process."""
     decorator, method = ("shared_task", "delay") if row == "celery task" else ("task", "enqueue")
-    settings = SETTINGS.format(atomic=["default"] * (row == "atomic task"), seconds=seconds, limits=limits, quick=QUICK)
+    settings = SETTINGS.format(atomic=["default"] * (row == "atomic task"), seconds=seconds, quick=QUICK)
     site.write(settings, __init__=APP * (row == "celery task"), tasks=TASKS.format(decorator=decorator))
     site.manage("shell", "-c", MIGRATE)
     with site.worker():
@@ -211,35 +206,22 @@ async def end_all_sessions(admin, job, store, row):
     job.note("go")
 
 
-async def time_out(admin, job, store, row):
-    """Seapost closes a handler's connection at the timeout, and an effect's when the retry needs it."""
-    if row in EFFECTS:
-        job.note("held")
+async def time_out(admin, job, store, _row):
+    """Seapost closes a handler's connection at the timeout."""
     store(job.point)
     await until(lambda: job.count("paused"), what="the pause")
-    if row in HANDLERS:
-        await until(lambda: admin.execute(FAILED).rowcount or rows(admin, job), what="the timeout")
-        job.note("go")
-        return
-    await until(lambda: job.count("refused"), what="the retry")
-    await until(lambda: not backends(admin, "application_name = %s", SESSION_NAME), what="the cut-off")
+    await until(lambda: admin.execute(FAILED).rowcount or rows(admin, job), what="the timeout")
     job.note("go")
-    await until(lambda: job.count("returned"), what="the late return")
-    refused = job.count("refused")
-    if rows(admin, job) != [1, 2]:
-        await until(lambda: job.count("refused") > refused + 2 or admin.execute(ENDED).rowcount, what="more retries")
-        job.note("free")
 
 
 @pytest.mark.scenario(cases=2)
 @pytest.mark.parametrize(("row", "cause"), OUTCOMES)
 async def test_what_is_recorded_is_what_happened(site, row, cause):
-    """A handler's writes commit once. An effect is repeated only if Seapost has made one of its queries fail."""
+    """A handler's writes commit once. An effect that has returned is not repeated."""
     admin, expected, found = site.database.connect(autocommit=True), OUTCOMES[row, cause], {}
     admin.execute(TABLE)
     seconds, lose = (600, end_all_sessions) if cause == "server" else (2, time_out)
-    limits = {"connections_max": 5} if cause == "timeout" and row in EFFECTS else {}
-    async with (task_worker if row.endswith("task") else inbox_worker)(site, row, seconds, limits) as store:
+    async with (task_worker if row.endswith("task") else inbox_worker)(site, row, seconds) as store:
         for point in expected:
             job = PausedJob(site.folder, point)
             job.note("handler" if row in HANDLERS else "effect")

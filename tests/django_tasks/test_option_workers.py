@@ -43,7 +43,6 @@ if "seapost_worker" in sys.argv:
 def train(rate, name): ...
 """
 TIMED = """
-from asgiref.sync import sync_to_async
 from jobs.tools import *
 
 @options(max_attempts=1, timeout_seconds=LIMIT)
@@ -54,7 +53,7 @@ def recount():
 @options(max_attempts=1, timeout_seconds=LIMIT)
 @task
 async def download():
-    await sync_to_async(time.sleep)(SECONDS)
+    await asyncio.sleep(SECONDS)
 """
 READ = """
 from jobs.tasks import *
@@ -128,7 +127,7 @@ def test_a_call_gets_its_hook_although_no_worker_can_import_it(site):
     ids=["shorter", "longer"],
 )
 def test_the_running_codes_timeout_replaces_the_queues(site, queues, own, seconds, expected):
-    """The calls were enqueued by code with the opposite limit. Cancelling does not end a step in a thread."""
+    """The calls were enqueued by code with the opposite limit."""
     program = "from jobs.tasks import *; open('ids', 'w').write(f'{recount.enqueue().id} {download.enqueue().id}')"
     settings = f"OPTIONS['TIMEOUT_SECONDS'] = {queues}"
     deploy(site, settings, f"LIMIT, SECONDS = {queues}, 0\n{TIMED}", program)

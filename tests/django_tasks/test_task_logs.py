@@ -14,7 +14,7 @@ pytestmark = pytest.mark.req("DJG-01")
 
 SETTINGS = """
 import django
-OPTIONS = {"MAX_ATTEMPTS": 3, "TIMEOUT_SECONDS": {"slow": 0.1}, "ATOMIC_QUEUES": ["once"]}
+OPTIONS = {"MAX_ATTEMPTS": 3, "TIMEOUT_SECONDS": {"slow": 0.5}, "ATOMIC_QUEUES": ["once", "slow"]}
 BACKEND = "seapost.django.tasks.SeapostBackend"
 TASKS = {"default": {"BACKEND": BACKEND, "QUEUES": ["default", "slow", "once"], "OPTIONS": OPTIONS}}
 QUICK = {f"backoff_{one}_seconds": 0.01 for one in ("min", "base", "max")}

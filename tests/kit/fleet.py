@@ -1,6 +1,8 @@
 """Real workers of a `Queue`, whose tasks note their starts in a file and wait for files that the test creates."""
 
+import sys
 from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
 
@@ -45,9 +47,14 @@ class Fleet:
         with self.connection.transaction():
             return [self.names[task].enqueue(self.connection, one) for one in calls]
 
-    def worker(self, **env):
+    def worker(self, app="app:jobs", **env):
         """Start one."""
-        running = commands.Running("dispatch", "--app", "app:jobs", folder=self.folder, env=self.env | env)
+        running = commands.Running("dispatch", "--app", app, folder=self.folder, env=self.env | env)
+        return self._stack.enter_context(running)
+
+    def script(self, name):
+        """Start a program of the folder, which builds its own worker."""
+        running = commands.Running(name, folder=self.folder, env=self.env, program=Path(sys.executable))
         return self._stack.enter_context(running)
 
     def open(self, gate):

@@ -5,18 +5,11 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-import seapost
-
 TABLE = "create table public.written (point text, n int)"
-SESSION_NAME = "paused job"
 
 
 class PausedJob:
-    """`point` is `before` the first query, `after` the last write, or any other word for between the writes.
-
-    Until the test notes `free`, a job that it has noted as `held` is not repeated: each further call only takes a
-    connection, and asks for a retry. A success in that time is therefore the first call's.
-    """
+    """`point` is `before` the first query, `after` the last write, or any other word for between the writes."""
 
     def __init__(self, folder, point):
         self.point, self._file = point, Path(folder) / f"{point}.calls"
@@ -32,32 +25,19 @@ class PausedJob:
 
     async def run(self, sql):
         """`sql` is a coroutine function that runs a statement. The job catches an error of its second write."""
-        if self.count("called") and self.count("held") > self.count("free"):
-            if self.point != "before":  # the first call has none to lose yet
-                await sql("select 1")
-            self.note("refused")
-            raise seapost.Retry("held", after_seconds=0.1)
         self.note("called")
         is_first = self.count("called") == 1
         if is_first and self.point == "before":
             await self.pause()
-        if self.count("held"):
-            await sql(f"set application_name to '{SESSION_NAME}'")  # so that a Django effect keeps its connection
-            with suppress(Exception):
-                await sql("select 1 / 0")
         await sql(self._write(1))
         with suppress(Exception):
-            if is_first and self.point == "running":
-                self.note("paused")
-                await sql("select pg_sleep(3600)")
-            elif is_first and self.point not in {"before", "after"}:
+            if is_first and self.point not in {"before", "after"}:
                 await sql("select 1")  # a Session then holds a connection again
                 await self.pause()
             await sql(self._write(2))
         if is_first and self.point == "after" and not self.count("handler"):
             await sql("select 1")
             await self.pause()
-        self.note("returned")
 
     async def pause(self):
         """Wait until the test notes `go`. In a thread, this never suspends."""
@@ -81,21 +61,11 @@ def in_thread(coroutine):
 
 
 def run_in_django(job, connection):
-    """As a handler, effect or task. Some points choose another way to send the second write."""
-    earlier = []
+    """As a handler, effect or task."""
 
     async def sql(statement):
-        is_late = job.count("called") == 1 and statement.endswith(", 2)")
-        if is_late and job.point == "driver":
-            connection.connection.execute(statement)
-        elif is_late and job.point == "earlier_cursor":
-            earlier[0].execute(statement)
-        else:
-            if is_late and job.point == "reconnects":
-                connection.close()
-            with connection.cursor() as cursor:
-                cursor.execute(statement)
-                earlier.append(connection.connection.cursor())
+        with connection.cursor() as cursor:
+            cursor.execute(statement)
 
     in_thread(job.run(sql))
     if connection.in_atomic_block and job.point == "after":

@@ -114,7 +114,7 @@ async def awaits():
 @pytest.mark.parametrize(
     ("options", "function", "problem"),
     [
-        ({"timeout_seconds": 5}, lambda: None, "timeout_seconds: Python cannot stop one, a plain `def`"),
+        ({"timeout_seconds": 5}, lambda: None, "timeout_seconds: Python cannot stop one, .* process=True"),
         ({"timeout_seconds": 0}, awaits, "timeout_seconds: must be"),
         ({"timeout_seconds": "5", "atomic": True}, lambda _session: None, "timeout_seconds: must be"),
         ({"max_attempts": 0}, awaits, "max_attempts: must be"),

@@ -187,6 +187,21 @@ def test_an_idle_child_ends_like_any_program(fleet):
     assert (fleet.notes(), worker.is_running) == ([f"exit {child}", f"return {child}"], True)
 
 
+@pytest.mark.scenario
+def test_the_default_timeout_kills_nothing(fleet):
+    """The job only becomes overdue, which is no error."""
+    fleet.deploy(WAITS)
+    shorter = "import seapost.inbox.selecting as selecting\nselecting.HANDLER_TIMEOUT_SECONDS = 0.5\n"
+    (app := fleet.folder / "app.py").write_text(app.read_text() + shorter)
+    [job] = fleet.enqueue("convert", "video")
+    worker = fleet.worker()
+    fleet.notes(1)
+    assert worker.logged("inbox.function_overdue")["level"] == "warning"
+    fleet.open("video")
+    fleet.finish()
+    assert (_result(fleet, "convert", job), fleet.notes()) == (("succeeded", None), ["finally", "start 0"])
+
+
 @pytest.mark.slow
 def test_no_child_outlives_its_worker(fleet, tmp_path):
     """After SIGKILL, the kernel ends the job and its programs."""
@@ -225,3 +240,26 @@ def test_a_job_that_a_stop_abandons_ends_before_another_worker_starts_it(fleet):
     old.signal(signal.SIGTERM)
     eventually(lambda: sum(one.startswith("start") for one in fleet.notes()) == 2, deadline_seconds=90)
     assert [one for one in fleet.notes() if one != "finally"] == ["start 0", "start 0"]
+
+
+@pytest.mark.scenario
+@pytest.mark.req("TSK-29", "TSK-32")
+def test_a_job_snoozes_as_in_a_thread_and_counts_for_its_limit_until_its_programs_are_gone(fleet):
+    """Each first start leaves a program running. No job has an attempt to spare."""
+    source = """
+jobs = seapost.Queue(max_attempts=1)
+
+@jobs.task(process=True, limit=1)
+def poll(job: int):
+    note(job, survivors("all"))
+    if not os.path.exists(f"snoozed-{job}"):
+        open(f"snoozed-{job}", "w").close()
+        start_program("all")
+        raise seapost.Snooze(after_seconds=0.1)
+"""
+    fleet.deploy(TOOLS + source)
+    jobs = fleet.enqueue("poll", 1, 2)
+    fleet.worker()
+    fleet.finish()
+    assert [_result(fleet, "poll", one) for one in jobs] == [("succeeded", None)] * 2
+    assert fleet.notes() == ["1 0", "1 0", "2 0", "2 0"]

@@ -75,17 +75,23 @@ async def test_hundreds_run_at_once_without_a_connection_and_only_once(mailer):
         assert sorted(mail.keys) == sorted(str(uuid5(one.fence.event_id, NAME)) for one in claims)
 
 
-async def test_each_event_has_its_own_outcome_and_a_retry_has_the_same_key(mailer):
-    """A timeout or any exception leaves no receipt."""
-    async with mailer(timeout_seconds=0.5) as mail:
-        claims = [claim(do=word) for word in ("apply", "wait", "exit", "cancel", "reject")]
-        assert await mail.deliver(claims) == ["applied", "timeout", *["dependency_unavailable"] * 2, "handler_rejected"]
+async def test_each_event_has_its_own_outcome(mailer):
+    """No exception leaves a receipt."""
+    async with mailer() as mail:
+        claims = [claim(do=word) for word in ("apply", "exit", "cancel", "reject")]
+        assert await mail.deliver(claims) == ["applied", *["dependency_unavailable"] * 2, "handler_rejected"]
         assert mail.running.receipts() == [claims[0].fence.event_id]
-        retry = asyncio.create_task(mail.deliver([replace(claims[1], attempt_number=2)]))
-        await eventually_async(lambda: len(mail.keys) == len(claims) + 1)
+
+
+@pytest.mark.parametrize("mailer", ["task"], indirect=True)
+async def test_a_coroutine_times_out_and_its_retry_has_the_same_key(mailer):
+    """The timeout leaves no receipt."""
+    async with mailer(timeout_seconds=0.5) as mail:
+        assert await mail.deliver([one := claim(do="wait")]) == ["timeout"]
+        assert mail.running.receipts() == []
         mail.release()
-        assert await retry == ["applied"]
-        assert mail.keys.count(mail.keys[-1]) == 2
+        assert await mail.deliver([replace(one, attempt_number=2)]) == ["applied"]
+        assert mail.keys == [mail.keys[0]] * 2
 
 
 async def test_a_failure_leaves_doubt_unless_it_is_a_rejection(mailer):
