@@ -81,7 +81,7 @@ def _with_later_options(envelope):
     """A second job like this one."""
     event, event_id = json.loads(envelope), str(uuid7())
     options = event["payload"].get("task_options", {}) | {"added": {"slots": 2}}
-    event["payload"] |= {"limit": {"key": "acme", "task": "another"}, "task_options": options}
+    event["payload"] |= {"label": {"key": "acme", "task": "another"}, "task_options": options}
     return json.dumps(event | {"eventId": event_id, "aggregate": event["aggregate"] | {"id": event_id}})
 
 

@@ -156,3 +156,22 @@ async def test_doctor_tells_an_obsolete_function_from_a_foreign_one(database):
     assert await findings() == {"function outbox_append_one(integer)": "warning", "view mine": "drift"}
     migrate(database.dsn, post=True)
     assert await findings() == {"view mine": "drift"}
+
+
+async def test_doctor_expects_a_table_and_column_only_until_their_post_migration(database):
+    """Afterwards they are drift. A session that has claimed before the column goes can claim on."""
+    owner = database.connect(autocommit=True)
+    owner.execute("create table seapost.schedule_turn (); alter table seapost.destination_setting add tick_members int")
+
+    async def kinds():
+        async with await psycopg.AsyncConnection.connect(database.dsn, autocommit=True) as connection:
+            return [str(one.kind) for one in (await examine(connection)).findings if one.subject.startswith("table ")]
+
+    assert await kinds() == ["drift", "drift"]
+    owner.execute("set session_replication_role = replica; delete from seapost.schema_migration where phase = 'post'")
+    assert await kinds() == ["warning", "warning"]
+    owner.execute("insert into seapost.destination_setting (destination, fair_lanes, lanes_claimed, changed_at)"
+                  " values ('mail', 1, 1, now())")
+    owner.execute(claim := "select * from seapost.delivery_claim_v5('mail', 1, 'worker', '1 minute')")
+    migrate(database.dsn, post=True)
+    assert (await kinds(), owner.execute(claim).fetchall()) == ([], [])

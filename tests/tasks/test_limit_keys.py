@@ -132,6 +132,7 @@ def test_two_workers_share_a_limit_and_operators_see_what_a_job_waits_for(fleet,
 
 
 @pytest.mark.req("TSK-31")
+@pytest.mark.scenario
 def test_a_limit_that_is_added_and_removed_again_leaves_the_backlog_free(fleet):
     """These jobs have no stored key, so only the queue knows that the first worker has given them one."""
     fleet.deploy(TASKS.format(""))
