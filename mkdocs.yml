@@ -96,6 +96,7 @@ nav:
           - guides/stop-a-job.md
           - guides/scheduling.md
           - guides/groups.md
+          - guides/limits.md
           - guides/tenants.md
           - guides/ordering.md
       - In your application:
