@@ -131,7 +131,7 @@ async def test_a_failed_prepare_is_its_events_outcome(database, is_async):
         assert not any(shop.written[event_id] for event_id in ids(claims[:-1]))
         shop.release()
         assert await shop.deliver(claims) == ["applied" if one == "timeout" else one for one in failing.values()]
-        assert [shop.asked[event_id] for event_id in ids(claims)] == [1 + is_async] + [2] * (len(claims) - 1)
+        assert [shop.asked[event_id] for event_id in ids(claims)] == [2] * len(claims)
 
 
 @pytest.mark.req("DLV-23")

@@ -228,6 +228,20 @@ def test_a_child_imports_the_module_that_the_command_names(fleet):
 
 
 @pytest.mark.scenario
+def test_a_factory_may_declare_the_task(fleet):
+    """The script is then only a command, so the child does not run it, and it needs no guard."""
+    fleet.deploy(
+        "jobs = seapost.Queue()\ndef create_app():\n    jobs.task(process=True)(work)\ndef work(n: int): note(n)"
+    )
+    run = "import app, seapost.runtime as r\napp.create_app()\nr.Worker(app.jobs, initializer=app.create_app).run()"
+    (fleet.folder / "script.py").write_text(run)
+    fleet.names["work"] = fleet.names["jobs"].task(fleet.names["work"])
+    fleet.enqueue("work", 1)
+    fleet.script("script.py")
+    assert fleet.notes(1) == ["1"]
+
+
+@pytest.mark.scenario
 @pytest.mark.req("DLV-30", "TSK-10")
 @pytest.mark.usefixtures("sessions")
 @pytest.mark.parametrize("how", ["hangs", "stops"])
