@@ -10,7 +10,7 @@ from tests.kit.documents import BASICS, ROOT, blocks_of
 
 WORDS_MAX = 800
 TERMS = {"event", "application", "inbox", "handler", "effect", "receipt", "worker", "quarantine"}
-EVERYDAY = {"attempt", "run", "task"}  # in the glossary too, but the pages use them in their ordinary sense
+EVERYDAY = {"attempt", "group", "run", "task"}  # in the glossary too, but the pages use them in their ordinary sense
 FENCE = re.compile(r"^```(\w*)\n.*?^```$", re.MULTILINE | re.DOTALL)
 
 each_page = pytest.mark.parametrize("page", BASICS, ids=lambda page: page.stem)
