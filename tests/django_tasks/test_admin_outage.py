@@ -19,8 +19,9 @@ LIST = "/admin/seapost_admin/delivery/"
 
 class Outage(TransactionTestCase):
     def counts(self):
-        table = self.client.get(LIST).content.decode().partition("seapost-counts")[2].partition("</table>")[0]
-        rows = [strip_tags(row.replace("><", "> <")).split() for row in table.split("<tr>")[2:]]
+        pages = [self.client.get(LIST, {"task": f"jobs.tasks.{name}"}) for name in ("refuse", "flaky", "echo")]
+        tables = [page.content.decode().partition("seapost-counts")[2].partition("</table>")[0] for page in pages]
+        rows = [strip_tags(row.replace("><", "> <")).split() for table in tables for row in table.split("<tr>")[2:]]
         return {row[0].rpartition(".")[2]: " ".join(row[-5:]) for row in rows}
 
     def test_outage(self):

@@ -1,20 +1,21 @@
-"""What only the console reads: the features in use, projections' backlogs and tasks' counts."""
+"""What only the console reads: the features in use, projections' backlogs and schedules' last runs."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Any, LiteralString
 from uuid import UUID
 
 from seapost.console.visit import Visit
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.inspection import ProjectionRecord
-from seapost.model.task_names import DESTINATION_PREFIXES, TaskCount
+from seapost.model.schedules import ScheduledRun
 from seapost.runtime import Operator
 from seapost.runtime.calls import Call, shortened
 from seapost.runtime.operator.projection_notices import read_change
+from seapost.runtime.task_table import routed_queues
+from seapost.store import schedules
 from seapost.store.calls import call_async
-from seapost.store.delivery_list import counts
 from seapost.store.inspection import PROJECTION_BACKLOG, UNUSED_FEATURES
 from seapost.store.status import COUNT_CEILING
 from seapost.telemetry.catalog import LogEvent
@@ -30,8 +31,10 @@ async def read(operator: Operator, query: LiteralString, *arguments: object) -> 
 
 
 async def unused_features(operator: Operator) -> set[str]:
-    """The sections that have nothing to show. A consumer's own database may have projections."""
+    """The paths of the sections that have nothing to show. A consumer's own database may have projections."""
     found = {name for (name,) in await read(operator, UNUSED_FEATURES)}
+    async with operator.readers.connection() as connection:
+        found |= set() if await routed_queues(connection) else {""}
     return found if operator.settings.is_one_database else found - {"projections"}
 
 
@@ -52,11 +55,7 @@ def previews(visit: Visit, calls: Mapping[UUID, Call]) -> dict[UUID, str | None]
     return {event_id: shortened(call.arguments) for event_id, call in calls.items()}
 
 
-async def task_table(operator: Operator, destinations: Iterable[str]) -> dict[tuple[str, str], list[TaskCount]]:
-    """The counts of each task and queue, trouble first."""
-    rows: dict[tuple[str, str], list[TaskCount]] = {}
+async def last_runs(operator: Operator) -> dict[str, list[ScheduledRun]]:
+    """The latest runs of each schedule."""
     async with operator.readers.connection() as connection:
-        for one in await counts(connection, [name for name in destinations if name.startswith(DESTINATION_PREFIXES)]):
-            if one.task:
-                rows.setdefault((one.task, one.destination), []).append(one)
-    return rows
+        return await schedules.last_runs(connection)

@@ -10,7 +10,7 @@ from starlette.responses import Response
 from seapost.console.access import VARIABLE, Access, User
 from seapost.console.app import Console, Section, View
 from seapost.console.glances import unused_features
-from seapost.console.pages import changes, deliveries, destinations, events, records
+from seapost.console.pages import changes, deliveries, destinations, events, records, tasks
 from seapost.console.visit import Visit
 from seapost.database.urls import Dsn
 from seapost.model.errors import InvalidSetting
@@ -63,10 +63,11 @@ def outbox_sections(operator: Operator, *, base: str = "", group: str = "", read
         return Section(title, reads, actions=writes, answers=answers, icon=icon, base=base, group=group)
 
     return [
+        section("Tasks", "repeat", {"/": tasks.home}),
         section(
             "Overview",
             "activity",
-            {"/": destinations.overview, "/destinations/{destination:path}": destinations.show},
+            {"/overview": destinations.overview, "/destinations/{destination:path}": destinations.show},
             {"/pause": destinations.pause, "/resume": destinations.resume},
         ),
         section(

@@ -15,6 +15,7 @@ from starlette.responses import HTMLResponse, RedirectResponse, Response
 from seapost.console.access import CSRF_COOKIE, User, check_csrf, cookie_name, csrf_cookie
 from seapost.console.problems import Problem
 from seapost.model.errors import InvalidSetting
+from seapost.model.times import time_in
 
 FORM_BYTES_MAX: Final = 16_384
 NOTICE_BYTES_MAX: Final = 1_200
@@ -88,13 +89,7 @@ class Visit:
 
     def time(self, name: str) -> datetime | None:
         """An optional ISO 8601 timestamp; UTC unless it has an offset."""
-        if (value := self.get(name)) is None:
-            return None
-        try:
-            parsed = datetime.fromisoformat(value)
-            return parsed.astimezone(UTC) if parsed.tzinfo else parsed.replace(tzinfo=UTC)
-        except ValueError, OverflowError:
-            raise InvalidSetting(f"{name}: must be a timestamp such as 2026-01-31T09:30.") from None
+        return time_in(name, self.get(name))
 
     def require(self, permission: Literal["actions", "payloads"]) -> None:
         """Answer 403 unless the user has this permission."""

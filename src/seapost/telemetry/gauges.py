@@ -28,6 +28,8 @@ _COUNTS: Final = frozenset(
         catalog.LEGACY_QUARANTINED,
         catalog.NOT_APPLIED,
         catalog.RETENTION_EVENTS,
+        catalog.TASK_UNFINISHED,
+        catalog.TASK_ENDED,
     }
 )
 

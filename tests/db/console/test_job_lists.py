@@ -2,17 +2,19 @@
 
 import html
 import re
+import threading
 from datetime import UTC, datetime
 
 import pytest
 
 import seapost
 from seapost.errors import InvalidSetting
-from seapost.runtime import DeliveryFilter, Operator, call_search
+from seapost.runtime import DeliveryFilter, Operator, Worker, call_search
 from seapost.testing import run_until_idle_async
 from tests.db.console.test_calls import claim, command, shown
 from tests.db.console.test_task_search import QUEUE, console, listed
 from tests.kit.console import fields, links
+from tests.kit.eventually import eventually_async
 from tests.kit.html_pages import all_rows, read, visible
 
 pytestmark = pytest.mark.req("RTY-06", "TSK-42")
@@ -141,6 +143,31 @@ async def test_a_retired_job_is_listed_as_retired(database, jobs):
     assert await found(browser, "/deliveries", state="quarantined,retired") == [quarantined, retired]
     page = await browser.get("/deliveries", params={"state": "quarantined,retired", "since": between.isoformat()})
     assert (listed(page), "Retire…" in page.text, ">quarantined</span>" in page.text) == ([retired], False, False)
+
+
+@pytest.mark.req("TSK-06")
+@pytest.mark.parametrize("error", [KeyError, seapost.Reject, seapost.Retire])
+@pytest.mark.scenario(cases=1)
+async def test_a_job_that_was_retired_while_it_ran_gets_no_failure_task(database, jobs, error):
+    """As the preview says. The job beside it gets its own."""
+    release, started, apologies = threading.Event(), [], []
+    apologize = jobs.task(name="apologize")(lambda: apologies.append(jobs.received().correlation.causation_id))
+
+    @jobs.task(max_attempts=1, on_failure=apologize)
+    def export():
+        started.append(True)
+        release.wait(60)
+        raise error("no such customer")
+
+    (retired, other), connection = enqueue(database, export, 2), database.connect(autocommit=True)
+    async with Worker(jobs, dsn=database.dsn):
+        try:
+            await eventually_async(lambda: len(started) == 2, deadline_seconds=60)
+            assert "1 still running" in await retire(console(database, actions=True), event=retired)
+        finally:
+            release.set()
+        await eventually_async(lambda: not connection.execute("select from seapost.delivery_queue").fetchall())
+    assert apologies == [other]
 
 
 async def test_the_audit_log_counts_running_jobs_and_names_a_single_one(database, jobs):

@@ -8,7 +8,7 @@ import pytest
 import seapost
 from seapost.console import Access, create_console
 from seapost.testing import run_until_idle_async
-from tests.kit.console import TOKEN, client, fields, links
+from tests.kit.console import TOKEN, client, fields
 
 pytestmark = pytest.mark.req("RTY-07")
 
@@ -110,14 +110,10 @@ async def test_arguments_need_the_payloads_permission(database, calls):
         assert (await browser.get(path, params=QUEUE | {"q": "ada", "action": "retire"})).status_code == 403
 
 
-async def test_each_count_of_the_overview_opens_its_tasks(database, calls):
-    """And a name that selects nothing leads to those that do."""
+@pytest.mark.usefixtures("calls")
+async def test_a_name_that_selects_nothing_leads_to_those_that_do(database):
+    """In both lists."""
     browser = console(database)
-    overview = await browser.get("/")
-    counts = re.findall(r'href="([^"]*state=[^"]*type=[^"]*)"[^>]*>(\d+)<', overview.text)
-    found = [(int(count), listed(await browser.get(html.unescape(url)))) for url, count in counts]
-    assert found == [(2, calls[:2]), (1, calls[3:]), (1, calls[2:3])]
-    assert "/deliveries?destination=queue-default&type=welcome" in links(overview)
     for path in "/deliveries", "/events":
         assert "deliveries are welcome (3), charge (1)." in words(await browser.get(path, params={"type": "welcom"}))
 

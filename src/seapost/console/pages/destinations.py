@@ -10,7 +10,7 @@ from starlette.responses import Response
 
 from seapost.console.charts import Chart
 from seapost.console.formats import duration
-from seapost.console.glances import task_table
+from seapost.console.glances import last_runs
 from seapost.console.problems import Problem
 from seapost.console.visit import Visit
 from seapost.model.errors import InvalidSetting
@@ -35,7 +35,7 @@ async def overview(visit: Visit, operator: Operator) -> Response:
         "outbox/overview.html",
         status=status,
         ranked=ranked,
-        tasks=await task_table(operator, names),
+        runs=await last_runs(operator),
         ceiling=COUNT_CEILING,
         dispatchers=len({worker.owner for workers in status.workers.values() for worker in workers}),
         **(await _activity(visit, operator, names) if len(names) <= CARDS_MAX else {}),
@@ -90,5 +90,5 @@ def _charts(points: Sequence[ActivityPoint]) -> tuple[Chart, Chart]:
     }
     latencies = {"p50": [one.p50_seconds for one in points], "p95": [one.p95_seconds for one in points]}
     return Chart("Throughput per second", labels, rates, bars=True), Chart(
-        "Latency", labels, latencies, format=duration
+        "Latency, with the wait", labels, latencies, format=duration
     )

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import math
-from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from datetime import UTC, datetime, timedelta
-from itertools import accumulate
 from typing import Final
 
+from seapost.model.durations import quantile
 from seapost.model.health import ActivityPoint
 from seapost.runtime.databases import Session
 from seapost.store import health, redelivery
@@ -42,12 +41,6 @@ def _point(at: datetime, length: timedelta, period: health.Period | None) -> Act
         seconds=max(length.total_seconds(), _REPORT_SECONDS),
         acknowledged=period.acknowledged if period else None,
         failed=period.failed if period else None,
-        p50_seconds=_quantile(histogram, 0.5),
-        p95_seconds=_quantile(histogram, 0.95),
+        p50_seconds=quantile(histogram, 0.5),
+        p95_seconds=quantile(histogram, 0.95),
     )
-
-
-def _quantile(histogram: Mapping[str, float], share: float) -> float | None:
-    buckets = sorted(histogram, key=int)
-    totals = list(accumulate(histogram[bucket] for bucket in buckets))
-    return 2 ** (int(buckets[bisect_left(totals, share * totals[-1])]) / 4) / 1_000 if buckets else None

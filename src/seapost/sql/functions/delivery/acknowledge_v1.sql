@@ -2,7 +2,7 @@
 -- event published after its last mandatory delivery. The attempt, fencing token, event digest, route and receipt
 -- contents must all match; the function computes the receipt digest itself. Returns only rejected deliveries: 'stale'
 -- if the caller no longer holds the lease, or 'invalid' if the receipt does not match, which leaves the delivery
--- unchanged (AMB-52, DLV-07, DLV-12, AMB-47).
+-- unchanged (AMB-52, DLV-07, DLV-12, AMB-47). A queue's jobs are noted for the counts of their tasks (TSK-39).
 -- Locks: an advisory lock per event with several mandatory destinations, in key order, so that concurrent final
 -- acknowledgements see each other; then the delivery_lease rows in event order.
 -- Errors: SP011 a lease was settled twice, SP012 wrong isolation level, SP013 invalid argument, 23505 duplicate
@@ -37,6 +37,7 @@ declare
     v_done bigint[];
     v_shared uuid[];
     v_events uuid[];
+    v_jobs uuid[];
     v_moved int;
 begin
     if current_setting('transaction_isolation') <> 'read committed' then
@@ -119,6 +120,16 @@ begin
     if v_repeat_indexes is not null then
         perform seapost.redelivery_acknowledge(p_destination, v_repeat_indexes, p_event_ids, p_attempt_ids,
             p_receipt_refs, p_receipt_candidates, v_now);
+    end if;
+    if v_moved > 0 and (starts_with(p_destination, 'queue-') or starts_with(p_destination, 'tasks-')) then
+        v_jobs := v_events;
+        if v_repeat_indexes is not null then  -- a replay of a job that has succeeded is no further success
+            v_jobs := array(
+                select a.event_id from seapost.delivery_acknowledgement as a
+                where a.event_id = any (v_events) and a.destination = p_destination and a.attempt_id = any (v_done));
+        end if;
+        insert into seapost.task_success (acknowledged_at, attempt_id, destination, event_ids)
+        values (v_now, v_done[1], p_destination, v_jobs);
     end if;
     if v_shared is not null then
         perform seapost.delivery_publish(v_shared);
