@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from seapost.model.deliveries import STATES
 from seapost.model.task_names import ANY_MODULE, TYPE_PREFIXES, stored_type
-from seapost.runtime.databases import Session
-from seapost.runtime.operator.connections import Readers
 from seapost.store import delivery_list, health, schedules
+
+if TYPE_CHECKING:  # Django's admin imports this module in a web process, which loads no part of a worker
+    from seapost.runtime.databases import Session
+    from seapost.runtime.operator.connections import Readers
 
 NAMES_MAX: Final = 20
 
