@@ -81,7 +81,12 @@ def outbox_sections(operator: Operator, *, base: str = "", group: str = "", read
             },
             {"/deliveries/action": changes.act},
         ),
-        section("Events", "search", {"/events": events.search, "/events/{id}": events.show}),
+        section(
+            "Events",
+            "search",
+            {"/events": events.search, "/events/{id}": events.show, "/events/{id}/cancel": changes.preview_cancel},
+            {"/events/{id}/cancel": changes.cancel},
+        ),
         section("Routes", "route", {"/routes": records.routes}),
         section(
             "Projections", "layers", {"/projections": records.projections, "/projections/version": records.projection}

@@ -29,7 +29,12 @@ if TYPE_CHECKING:
     from seapost.runtime.operator.results import DeliveryDetails
     from seapost.store.status import AttemptRecord, EventRecord
 
+FAILED_MEMBERS_MAX: Final = 10
 _SINGLE_START: Final = Failure(Blame.EVENT, may_have_applied=True)  # an earlier attempt has left its mark
+STOPPING: Final = (
+    "A resumable job ends after its present step, and a job in its own process is killed. Any other runs to its end, "
+    "and may still succeed."
+)
 _STOPS: Final[Mapping[str | None, str]] = {AFTER_STEP: "paused", SNOOZED: "snoozed", TASK_CANCELLED: "cancelled"}
 _ARCHIVED: Final = {"acknowledged": "succeeded", "cancelled": "cancelled", "retired": "retired"}
 _CELERYS: Final = {
@@ -44,11 +49,12 @@ _WORKERS_CASES: Final = {
 
 
 class Relative(NamedTuple):
-    """A call's hook, a hook's call, a group's follow-up, or a job that fills a limit."""
+    """A call's hook, a hook's call, a group's follow-up or member, or a job that fills a limit."""
 
     event_id: UUID
     task: str | None
     state: str
+    destination: str
 
 
 class LimitWait(NamedTuple):
@@ -81,6 +87,9 @@ class CallReport:
         last_run: the outcome of the last attempt that started the task and has ended.
         group: that of which it is a member or the follow-up, unless retention has deleted a member.
         follow_up: that of its group, which may be the job itself.
+        failed_members: the first few of its group.
+        snoozes: how often it has raised `Snooze`.
+        is_cancellable: an operator may cancel it now.
         waits_for_group: it is a follow-up, and no attempt can start yet.
         value, progress: the kept value and the last committed place as masked JSON, if the reader may see payloads.
     """
@@ -95,6 +104,9 @@ class CallReport:
     hook_of: Relative | None
     group: GroupResult | None
     follow_up: Relative | None
+    failed_members: Sequence[Relative]
+    snoozes: int
+    is_cancellable: bool
     waits_for_group: bool
     limit_wait: LimitWait | None
     has_value: bool
@@ -108,9 +120,13 @@ class CallReport:
         return self.state == "waiting" and self.last_run in {"failed", "interrupted"}
 
     @property
-    def snoozes(self) -> int:
-        """How often it has raised `Snooze`."""
-        return sum(word == "snoozed" for word in self.outcomes.values())
+    def group_counts(self) -> str:
+        """Its group's members by state, in words."""
+        if self.group is None:
+            return ""
+        counts = ((getattr(self.group, one), one) for one in ("waiting", "running", "succeeded", "failed", "cancelled"))
+        parts = ", ".join(f"{count:,} {state}" for count, state in counts if count)
+        return f"{self.group.total:,} {'job' if self.group.total == 1 else 'jobs'}: {parts}".removesuffix(": ")
 
 
 async def describe_call(
@@ -129,6 +145,9 @@ async def describe_call(
         hooks, hook_of = await _relatives(connection, facts.hooks), await _call_of(connection, event)
         group = groups.result_of(await call_facts.group_of(connection, event.event_id))
         follow_ups = await _relatives(connection, [group.id] if group else [])
+        failed_members = await _relatives(connection, group.failed_ids[:FAILED_MEMBERS_MAX] if group else [])
+        snoozes = await call_facts.snoozes(connection, event.event_id)
+        is_cancellable = state in ("waiting", *LEASED) and await call_facts.is_cancellable(connection, event.event_id)
         found = await call_facts.limit_wait(connection, delivery) if state == "waiting" else None
         limit_wait = LimitWait(found[0], await _relatives(connection, found[1])) if found else None
     awaited = group.waiting + group.running if group and (group.id, state) == (event.event_id, "waiting") else 0
@@ -155,6 +174,9 @@ async def describe_call(
         hook_of=hook_of,
         group=group,
         follow_up=next(iter(follow_ups), None),
+        failed_members=failed_members,
+        snoozes=snoozes,
+        is_cancellable=is_cancellable,
         waits_for_group=awaited > 0,
         limit_wait=limit_wait,
         has_value=value is not None,
@@ -182,8 +204,9 @@ async def _relatives(connection: Session, event_ids: list[UUID]) -> list[Relativ
         return []
     states = await call_facts.states(connection, event_ids)
     return [
-        Relative(one.event_id, task_name(one.event_type, one.aggregate_kind), states[one.event_id].state)
+        Relative(one.event_id, task_name(one.event_type, one.aggregate_kind), stored.state, stored.destination)
         for one in await summaries(connection, [*states])
+        if (stored := states.get(one.event_id))
     ]
 
 
@@ -230,7 +253,7 @@ def _last_run_note(number: int, outcome: str, state: str) -> str | None:
 
 def _ending(facts: Facts) -> str | None:
     if (facts.ended_by, facts.ended_case) == ("dispatcher", "task.cancel"):
-        return "The application has cancelled it, so it ends after its present step."
+        return f"It was cancelled. {STOPPING}"
     return facts.ended_by and f"No attempt follows this one. Retired by {facts.ended_by}: {facts.ended_case}"
 
 

@@ -1,4 +1,4 @@
-"""What operators read about the calls of tasks."""
+"""What operators read about the calls of tasks, and their cancellation."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from uuid import UUID
 
 from psycopg import AsyncConnection
 
+from seapost.model.causes import SNOOZED
 from seapost.model.task_names import task_name
 from seapost.store.calls import call_async
 from seapost.store.status import DeliveryRecord
@@ -75,6 +76,29 @@ async def group_of(connection: Connection, event_id: UUID) -> str | None:
     """The answer of `task_group_v1` for the group of which this job is a member or the follow-up."""
     query = "select seapost.task_group_v1(seapost.task_group_of_v1(%s))"
     return (await call_async(connection, query, (event_id,)))[0][0]
+
+
+async def snoozes(connection: Connection, event_id: UUID) -> int:
+    """How often the job has raised `Snooze`, in all its attempts."""
+    query = (
+        "select count(*) from seapost.outbox_delivery_attempt_finishes where event_id = %s and sanitized_error_ref = %s"
+    )
+    return (await call_async(connection, query, (event_id, SNOOZED)))[0][0]
+
+
+async def is_cancellable(connection: Connection, event_id: UUID) -> bool:
+    """For an unfinished job: whether it has not been cancelled yet, and `cancel` needs no approval."""
+    query = (
+        "select not requires_approval and not exists (select from seapost.task_cancelled_v1(%s::uuid[]))"
+        " from seapost.redelivery_settings"
+    )
+    return (await call_async(connection, query, ([event_id],)))[0][0]
+
+
+async def cancel(connection: Connection, event_id: UUID, destination: str, *, actor: str) -> bool:
+    """Whether the job is cancelled, or has been asked to end."""
+    query = "select seapost.task_cancel_as_v1(%s, %s, %s)"
+    return (await call_async(connection, query, (event_id, destination, actor)))[0][0]
 
 
 async def places(connection: Connection, event_ids: list[UUID]) -> dict[UUID, str]:

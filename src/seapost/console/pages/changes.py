@@ -1,4 +1,4 @@
-"""The preview and the confirmation of Retry and Retire (RTY-06, RTY-07)."""
+"""The preview and the confirmation of Retry, Retire and Cancel (RTY-06, RTY-07, TSK-41)."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from seapost.console.pages.deliveries import filter_of, search_text
 from seapost.console.visit import Visit
 from seapost.model.errors import InvalidSetting
 from seapost.runtime import Operator
+from seapost.runtime.operator import cancelling
 from seapost.runtime.operator.changes import REASON_LENGTH_MAX, Change
 from seapost.store.inspection import REQUIRES_APPROVAL
 
@@ -67,6 +68,19 @@ async def act(visit: Visit, operator: Operator) -> Response:
         authorization=visit.uuid("authorization") if visit.get("authorization") else None,
     )
     return visit.redirect(back, notice)
+
+
+async def preview_cancel(visit: Visit, operator: Operator) -> Response:
+    """What cancelling one job would do."""
+    visit.require("actions")
+    job, effect = await cancelling.preview(operator, event_id := visit.uuid("id"))
+    return visit.render("outbox/cancel.html", job=job, effect=effect, event_id=event_id)
+
+
+async def cancel(visit: Visit, operator: Operator) -> Response:
+    """Cancel one job, and return to its page."""
+    notice, _ = await cancelling.cancel(operator, event_id := visit.uuid("id"))
+    return visit.redirect(visit.url(f"/events/{event_id}"), notice)
 
 
 def _back(visit: Visit, destination: str, event_ids: list[UUID], prefix: str = "") -> str:

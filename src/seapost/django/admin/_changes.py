@@ -1,4 +1,4 @@
-"""Retry and Retire: which of them a request asks for, its preview, and its answer."""
+"""Retry, Retire and Cancel: which of them a request asks for, its preview, and its answer."""
 # pyright: basic
 # Django has no types of its own.
 
@@ -20,6 +20,7 @@ from seapost.model.commands import as_typed
 from seapost.model.deliveries import WAITING, DeliveryFilter
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.runtime import Operator
+from seapost.runtime.operator import cancelling
 from seapost.runtime.operator.arguments import check_uuid
 from seapost.runtime.operator.changes import Change, EventIds, Preview
 from seapost.runtime.submissions import once, outbox_answers
@@ -54,14 +55,14 @@ class Action:
         """The preview, or else the change and its answer."""
         form, mistake = self._request.POST, ""
         if not (self._all or self._ticked):
-            return self._answer([(messages.WARNING, "Select at least one delivery.")], self._link())
+            return _answer(self._request, [(messages.WARNING, "Select at least one delivery.")], self._link())
         if "events" in form or (self._button == "retire" and "reason" in form) or async_to_sync(self._is_plain_retry)():
             try:
                 said = async_to_sync(self._apply_once)()
             except InvalidSetting as error:
                 mistake = as_typed(str(error))
             else:
-                return self._answer(said, self._link(form.get("after")))
+                return _answer(self._request, said, self._link(form.get("after")))
         found = async_to_sync(self._preview)()
         kept = [("button", self._button), ("as_of", found.as_of.isoformat()), ("after", found.next or "")]
         kept += [("single", "1")] if found.overrides_key else []
@@ -119,22 +120,37 @@ class Action:
                 said.append((messages.SUCCESS if is_whole else messages.WARNING, f"In {name}: {as_typed(text)}"))
         return said
 
-    def _answer(self, said: list[tuple[int, str]], link: str) -> HttpResponse:
-        """The first of two submissions may have left the same messages, which the browser never showed."""
-        storage = messages.get_messages(self._request)
-        pending = {str(one) for one in storage}
-        storage.used = False  # pyright: ignore[reportAttributeAccessIssue]
-        for level, text in said:
-            if text not in pending:
-                messages.add_message(self._request, level, text)
-        return HttpResponseRedirect(link)
-
     def _link(self, after: str | None = None) -> str:
         """To the list, or to the preview of the matches after a cursor."""
         query = self._request.GET.copy()
         for name, value in {"continue": self._button, "after": after}.items():
             query.setlist(name, [value] if after else [])
         return f"{self._request.path}?{query.urlencode()}".removesuffix("?")
+
+
+def cancel_job(
+    request: Request, operator: Operator, event_id: UUID, render: Callable[..., HttpResponse]
+) -> HttpResponse:
+    """The preview, or else the cancellation and its answer. It gives a job up, so it needs the same permission."""
+    if not may(request, "retire_delivery"):
+        raise PermissionDenied
+    if request.method == "POST":
+        text, is_done = async_to_sync(cancelling.cancel)(operator, event_id)
+        level = messages.SUCCESS if is_done else messages.WARNING
+        return _answer(request, [(level, text)], request.path.removesuffix("cancel/"))
+    job, effect = async_to_sync(cancelling.preview)(operator, event_id)
+    return render("cancel", title=f"Cancel this job of {job.task}", job=job, effect=effect)
+
+
+def _answer(request: Request, said: list[tuple[int, str]], link: str) -> HttpResponse:
+    """The first of two submissions may have left the same messages, which the browser never showed."""
+    storage = messages.get_messages(request)
+    pending = {str(one) for one in storage}
+    storage.used = False  # pyright: ignore[reportAttributeAccessIssue]
+    for level, text in said:
+        if text not in pending:
+            messages.add_message(request, level, text)
+    return HttpResponseRedirect(link)
 
 
 def _event_ids(values: Iterable[str]) -> EventIds:

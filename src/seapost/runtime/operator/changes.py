@@ -11,7 +11,7 @@ from functools import partial
 from typing import Final, NamedTuple
 from uuid import UUID, uuid4
 
-from seapost.model.causes import in_words
+from seapost.model.causes import SNOOZED, in_words
 from seapost.model.deliveries import LEASED, STATES, WAITING, DeliveryFilter, DeliverySummary
 from seapost.model.errors import InvalidSetting
 from seapost.model.redelivery import LEFT_OUT_BY_RULE, JobKind, Selection, left_out_lines
@@ -117,7 +117,7 @@ class Change:
             self.operator, where, text, cursor, may_read=bool(text), limit=SELECTION_MAX, seconds=SELECT_SECONDS
         )
         items = [one for one in found.items if one.state not in extra or one.cause]
-        waiting = [one for one in items if one.state in WAITING and not one.cause]
+        waiting = [one for one in items if one.state in WAITING and one.cause in (None, SNOOZED)]
         retries = await retries_among(self.operator, [one.event_id for one in waiting])
         healthy = {(one.destination, one.event_id) for one in waiting if one.event_id not in retries}
         spared = healthy if spares_healthy else ()
