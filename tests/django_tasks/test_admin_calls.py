@@ -88,7 +88,7 @@ TESTS = """
         self.assertIn("failed, and quarantined. Its hook: jobs.tasks.apologize (succeeded)", words(failed))
         self.assertIn(f"Call {bob}", words(self.follow(hook, "jobs.tasks.export")))
         self.client.post(LIST, {"retire": 1, "delivery": f"tasks-default/{bob}", "reason": "<b>Bob has left"})
-        self.assertIn("failed. Retired by ada: <b>Bob has left", words(self.page(bob)))
+        self.assertIn("retired. Retired by ada: <b>Bob has left", words(self.page(bob)))
 
         self.assertEqual(self.found("customer=ann"), [(ann, "succeeded")])
         self.assertEqual(self.found("export ann"), [(anna, "succeeded"), (ann, "succeeded")])

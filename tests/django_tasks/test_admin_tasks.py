@@ -63,7 +63,7 @@ TESTS = r"""
         ):
             self.assertEqual(self.jobs(self.client.get(LIST + path, {"q": text})), expected, text)
         self.assertContains(self.client.get(LIST, {"task": "send"}), "The type send selects nothing")
-        self.assertContains(self.client.get(LIST, {"since": "noon"}), "since: must be", status_code=400)
+        self.assertContains(self.client.get(LIST, {"since": "noon"}), "must be a timestamp", status_code=400)
 
     def test_cancel(self):
         job = send_invoice.enqueue("ann")
