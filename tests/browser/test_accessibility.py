@@ -5,10 +5,13 @@ from urllib.parse import quote
 
 import pytest
 
+import seapost
 from orbit.console import create_console as orbit_console
 from seapost.console import Access, create_console
 from seapost.console.serving import serving_in_background
+from seapost.testing import run_until_idle_async
 from tests.db.console.test_incident_table import stage
+from tests.db.console.test_job_lists import enqueue, refuse
 from tests.kit.console import TOKEN
 from tests.kit.documents import ROOT
 from tests.oceanway.api.conftest import api, client, http, tenant  # noqa: F401 - fixtures
@@ -53,6 +56,19 @@ async def test_seapost_and_an_overview_that_fits(database, lean_kernel, page):
     with serving_in_background(create_console(database.dsn, access=ACCESS)) as url:
         await check(page, url, paths)
         assert await page.evaluate("document.documentElement.scrollHeight") < 1_200  # 13 destinations, 9 in trouble
+
+
+async def test_seaposts_tasks(database, page):
+    """With a long name, a failed scheduled run and a job that can be cancelled."""
+    jobs = seapost.Queue()
+    send = jobs.task(name="shop.billing.tasks.send_the_monthly_invoice_to_each_customer")(lambda: None)
+    jobs.task(name="nightly", cron="0 3 * * *")(refuse)
+    database.route(jobs)
+    enqueue(database, send)
+    await run_until_idle_async(database, jobs, advance="tick")
+    [job] = enqueue(database, send)
+    with serving_in_background(create_console(database.dsn, access=ACCESS)) as url:
+        await check(page, url, ("", f"events/{job}", f"events/{job}/cancel"))
 
 
 async def test_orbit(orbit_database, orbit_scene, page):

@@ -101,7 +101,8 @@ def test_every_query_has_data_and_an_outage_raises_alerts(query, database, lean_
 
     known = {metric.name for metric in catalog.METRICS}
     assert {name for rule in RULES for name in re.findall(r"seapost_\w+", rule["expr"])} <= known
-    expected = {name for name in known - {catalog.LEGACY_QUARANTINED.name} if not name.startswith("seapost_stream_")}
+    unused = catalog.LEGACY_QUARANTINED.name, "seapost_stream_", "seapost_task_"
+    expected = {name for name in known if not name.startswith(unused)}
     wait(lambda: expected <= exported(), what="every metric before the first event")
     wait(lambda: not alerts(), what="no alert")
 
