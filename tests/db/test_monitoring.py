@@ -47,7 +47,7 @@ async def test_a_locked_out_dispatcher_says_so_and_recovers(database, lean_kerne
         await eventually_async(lambda: missing() == [0])
 
         lean_kernel.run("revoke usage on schema seapost from seapost_dispatcher")
-        await eventually_async(lambda: shown("worker_healthy") + shown("metrics_refresh_success") == [0, 0, 0, 0])
+        await eventually_async(lambda: shown("worker_healthy") + shown("metrics_refresh_success") == [0] * 5)
         assert math.isnan(*oldest())
         assert math.isnan(*missing())
 

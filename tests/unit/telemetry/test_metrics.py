@@ -44,6 +44,8 @@ def test_no_label_can_name_anybody() -> None:
         "part",
         "source",
         "collector",
+        "task",
+        "quantile",
         "diagnosis",
         "health",
         "cause",
