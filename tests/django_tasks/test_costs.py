@@ -8,9 +8,8 @@ TASKS = {"default": {"BACKEND": "seapost.django.tasks.SeapostBackend", "QUEUES":
 """
 TASKS = "from django.tasks import task\n@task\ndef export(number=0):\n    return number\n"
 FLUSHES = """
-from contextlib import contextmanager
 from unittest.mock import patch
-import psycopg, seapost
+import seapost
 from django.conf import settings
 from django.core.management import call_command
 from django.db import connection
@@ -19,7 +18,8 @@ from jobs.tasks import export
 from seapost.django import deploy, project
 from seapost.django.tasks import unique
 from seapost.django.testing import run_until_idle
-from seapost.runtime import apply_routes
+from seapost.runtime import apply_routes, assembly
+from seapost.testing import isolation
 
 class Sold(seapost.Event, type="thing.sold@1"):
     number: int
@@ -28,6 +28,9 @@ def column(query):
     with connection.cursor() as cursor:
         cursor.execute(query)
         return sorted(row[0] for row in cursor.fetchall())
+
+def is_queue(inbox):
+    return inbox.destination.startswith("tasks-")
 
 def queues():
     active = column("select destination from seapost.delivery_set_members where status = 'active'")
@@ -68,6 +71,21 @@ class Costs(TransactionTestCase):
             self.flush()
         self.assertEqual((self.flush(), column("select next_at > now() from seapost.schedule")), (1, [True]))
 
+    def test_only_a_queue_with_jobs_connects(self):
+        def connections(*names):
+            for name in names:
+                export.using(queue_name=name).enqueue()
+            with patch.object(assembly, "opened_inboxes", wraps=assembly.opened_inboxes) as opening:
+                with patch.object(isolation, "_appears", wraps=isolation._appears) as probing:
+                    self.assertEqual(run_until_idle().acknowledged, len(names))
+            opened = [call.args[0][0].destination for call in opening.call_args_list]
+            return [one for one in opened if one.startswith("tasks-")], probing.call_count - others
+
+        others = 0
+        opened, others = connections()
+        self.assertEqual((opened, others), ([], len([one for one in project.discover().inboxes if not is_queue(one)])))
+        self.assertEqual(connections("mail", "mail"), (["tasks-mail"], 1))
+
     def test_a_unique_job_takes_one_statement(self):
         export.enqueue(0)
         with self.assertNumQueries(1):  # it would count BEGIN and COMMIT
@@ -83,4 +101,4 @@ class Costs(TransactionTestCase):
 def test_a_project_s_own_tests(site):
     """Each starts with the project's routes, and without the jobs of another."""
     site.write(SETTINGS, tasks=TASKS, tests=FLUSHES)
-    assert "Ran 3 tests" in site.manage("test", "jobs", "--noinput")
+    assert "Ran 4 tests" in site.manage("test", "jobs", "--noinput")

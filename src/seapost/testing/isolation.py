@@ -76,11 +76,12 @@ def environment_for(database: TestDatabase) -> dict[str, str]:
     return {f"SEAPOST_{name}": database.dsn for name in names}
 
 
-async def require_test_database(inbox: Inbox, databases: Sequence[TestDatabase]) -> None:
+async def require_test_database(inbox: Inbox, databases: Sequence[TestDatabase], *, connects: bool = True) -> None:
     """Raise InvalidSetting unless the inbox's adapter uses one of these databases, or another temporary one.
 
     A configuration that names another database is refused without connecting. Otherwise an empty transaction of the
-    adapter must appear on the test server, which works for every driver and also tells two servers apart.
+    adapter must appear on the test server, which works for every driver and also tells two servers apart. Without
+    `connects`, a configuration that names only test databases is enough.
     """
     if (adapter := inbox.transactions) is None:  # its handlers use the pools of the test
         return
@@ -90,7 +91,7 @@ async def require_test_database(inbox: Inbox, databases: Sequence[TestDatabase])
             names = adapter.database_names() if isinstance(adapter, _Configured) else set[str]()
         if foreign := {name for name in names if not any(_is_allowed(name, one) for one in databases)}:
             problem = f"uses the database {min(foreign)!r}, which is not a test database"
-        elif await _appears(adapter, databases):
+        elif (names and not connects) or await _appears(adapter, databases):
             return
         else:
             problem = "does not use a test database"
