@@ -15,6 +15,7 @@ from tests.kit.commands import seapost
 from tests.kit.dispatching import QUICK, ScriptedTransport, all_acknowledged, serving
 from tests.kit.eventually import eventually_async
 from tests.kit.ordering import revisions, take
+from tests.kit.planners import await_horizon
 from tests.kit.plans import Watched
 
 pytestmark = pytest.mark.req("MET-01")
@@ -147,6 +148,26 @@ async def test_an_old_snapshot_is_found_without_pg_monitor(database, lean_kernel
         assert found.code == "old_snapshot"
         assert f"session {holder.info.backend_pid}" in found.message
     assert await _verdict(operator) == ("delivering", "ok")
+
+
+async def test_an_open_transaction_is_named_once_it_slows_an_empty_queue(database, lean_kernel, operator):
+    """Attempts from before it began leave no rows that it keeps, so they do not count."""
+    clock = Clock(lean_kernel.connection)
+    clock.set(datetime.now(UTC))
+    _report(lean_kernel, acknowledged=50_000)
+    await_horizon(lean_kernel)  # otherwise another database's writer could make the snapshot older than that report
+    with database.connect() as holder:
+        holder.execute("select pg_current_xact_id()")
+        clock.advance(60)
+        _report(lean_kernel, acknowledged=9_999)
+        clock.advance(130)
+        _report(lean_kernel)
+        assert await _verdict(operator) == ("idle", "ok")
+        _report(lean_kernel, acknowledged=1)
+        found = await _diagnosis(operator)
+        assert (found.code, found.severity) == ("old_snapshot", "warning")
+        assert f"session {holder.info.backend_pid}" in found.message
+    assert await _verdict(operator) == ("idle", "ok")
 
 
 async def test_a_long_vacuum_is_not_an_old_snapshot(database, lean_kernel, operator):

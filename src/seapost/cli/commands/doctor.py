@@ -21,6 +21,7 @@ from seapost.runtime.operator.connections import UNREADABLE
 from seapost.runtime.operator.growth import growth_findings
 from seapost.runtime.operator.overview import read_status
 from seapost.runtime.settings import Settings, load_settings
+from seapost.store.projection_routes import paused
 
 
 def doctor(
@@ -105,7 +106,7 @@ async def _troubled_destinations(settings: Settings) -> list[str]:
     """The diagnoses that `status` would show first. They are no findings, so they leave the exit code alone."""
     try:
         async with looking(settings.database, "database") as connection:
-            diagnoses = (await read_status(connection, (), audit=False)).diagnoses
+            diagnoses = (await read_status(connection, (), await paused(connection), audit=False)).diagnoses
     except UNREADABLE:  # the findings name the missing privilege or the damage
         return []
     return [

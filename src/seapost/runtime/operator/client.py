@@ -61,6 +61,7 @@ from seapost.store import destination as controls
 from seapost.store import inspection, quarantine, retention, status
 from seapost.store.archive import ArchiveRecord
 from seapost.store.destination import BlockedKey
+from seapost.store.projection_routes import paused
 from seapost.store.quarantine import LegacyRecord
 from seapost.store.redelivery import now
 from seapost.store.retention import Hold
@@ -107,8 +108,11 @@ class Operator:
         for destination in destinations:
             check_texts(destination=destination)
         async with acting(self.settings.database) if audit else self.readers.connection() as connection:
-            found = await read_status(connection, destinations, audit=audit, maintenance=self.settings.maintenance)
-            notices = await read_notices(connection, self.readers, self.settings, destinations)
+            pauses = await paused(connection)
+            found = await read_status(
+                connection, destinations, pauses, audit=audit, maintenance=self.settings.maintenance
+            )
+            notices = await read_notices(connection, self.readers, self.settings, destinations, pauses)
         return replace(found, projection_notices=notices)
 
     async def activity(self, *destinations: str, minutes: int = 60) -> dict[str, list[ActivityPoint]]:
