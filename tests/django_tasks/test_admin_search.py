@@ -95,6 +95,28 @@ class Search(TransactionTestCase):
         self.assertEqual([ids(self.search(one)) for one in ("G-17", celerys, nested)], [[], [], [nested]])
         for page in (self.client.get(LIST), self.search(nested)):
             self.assertNotContains(page, "B-17")
+
+class Narrowing(TransactionTestCase):
+    def test_search(self):
+        self.client.force_login(User.objects.create(username="ada", is_staff=True, is_superuser=True))
+        [mail.enqueue(f"filler-{number}") for number in range(15)]
+        mail.enqueue("odd", "", None, "hunter2")
+        jobs = {
+            "STRASSE": mail.enqueue("Straße 1"), "иван": mail.enqueue("ИВАН"), "1.25": mail.enqueue(1.25),
+            "c:\\new": mail.enqueue("C:\\New"), "zoë": mail.enqueue("\0ZOË"), "k-4": charge.delay("K-4", "hunter2"),
+            "details=true": mail.enqueue(0, "hunter2", True), "18446744073709551616": mail.enqueue(2**64),
+        }
+        [mail.enqueue(f"filler-{number}") for number in range(15)]
+        counts = dict.fromkeys(jobs, 1) | {"hunter2": 0, "hunter3": 0, "order FILLER-14": 2}
+        for page, texts in ((LIST, counts), (LIST + "calls/", ["иван", "hunter2"])):
+            for text in texts:
+                with patch.object(call_search, "call_in", wraps=call_search.call_in) as masking:
+                    with patch.object(call_search, "PAGE_SIZE", 5):
+                        found = self.client.get(page, {"q": text})
+                self.assertEqual(len(found.context["rows"]), counts[text], text)
+                self.assertLess(masking.call_count, 15, text)
+                unsearched = found.context["unsearched"] if page == LIST else found.context["found"].unsearched
+                self.assertEqual(unsearched, 1, text)
 """
 
 
@@ -102,6 +124,13 @@ def test_staff_find_one_task_and_retry_only_that(site):
     """By ID or by text, also in Celery's tasks; never by a masked value, nor without the permission to read it."""
     modules = {"__init__": celery.APP, "urls": admin.URLS, "tasks": TASKS, "tests": TESTS}
     site.write(admin.SETTINGS + celery.SETTINGS + SETTINGS, **modules)
-    output = site.manage("test", "jobs")
+    output = site.manage("test", "jobs.tests.Search")
     assert "Ran 1 test" in output
     assert '"console.payload_viewed", "logger": "seapost.console", "actor": "ada", "event_ids"' in output
+
+
+def test_the_database_skips_only_jobs_that_cannot_match(site):
+    """Few of the 39 are masked, and the count of those that could not be searched gives no secret away."""
+    modules = {"__init__": celery.APP, "urls": admin.URLS, "tasks": TASKS, "tests": TESTS}
+    site.write(admin.SETTINGS + celery.SETTINGS + SETTINGS, **modules)
+    assert "Ran 1 test" in site.manage("test", "jobs.tests.Narrowing")

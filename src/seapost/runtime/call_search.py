@@ -17,6 +17,7 @@ from seapost.model.deliveries import DeliveryFilter, DeliverySummary
 from seapost.model.inspection import EventFilter, EventSummary
 from seapost.model.task_names import task_name
 from seapost.runtime.calls import Call, call_in, progress_text, shortened
+from seapost.runtime.narrowing import Narrowing
 from seapost.runtime.operator.present import scheduled_by
 from seapost.store import call_facts, health
 from seapost.store.calls import call_async
@@ -63,11 +64,16 @@ async def find(
     in_thread: InThread = asyncio.to_thread,
 ) -> Found[DeliverySummary]:
     """The next matches, until there are `limit` or the time is up. Without `may_read`, only IDs and names match."""
+    from seapost.runtime.operator.deliveries import list_deliveries  # noqa: PLC0415 - it loads much of a worker
+
     if (named := await _with_id(operator, where, text)) or (_as_id(text) and not may_read):
         return Found(named, await read_calls(operator, named, in_thread) if may_read else {})
 
-    async def page_at(cursor: str | None, size: int, seconds: float) -> _Page[DeliverySummary]:
-        page = await operator.deliveries(where, limit=size, cursor=cursor, search_seconds=seconds, messages=True)
+    async def page_at(cursor: str | None, size: int, seconds: float, narrowing: str | None) -> _Page[DeliverySummary]:
+        async with operator.readers.connection() as connection:
+            page = await list_deliveries(
+                connection, where, limit=size, cursor=cursor, seconds=seconds, messages=True, narrowing=narrowing
+            )
         return page.items, await read_calls(operator, page.items, in_thread) if may_read else {}, page.next
 
     return await _scan(page_at, await _unscheduled(operator, text), cursor, limit, seconds)
@@ -84,10 +90,12 @@ async def find_events(
     in_thread: InThread = asyncio.to_thread,
 ) -> Found[EventSummary]:
     """The same among the stored events, finished or not, newest first."""
-    from seapost.runtime.operator.search import SEARCH_SECONDS, time_of  # noqa: PLC0415 - it loads much of a worker
+    from seapost.runtime.operator.search import SEARCH_SECONDS, search_events, time_of  # noqa: PLC0415 - as above
 
-    async def page_at(cursor: str | None, size: int, seconds: float) -> _Page[EventSummary]:
-        page = await operator.events(where, limit=size, cursor=cursor, search_seconds=seconds)
+    async def page_at(cursor: str | None, size: int, seconds: float, narrowing: str | None) -> _Page[EventSummary]:
+        page = await search_events(
+            operator.readers, where, limit=size, cursor=cursor, seconds=seconds, narrowing=narrowing
+        )
         items = [one for one in page.items if not only_calls or _task(one)]
         return items, await read_calls(operator, items, in_thread) if may_read else {}, page.next
 
@@ -107,7 +115,7 @@ async def _unscheduled(operator: Operator, text: str) -> str:
 
 
 async def _scan(
-    page_at: Callable[[str | None, int, float], Awaitable[_Page[ItemT]]],
+    page_at: Callable[[str | None, int, float, str | None], Awaitable[_Page[ItemT]]],
     text: str,
     cursor: str | None,
     limit: int,
@@ -115,13 +123,16 @@ async def _scan(
 ) -> Found[ItemT]:
     items, calls, unsearched = list[ItemT](), dict[UUID, Call](), 0
     words, deadline = _words(text), monotonic() + seconds
+    narrowing = Narrowing(words)
     while True:
         size = PAGE_SIZE if words else limit - len(items)
-        page, read, cursor = await page_at(cursor, size, max(deadline - monotonic(), 0))
+        page, read, cursor = await page_at(cursor, size, max(deadline - monotonic(), 0), narrowing.argument())
         for one in page:
             if len(items) == limit:
                 return Found(items, calls, _cursor_after(items[-1]), unsearched)
             call = read.get(one.event_id, Call())
+            if call.parameters is not None:  # never without the permission to read arguments
+                narrowing.learn(_type_and_kind(one), _task(one) or "", call.parameters)
             if call.celery_id == text.strip() or _has(_task(one), call, words):
                 items.append(one)
                 calls[one.event_id] = call
@@ -133,6 +144,11 @@ async def _scan(
 
 def _cursor_after(item: DeliverySummary | EventSummary) -> str:
     return f"{item.event_id}/{item.destination}" if isinstance(item, DeliverySummary) else str(item.event_id)
+
+
+def _type_and_kind(item: DeliverySummary | EventSummary) -> str:
+    kind = (item.key or "").partition("/")[0] if isinstance(item, DeliverySummary) else item.aggregate_kind
+    return f"{item.event_type}/{kind}"
 
 
 def _task(item: DeliverySummary | EventSummary) -> str | None:

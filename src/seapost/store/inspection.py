@@ -105,16 +105,15 @@ async def search(
     acknowledged: tuple[str | None, datetime | None],
     scan: int,
     limit: int,
+    narrowing: str | None = None,
 ) -> tuple[list[UUID], UUID | None]:
     """The matches among the `scan` events below `before`, and the last ID examined, or None at the end.
 
     `acknowledged` is by which destination, and since when.
     """
-    query = "select event_ids, examined_to from seapost.outbox_search_v2(%s, %s, %s, %s, %s, %s, %s, %s::int, %s::int)"
-    name = event_type and stored_type(event_type)
-    return (await call_async(connection, query, (low, before, key, name, correlation_id, *acknowledged, scan, limit)))[
-        0
-    ]
+    query = "select * from seapost.outbox_search_v2(%s, %s, %s, %s, %s, %s, %s, %s::int, %s::int, %s::jsonb)"
+    arguments = low, before, key, event_type and stored_type(event_type), correlation_id, *acknowledged
+    return (await call_async(connection, query, (*arguments, scan, limit, narrowing)))[0]
 
 
 async def summaries(connection: Connection, event_ids: list[UUID]) -> list[EventSummary]:

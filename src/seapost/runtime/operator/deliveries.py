@@ -28,7 +28,14 @@ _FIRST: Final = UUID(int=0)
 
 
 async def list_deliveries(
-    connection: Session, where: DeliveryFilter, *, limit: int, cursor: str | None, seconds: float, messages: bool
+    connection: Session,
+    where: DeliveryFilter,
+    *,
+    limit: int,
+    cursor: str | None,
+    seconds: float,
+    messages: bool,
+    narrowing: str | None = None,
 ) -> Page[DeliverySummary]:
     """One page, by destination and event ID. Every call advances, however small `seconds` is."""
     check_limit(limit, maximum=SELECTION_MAX)
@@ -42,7 +49,14 @@ async def list_deliveries(
         after = start if name == first else _FIRST
         while after is not None:
             matches, after = await delivery_list.page(
-                connection, name, where, after=after, scan=PAGE_SCAN, limit=limit + 1 - len(found), messages=messages
+                connection,
+                name,
+                where,
+                after=after,
+                scan=PAGE_SCAN,
+                limit=limit + 1 - len(found),
+                messages=messages,
+                narrowing=narrowing,
             )
             found += matches
             if len(found) > limit:

@@ -24,7 +24,13 @@ _LAST_MILLISECOND: Final = (datetime.max.replace(tzinfo=UTC) - _EPOCH) // _MILLI
 
 
 async def search_events(
-    readers: Readers, where: EventFilter, *, limit: int, cursor: str | None, seconds: float
+    readers: Readers,
+    where: EventFilter,
+    *,
+    limit: int,
+    cursor: str | None,
+    seconds: float,
+    narrowing: str | None = None,
 ) -> EventPage:
     """One page of matches. Every call advances, however small `seconds` is."""
     key = str(where.key) if isinstance(where.key, int | UUID) else where.key
@@ -49,6 +55,7 @@ async def search_events(
                 acknowledged=(where.acknowledged_by, where.acknowledged_since),
                 scan=SCAN_EVENTS,
                 limit=limit + 1 - len(found),
+                narrowing=narrowing,
             )
             found += matches
             if before is None or len(found) > limit or time.monotonic() >= deadline:

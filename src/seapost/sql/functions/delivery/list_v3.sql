@@ -7,11 +7,13 @@
 -- The state retired lists stored events instead, with their last error and the time of their retirement.
 -- `p_messages` adds the error's message, and `message_id`, a digest of it that `p_message_id` matches.
 -- A follow-up that waits for its group is scheduled without a time, and `since` is when it was enqueued (TSK-38).
+-- `p_narrowing` is as in task_may_match.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.delivery_list_v3(
     p_destination text, p_states text[], p_type text, p_error_code text, p_cause text, p_key text, p_message_id text,
-    p_messages boolean, p_after uuid, p_scan int, p_limit int, p_since timestamptz default null
+    p_messages boolean, p_after uuid, p_scan int, p_limit int, p_since timestamptz default null,
+    p_narrowing jsonb default null
 )
 returns table (
     event_id uuid, state text, since timestamptz, available_at timestamptz, error_code text, error_ref text, cause text,
@@ -30,15 +32,12 @@ as $$
 declare
     v_now constant timestamptz := seapost.clock_now();
     v_last constant uuid := 'ffffffff-ffff-ffff-ffff-ffffffffffff';
-    v_attempts_min constant int := (coalesce(p_error_code, p_cause, p_message_id) is not null)::int;
     v_since constant timestamptz := coalesce(p_since, '-infinity');
     v_leases constant boolean := p_states && '{running,interrupted}';
-    v_members constant int[] := array(
-        select m.member_id from seapost.delivery_set_member as m where m.destination = p_destination
-          and seapost.outbox_is_named(to_jsonb(array[p_type]), m.event_type, null) is not false);
     v_waiting uuid[];
     v_quarantined uuid[];
     v_retired uuid[];
+    v_follow_ups uuid[];
     v_to uuid;
 begin
     if (p_scan between 1 and 100000 and p_limit >= 1 and p_after is not null
@@ -46,36 +45,9 @@ begin
         raise exception using errcode = 'SP013',
             message = 'p_scan must be 1 to 100000, p_limit at least 1, p_after not null and p_states known states';
     end if;
-    -- A short queue is read from the destination's own indexes, however long the others are.
-    v_waiting := array(
-        (select r.event_id from seapost.delivery_ready as r
-         where p_states && '{pending,retrying}' and r.destination = p_destination and not r.blocked and not r.scheduled
-         order by r.suspect, r.lane, r.available_at limit p_scan + 1)
-        union all
-        (select r.event_id from seapost.delivery_ready as r
-         where p_states && '{pending,scheduled}' and r.destination = p_destination and r.scheduled
-         order by r.available_at limit p_scan + 1)
-        union all
-        (select r.event_id from seapost.delivery_ready as r
-         where 'blocked' = any (p_states) and r.destination = p_destination and r.order_key is not null
-         order by r.order_key limit p_scan + 1)
-        limit p_scan + 1);
-    if cardinality(v_waiting) > p_scan then  -- a long one from a window of the primary key
-        v_waiting := array(
-            select r.event_id
-            from (select r.* from seapost.delivery_ready as r
-                  where r.event_id > p_after and r.destination = p_destination
-                  order by r.event_id limit 5 * p_scan) as r
-            where r.attempt_count >= v_attempts_min and (p_type is null or r.member_id = any (v_members))
-              and case when r.scheduled then p_states && '{pending,scheduled}'
-                       when r.blocked then 'blocked' = any (p_states)
-                       else 'pending' = any (p_states) or r.attempt_count > 0 and 'retrying' = any (p_states) end
-            order by r.event_id limit p_scan);
-        v_to := coalesce(v_waiting[p_scan], (
-            select r.event_id from seapost.delivery_ready as r
-            where r.event_id > p_after and r.destination = p_destination
-            order by r.event_id offset 5 * p_scan - 1 limit 1));
-    end if;
+    select w.event_ids, w.examined_to into v_waiting, v_to from seapost.delivery_waiting_window(
+        p_destination, p_states, p_type, (coalesce(p_error_code, p_cause, p_message_id) is not null)::int, p_after,
+        p_scan) as w;
     v_quarantined := array(
         select q.event_id from seapost.outbox_quarantine as q
         where 'quarantined' = any (p_states) and q.event_id > p_after and q.destination = p_destination
@@ -92,6 +64,9 @@ begin
     then
         return;  -- planning the next statement would cost more than everything above
     end if;
+    v_follow_ups := array(
+        select w.event_id from seapost.waiting_follow_ups as w where 'scheduled' = any (p_states)
+          and w.destination = p_destination and w.event_id > p_after and w.event_id <= coalesce(v_to, v_last));
     return query
     select d.event_id, e.state, coalesce(w.since, d.since), case when w.since is null then d.available_at end,
         e.code, e.ref, e.cause, d.reviewed_at,
@@ -120,9 +95,8 @@ begin
           where u.event_id > p_after and u.event_id <= coalesce(v_to, v_last) and u.since >= v_since
             and coalesce(u.state = any (p_states), p_states && '{pending,retrying}')
           order by u.event_id offset 0) as d
-    left join lateral (
-        select seapost.retention_moment(w.event_id) as since from seapost.waiting_follow_ups as w
-        where d.state = 'scheduled' and w.event_id = d.event_id and w.destination = p_destination limit 1) as w on true
+    cross join lateral (select case when d.state = 'scheduled' and d.event_id = any (v_follow_ups)
+                               then seapost.retention_moment(d.event_id) end as since) as w
     left join lateral (
         select f.error_code, f.error_ref, f.outcome, s.attempt_id
         from (select s.attempt_id from seapost.delivery_attempt_start as s
@@ -153,6 +127,9 @@ begin
       and (p_key is null or (select p_key in (v.aggregate_id, v.aggregate_kind || '/' || v.aggregate_id,
                                               v.aggregate_kind || '/')
                              from seapost.event as v where v.event_id = d.event_id limit 1))
+      and (p_narrowing is null or (
+          select seapost.task_may_match(p_narrowing, v.event_type, v.aggregate_kind, v.envelope)
+          from seapost.event as v where v.event_id = d.event_id limit 1) is not false)
       and (p_error_code is null or e.code = p_error_code) and (p_cause is null or e.cause = p_cause)
       and (p_type is null or (select seapost.outbox_is_named(to_jsonb(array[p_type]), t.event_type, v.aggregate_kind)
           from seapost.delivery_set_member as t left join seapost.event as v on v.event_id = d.event_id

@@ -1,12 +1,13 @@
 -- Purpose: examines the newest `p_scan` events with `p_low` <= ID < `p_before`, and returns up to `p_limit` that match
 -- all given filters, newest first. `examined_to` is the last ID of that window, or null if the range ends in it.
 -- `p_key` is an aggregate ID or kind/ID, and `p_type` is a type or a task. `p_acknowledged_by` is a destination. Only
--- the primary key is used, so appends maintain no index for searching.
+-- the primary key is used, so appends maintain no index for searching. `p_narrowing` is as in task_may_match.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.outbox_search_v2(
     p_low uuid, p_before uuid, p_key text, p_type text, p_correlation_id text, p_acknowledged_by text,
-    p_acknowledged_since timestamptz, p_scan int, p_limit int, out event_ids uuid[], out examined_to uuid
+    p_acknowledged_since timestamptz, p_scan int, p_limit int, p_narrowing jsonb,
+    out event_ids uuid[], out examined_to uuid
 )
 returns record
 language plpgsql
@@ -35,6 +36,7 @@ begin
           and (p_key is null or e.aggregate_id = p_key
                or e.aggregate_id = substring(p_key from '/(.*)') and e.aggregate_kind = split_part(p_key, '/', 1))
           and (p_type is null or seapost.outbox_is_named(v_names, e.event_type, e.aggregate_kind))
+          and (p_narrowing is null or seapost.task_may_match(p_narrowing, e.event_type, e.aggregate_kind, e.envelope))
           -- In canonical order the envelope's own correlationId comes first, within 2,048 bytes, so large payloads are
           -- not read.
           and (v_member is null or v_member = substring(

@@ -1,0 +1,41 @@
+"""Counting a backlog by task reads its pages, and not several for each job."""
+
+import random
+from datetime import timedelta
+
+import pytest
+
+from seapost import Queue, append_many, prepare
+from seapost.runtime import apply_routes
+from tests.kit import old_events
+from tests.kit.planners import pages_of
+
+pytestmark = pytest.mark.req("F83")
+JOBS = 2_000
+COUNTS = "select * from seapost.delivery_counts_v1('queue-counted', '{pending,scheduled,blocked}', 100000)"
+
+
+@pytest.mark.parametrize("state", ["pending", "scheduled"])
+def test_the_counts_are_exact_and_cheap(database, lean_kernel, state):
+    """Also among partitions, and if the due times are in another order than the rows."""
+    queue, rng = Queue("counted"), random.Random(1)
+
+    @queue.task(name="export")
+    def export(number: int) -> None: ...
+
+    @queue.task(name="mail")
+    def mail(number: int) -> None: ...
+
+    apply_routes(queue, database.dsn)
+    old_events.split(lean_kernel)
+    delays = [timedelta(days=1 + rng.random()) if state == "scheduled" else None for _ in range(JOBS)]
+    events = [prepare((mail if n % 4 else export).event(n), not_before=delay) for n, delay in enumerate(delays)]
+    with database.connect() as connection:
+        append_many(connection, events)
+    lean_kernel.run("analyze seapost.event, seapost.delivery_ready")
+    counted = {(row[0], row[2]): row[3] for row in lean_kernel.rows(COUNTS)}
+    assert counted == {(state, "export"): JOBS / 4, (state, "mail"): JOBS * 3 / 4}
+    if lean_kernel.connection.info.server_version >= 170_000:  # earlier ones descend the index for each ID of an array
+        pages, _ = pages_of(lean_kernel, lambda kernel: kernel.rows(COUNTS))
+        # Until a vacuum, the due time of each scheduled job costs a visit of its row.
+        assert pages < JOBS * (1.5 if state == "scheduled" else 0.5)
