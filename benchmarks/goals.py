@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
+from benchmarks import in_django
 from benchmarks.decay import HELD
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, ASYNCPG, DRAIN, LATENCY, SEAPOST
 from benchmarks.formatting import paired, quantity, table
@@ -16,6 +17,8 @@ from benchmarks.results import ORBIT_SNAPSHOT, SEAPOST_SNAPSHOT, Results
 STORED_BYTES_MAX: Final = 1_700
 WORKER_MIB_MAX: Final = 65
 BURST_FACTOR_MIN: Final = 3.5
+ROUND_TRIPS_MAX: Final = {in_django.MIGRATE: 600, in_django.UNIQUE: 2}
+_CEILINGS: Final = frozenset({LATENCY, LONE.name, WAIT, in_django.TEST, in_django.HELP})
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +32,7 @@ class Goal:
 
     def row(self, results: Results) -> tuple[str, ...]:
         """Goal, target, measurement and verdict."""
-        rounds, is_ceiling = results.rounds(self.workload), self.workload in {LATENCY, LONE.name, WAIT}
+        rounds, is_ceiling = results.rounds(self.workload), self.workload in _CEILINGS
         if (ratio := rounds.ratio(self.contestant)) is None:
             verdict = next(iter(filter(None, map(rounds.failures.get, (self.contestant, rounds.reference)))), None)
         else:
@@ -64,6 +67,8 @@ GOALS: Final = (
     Goal("An urgent task's wait, against Procrastinate", 15, WAIT, SEAPOST.name),
     Goal("Steps of a resumable task, against bare transactions", 0.45, steps.BESIDE_BARE, SEAPOST.name),
     Goal("Steps of a resumable task, against DBOS", 7, steps.BESIDE_DBOS, SEAPOST.name),
+    Goal("A `TransactionTestCase`, CPU, against Django alone", 1.5, in_django.TEST, in_django.SEAPOST),
+    Goal("`seapost --help`, CPU, against Celery's", 1, in_django.HELP, in_django.SEAPOST),
     Goal("Rate kept under an old snapshot, Seapost", 0.9, SEAPOST_SNAPSHOT, HELD),
     Goal("Rate kept under an old snapshot, Orbit", 0.9, ORBIT_SNAPSHOT, HELD),
 )
@@ -75,8 +80,12 @@ def goals_table(results: Results) -> str:
     factor = found.one_seconds / found.four_seconds if found else None
     memory = results.rounds(against_redis.EMPTY).median(peers.PLAIN.name, lambda one: one.mib)
     stored = results.sizes.get(STORAGE.name)
+    trips = (
+        {title: one[in_django.SEAPOST] for title, one in results.django.round_trips.items()} if results.django else {}
+    )
     rows = [
         *(goal.row(results) for goal in GOALS),
+        *(_row(title, "≤", limit, trips.get(title), "round trips") for title, limit in ROUND_TRIPS_MAX.items()),
         _row("Burst of slow jobs, four workers against one", "≥", BURST_FACTOR_MIN, factor, "×"),
         _row("Peak memory of a worker of empty `def` tasks", "≤", WORKER_MIB_MAX, memory, "MiB"),
         _row("Stored per delivered event of 100 bytes, with its receipt", "≤", STORED_BYTES_MAX, stored, "B"),

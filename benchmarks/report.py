@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from statistics import median
 from typing import Final
 
-from benchmarks import burst
+from benchmarks import burst, in_django
 from benchmarks.counters import COUNTERS
 from benchmarks.entrants import APPEND_MANY, APPEND_ONE, DRAIN, DRAIN_TWO, LATENCY, PGQUEUER, PROCRASTINATE
 from benchmarks.formatting import UNCONVERGED, paired, quantity, rough, table
@@ -76,8 +76,14 @@ COSTS: Final = {
     BACKLOG_CPU: "CPU of the relay, Redis and PostgreSQL",
     CALLER: "CPU of the caller",
     CALLER_IN_TRANSACTION: "CPU of the caller",
+    in_django.TEST: "CPU of the test and PostgreSQL",
+    in_django.HELP: "CPU",
 }
 """The workloads whose figure is in microseconds, and what it measures."""
+DJANGO: Final = (
+    "The project has Django's admin, auth, content types and sessions, and one queue. `django` is that project "
+    "without a queue. The test writes one row, and its cost includes the flush that follows it."
+)
 BURST: Final = (
     "One transaction appends a burst of jobs that each take a second. Every worker runs four jobs at a time. Each time "
     "is from one run, from the commit until the queue is empty."
@@ -113,6 +119,7 @@ def page(results: Results) -> str:
         AFTER_CELERY,
         BURST,
         burst.figures(results.bursts),
+        django_section(results),
         "## Storage and memory",
         sizes_table(results.sizes),
         "## Large tables and old snapshots",
@@ -168,6 +175,17 @@ def celery_section(results: Results, *, is_separate: bool = False) -> str:
         source = f"These figures are from a separate run, of `{results.command('celery')}`"
         source += f" with Seapost {results.machine['seapost']},"
     return "\n\n".join((CELERY_HEADING, f"{source} {found.conditions}", CELERY, tables(found.workloads)))
+
+
+def django_section(results: Results) -> str:
+    """What a queue costs a project outside its workers."""
+    heading = "## In a Django project"
+    if (found := results.django) is None:
+        return f"{heading}\n\nNo figures ({results.failures.get('django', 'not run')})."
+    rows = [
+        (title, *(quantity(one.get(name)) for name in in_django.QUEUES)) for title, one in found.round_trips.items()
+    ]
+    return "\n\n".join((heading, DJANGO, tables(found.workloads), table(("round trips", *in_django.QUEUES), rows)))
 
 
 def tables(workloads: Mapping[str, Rounds]) -> str:

@@ -9,6 +9,7 @@ from typing import Final
 
 from pydantic import TypeAdapter, ValidationError
 
+from benchmarks import in_django
 from benchmarks.burst import Burst
 from benchmarks.components import Costs
 from benchmarks.contest import Contest
@@ -47,6 +48,7 @@ class Results:
     tasks: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
     redis: against_redis.Comparison | None = None
     celery: against_celery.Comparison | None = None
+    django: in_django.Comparison | None = None
     bursts: dict[str, Burst] = field(default_factory=dict[str, Burst])
     decay: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
     orbit: dict[str, Rounds] = field(default_factory=dict[str, Rounds])
@@ -75,7 +77,8 @@ class Results:
         """Every workload that was measured in rounds."""
         celery = self.celery.workloads if self.celery else {}
         redis = self.redis.workloads if self.redis else {}
-        return self.systems.workloads | self.handlers | self.tasks | redis | celery | self.decay | self.orbit
+        django = self.django.workloads if self.django else {}
+        return self.systems.workloads | self.handlers | self.tasks | redis | celery | django | self.decay | self.orbit
 
     def rounds(self, workload: str) -> Rounds:
         """Empty if the workload was not measured."""

@@ -7,7 +7,7 @@ from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from typing import Final
 
-from benchmarks import burst, components, contest, counters, decay, machine
+from benchmarks import burst, components, contest, counters, decay, in_django, machine
 from benchmarks.entrants import ENTRANTS
 from benchmarks.handlers import against_celery, against_redis, measure, queue_tasks
 from benchmarks.handlers.workloads import COMPARED, MEMORY, STORAGE
@@ -114,6 +114,7 @@ SECTIONS: Final[dict[str, Section]] = {
     "tasks": _tasks,
     "redis": _against("redis", against_redis.missing, against_redis.compare),
     "celery": _against("celery", against_celery.missing, against_celery.compare),
+    "django": _against("django", in_django.missing, in_django.compare),
     "burst": _burst,
     "snapshot": _decay(SEAPOST_SNAPSHOT, decay.old_snapshot),
     "orbit-snapshot": _decay(ORBIT_SNAPSHOT, compared.old_snapshot),

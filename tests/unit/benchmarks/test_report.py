@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks import capacity, contest, entrants, headline, report
+from benchmarks import capacity, contest, entrants, headline, in_django, report
 from benchmarks.__main__ import measure, starting_point
 from benchmarks.burst import Burst
 from benchmarks.chart import chart
@@ -101,6 +101,17 @@ def test_tasks_have_their_rows_and_goals_after_a_run_is_saved(tmp_path):
     assert re.findall(r"kept per finished task .* \| (.*) \|", page) == ["1,700 B", "1,800 B", "–", "500 B"]
     assert "atomic tasks, against Procrastinate | ≥ 2.5 × | 2 × | **missed**, by 20% |" in goals
     assert "three priorities | ≥ 0.9 × | 0.99 × | met, by 10% |" in goals
+
+
+def test_a_django_project_has_its_section_and_goals(tmp_path):
+    """Times and round trips are ceilings."""
+    results, trips = _results(), {in_django.MIGRATE: {"seapost": 660.0, "procrastinate": 329.0}}
+    results.django = in_django.Comparison({in_django.TEST: _of("seapost", [120.0] * 4, 100.0)}, trips)
+    results.save(tmp_path)
+    page, goals = report.page(saved := Results.load(tmp_path)), goals_table(saved)
+    assert "| `migrate` on a new database | – | 660 | – | 329 |" in page.partition("## In a Django project")[2]
+    assert "against Django alone | ≤ 1.5 × | 1.2 × | met, by 20% |" in goals
+    assert "| ≤ 600 round trips | 660 round trips | **missed**, by 10% |" in goals
 
 
 def test_the_readme_keeps_a_ratio_that_did_not_converge() -> None:
