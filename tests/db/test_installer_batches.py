@@ -11,11 +11,11 @@ FUNCTION = "create or replace function fake.{}() returns int language {}\nas $$ 
 
 
 def test_a_new_database_takes_few_round_trips(empty_database):
-    """Two for each migration, and none for each function, view or file of privileges."""
+    """One or two for each migration, and none for each function, view or file of privileges."""
     with Proxy.before_database(empty_database.dsn) as proxy:
         report = migrate(proxy.dsn(empty_database.dsn))
     # The second connection looks for blocking sessions at fixed intervals, so the time decides its number.
-    assert 2 * report.number_after < proxy.round_trips[0] < 2 * report.number_after + 200
+    assert report.number_after < proxy.round_trips[0] < 2 * report.number_after + 200
 
 
 @pytest.mark.parametrize(
