@@ -6,7 +6,7 @@ import pytest
 
 import seapost
 from seapost.testing import run_until_idle
-from tests.tasks.test_groups import DEFECTS, counts, summarizing
+from tests.tasks.test_groups import DEFECTS, WAITS, counts, summarizing
 
 pytestmark = pytest.mark.req("TSK-35")
 
@@ -64,3 +64,18 @@ def test_a_follow_up_keeps_its_position_under_its_limit_key(database):
     connection.commit()
     run_until_idle(database, jobs)
     assert ran == ["first", "follow-up", "second", "third"]
+
+
+def test_a_claim_that_frees_a_limited_job_is_no_sweep(database, column):
+    """Otherwise each limited job would pay for reading the wait of every follow-up."""
+    jobs, connection = seapost.Queue(), database.connect(autocommit=True)
+    part, summary = jobs.task(name="part", limit=1)(lambda: None), summarizing(jobs, [])
+    claim = "select event_id from seapost.delivery_claim_v5('queue-default', 5, 'test', '1 minute', {})"
+    database.route(jobs)
+    with connection.transaction():
+        group_id = jobs.enqueue_all(connection, [part.event()] * 3, on_end=summary.event())
+    first, second, last = jobs.group(connection, group_id).member_ids
+    assert column(claim.format("null")) == [first]
+    assert part.cancel(connection, last)
+    column("update seapost.delivery_lease set limit_key = null returning 1")  # the key has room again
+    assert (column(claim.format("array[now()]")), column(WAITS)) == ([second], [last])
