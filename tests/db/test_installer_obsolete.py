@@ -162,6 +162,7 @@ async def test_doctor_expects_a_table_and_column_only_until_their_post_migration
     """Afterwards they are drift. A session that has claimed before the column goes can claim on."""
     owner = database.connect(autocommit=True)
     owner.execute("create table seapost.schedule_turn (); alter table seapost.destination_setting add tick_members int")
+    owner.execute("alter table seapost.schedule_turn owner to seapost_owner")
 
     async def kinds():
         async with await psycopg.AsyncConnection.connect(database.dsn, autocommit=True) as connection:
