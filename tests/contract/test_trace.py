@@ -116,7 +116,7 @@ def test_every_id_is_listed_and_an_unlisted_one_is_a_problem(tmp_path: Path) -> 
     both = {requirement for requirement in load_specification() if not FIELD_CASE.fullmatch(requirement)}
     assert both <= {*listed.claimed, *listed.review, *listed.later}
     orbit = {requirement for requirement in both if requirement.startswith(ORBIT)}
-    assert (len(orbit), len(both - orbit)) == (455, 707)
+    assert (len(orbit), len(both - orbit)) == (455, 722)
 
 
 def test_the_page_keeps_the_two_specifications_apart(tmp_path: Path) -> None:

@@ -171,8 +171,10 @@ async def test_doctor_expects_a_table_and_column_only_until_their_post_migration
     assert await kinds() == ["drift", "drift"]
     owner.execute("set session_replication_role = replica; delete from seapost.schema_migration where phase = 'post'")
     assert await kinds() == ["warning", "warning"]
-    owner.execute("insert into seapost.destination_setting (destination, fair_lanes, lanes_claimed, changed_at)"
-                  " values ('mail', 1, 1, now())")
+    owner.execute(
+        "insert into seapost.destination_setting (destination, fair_lanes, lanes_claimed, changed_at)"
+        " values ('mail', 1, 1, now())"
+    )
     owner.execute(claim := "select * from seapost.delivery_claim_v5('mail', 1, 'worker', '1 minute')")
     migrate(database.dsn, post=True)
     assert (await kinds(), owner.execute(claim).fetchall()) == ([], [])
