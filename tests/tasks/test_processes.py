@@ -45,11 +45,11 @@ def failed(how: str):
 
 @jobs.task(process=True, timeout_seconds=3, on_failure=failed)
 def convert(how: str):
+    if how == "deaf":
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
     try:
         note("start", survivors(how))
         start_program(how, start_new_session=how == "own session")
-        if how == "deaf":
-            signal.signal(signal.SIGTERM, signal.SIG_IGN)
         time.sleep(300)
     except BaseException:
         if how != "returns":
