@@ -8,6 +8,7 @@ stable
 security definer
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
+set jit = off
 as $$
     select g.group_id from seapost.task_group as g where g.group_id = p_event_id or g.member_ids @> array[p_event_id]
 $$;
