@@ -38,13 +38,11 @@ class Order(Enum):
     CANCEL = b"c"
     ABANDON = b"a"
 
-
-ERRORS: Final[dict[Order, type[Exception]]] = {
-    Order.TIME_OUT: HandlerTimedOut,
-    Order.CANCEL: Cancelled,
-    Order.ABANDON: Paused,
-}
-"""How an order ends the attempt."""
+    def error(self, timeout_seconds: float) -> Exception:
+        """How this order ends the attempt."""
+        if self is Order.TIME_OUT:
+            return HandlerTimedOut(f"The job was stopped at its timeout of {timeout_seconds:g} s.")
+        return Cancelled() if self is Order.CANCEL else Paused()
 
 
 class Report(Enum):
