@@ -99,7 +99,7 @@ async def button(page, name):
 
 async def listed(page):
     """The IDs in the page's list."""
-    return sorted(await page.locator("td small.id").all_inner_texts())
+    return sorted(await page.locator("td:has(a) small.id").all_inner_texts())
 
 
 def cell(page, task, column):

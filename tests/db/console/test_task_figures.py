@@ -95,6 +95,7 @@ async def test_each_figure_opens_its_jobs(database, shop):
     for destination in "queue-default", "queue-default", "queue-mail":
         report(database, destination)
     assert database.connect().execute("select from seapost.task_success").fetchall() == []
+    assert ["last error" in await read(browser, path) for path in ("/", "/overview")] == [False, True]
     assert await opened(console(database)) == expected
     assert len(listed(await browser.get("/events?type=send"))) == 8
     assert "/events?type=send" in links(await browser.get("/"))

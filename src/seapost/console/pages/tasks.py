@@ -7,6 +7,7 @@ from starlette.responses import Response
 from seapost.console.glances import last_runs
 from seapost.console.pages import destinations
 from seapost.console.visit import Visit
+from seapost.model.health import Diagnosis
 from seapost.model.task_names import DESTINATION_PREFIXES
 from seapost.runtime import Operator
 from seapost.runtime.task_table import read_tasks
@@ -27,6 +28,12 @@ async def home(visit: Visit, operator: Operator) -> Response:
         status=status,
         table=table,
         runs=await last_runs(operator),
-        troubled=queues,
+        troubled={name: one for name, one in queues.items() if not _is_in_table(one)},
         others=len(troubled) - len(queues) + sum(one.state != "ok" for one in status.streams),
     )
+
+
+def _is_in_table(diagnosis: Diagnosis) -> bool:
+    """Whether it says only that some jobs have failed, which the table says better."""
+    has_raised = (diagnosis.cause or "").startswith("handler-")
+    return diagnosis.code == "quarantined" or (diagnosis.code == "backing_off" and has_raised)
