@@ -17,7 +17,7 @@ from tests.kit.fleet import fleet  # noqa: F401 - a fixture
 # ruff: noqa: F811 - the fixture
 
 expect = pytest.importorskip("playwright.async_api").expect
-pytestmark = pytest.mark.scenario
+pytestmark = [pytest.mark.scenario, pytest.mark.timeout(400)]
 
 TASKS = """
 jobs = seapost.Queue(concurrency=8)
@@ -102,28 +102,25 @@ async def listed(page):
     return sorted(await page.locator("td:has(a) small.id").all_inner_texts())
 
 
+async def filtered(page, url, name):
+    """The IDs in the list of deliveries after typing this name."""
+    await page.goto(f"{url}deliveries")
+    await page.get_by_label("Task or event type", exact=True).fill(name)
+    await button(page, "Filter")
+    return await listed(page)
+
+
 def cell(page, task, column):
     """One of a task's figures."""
     return page.locator("#tasks tr", has_text=task).locator(f'[data-label="{column}"]')
 
 
-@pytest.mark.req("TSK-39", "TSK-40", "TSK-42")
-async def test_the_first_page_leads_to_each_figures_jobs(fleet, url, page):
-    """Sixty failures have two pages. A notice goes with the next refresh, and the filter takes short names."""
-    fleet.enqueue("send_invoice", *range(-60, 5))
+@pytest.mark.req("TSK-40", "TSK-42")
+async def test_a_schedule_leads_to_its_failed_run(fleet, url, page):
+    """The notice of a retry goes with the next refresh, and the filter takes the schedule's name."""
     fleet.connection.execute("select seapost.schedule_advance(null)")
     fleet.worker()
-    sent, failed = [
-        await reaches(fleet, "shop.send_invoice", *one) for one in (("acknowledged", 5), ("quarantined", 60))
-    ]
     [run] = await reaches(fleet, "nightly", "quarantined", 1)
-    await page.goto(url)
-    await expect(page.get_by_role("heading", level=1)).to_have_text("Tasks")
-    for column, text in {"Waiting": "0", "Running": "0", "Succeeded": "5", "Failed": "60"}.items():
-        await expect(cell(page, "send_invoice", column)).to_have_text(text)
-    await expect(cell(page, "send_invoice", "Usual duration")).to_have_text(re.compile(r"\d m?s"))
-    await press(page, cell(page, "send_invoice", "Succeeded").get_by_role("link"))
-    assert await listed(page) == sent
     await page.goto(url)
     await expect(page.locator("#schedules .badge")).to_have_text("failed")
     schedule = await page.locator("#schedules strong").inner_text()
@@ -134,15 +131,26 @@ async def test_the_first_page_leads_to_each_figures_jobs(fleet, url, page):
     await expect(page.get_by_role("status")).to_have_text("1 of 1 queued for another attempt.")
     await expect(page.get_by_role("status")).to_have_count(0)
     await shows(page, "Attempt 2: failed")
+    assert await filtered(page, url, schedule) == [run]
 
+
+@pytest.mark.req("TSK-39", "TSK-42")
+async def test_the_first_page_leads_to_each_figures_jobs(fleet, url, page):
+    """Sixty failures have two pages, and the filter takes the task's name without its module."""
+    fleet.enqueue("send_invoice", *range(-60, 5))
+    fleet.worker()
+    sent = await reaches(fleet, "shop.send_invoice", "acknowledged", 5)
+    failed = await reaches(fleet, "shop.send_invoice", "quarantined", 60)
     await page.goto(url)
-    await press(page, cell(page, "send_invoice", "Failed").get_by_role("link"))
-    assert await listed(page) == failed[:50]
-    for typed, expected in (schedule, [run]), ("send_invoice", failed[:50]):
-        await page.goto(f"{url}deliveries")
-        await page.get_by_label("Task or event type", exact=True).fill(typed)
-        await button(page, "Filter")
+    await expect(page.get_by_role("heading", level=1)).to_have_text("Tasks")
+    for column, text in {"Waiting": "0", "Running": "0", "Succeeded": "5", "Failed": "60"}.items():
+        await expect(cell(page, "send_invoice", column)).to_have_text(text)
+    await expect(cell(page, "send_invoice", "Usual duration")).to_have_text(re.compile(r"\d m?s"))
+    for column, expected in {"Succeeded": sent, "Failed": failed[:50]}.items():
+        await page.goto(url)
+        await press(page, cell(page, "send_invoice", column).get_by_role("link"))
         assert await listed(page) == expected
+    assert await filtered(page, url, "send_invoice") == failed[:50]
     await press(page, page.get_by_role("link", name="Next page"))
     assert await listed(page) == failed[50:]
     await page.get_by_label(f"Select {failed[55]}").check()

@@ -66,8 +66,9 @@ class Sessions:
             return True
         self._note(session, "ended")
         try:
-            for answer in (None, _ENDED) if answers is not None else ():
-                _ = await answers(session.session_id, answer)
+            if answers is not None:
+                _ = await answers(session.session_id, None)  # only a form that has begun can get an answer
+                _ = await answers(session.session_id, _ENDED)
         except Exception as error:
             if problem_of(error) is None:
                 raise

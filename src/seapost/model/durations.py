@@ -30,7 +30,7 @@ class Durations:
     def take(self) -> dict[str, dict[str, int]]:
         """A histogram for each aggregate kind. Counting starts anew."""
         with self._lock:
-            runs, self._runs = self._runs, defaultdict(int)
+            runs, self._runs = self._runs, defaultdict[tuple[bytes, int], int](int)
         histograms = defaultdict[str, dict[str, int]](dict)
         for (kind, bucket), number in runs.items():
             histograms[kind.decode()][str(bucket)] = number
