@@ -23,11 +23,11 @@ begin
                   from seapost.task_success as o where o.destination = p_destination
                   order by o.acknowledged_at, o.attempt_id limit 20000) as w
             where w.jobs <= 200000))
-        returning s.acknowledged_at, s.event_ids)
+        returning date_trunc('hour', s.acknowledged_at, 'UTC') as hour_at, s.event_ids)
     insert into seapost.task_hour as h (hour_at, destination, aggregate_kind, succeeded, enqueued_from)
     select t.hour_at, p_destination, k.aggregate_kind, k.jobs, k.enqueued_from
-    from (select date_trunc('hour', t.acknowledged_at, 'UTC') as hour_at, array_agg(u.id) as event_ids
-          from taken as t cross join unnest(t.event_ids) as u (id) group by 1) as t
+    from (select d.hour_at, array(select unnest(t.event_ids) from taken as t where t.hour_at = d.hour_at) as event_ids
+          from (select distinct hour_at from taken) as d offset 0) as t
     cross join seapost.task_kinds(t.event_ids) as k
     on conflict (hour_at, destination, aggregate_kind) do update
     set succeeded = h.succeeded + excluded.succeeded, enqueued_from = least(h.enqueued_from, excluded.enqueued_from);

@@ -7,17 +7,19 @@ language plpgsql
 stable
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
+set enable_bitmapscan = off
 set plan_cache_mode = force_generic_plan
 set jit = off
 as $$
+declare  -- the bounds leave out the other partitions
+    v_first constant uuid := (select unnest(p_event_ids) order by 1 limit 1);
+    v_last constant uuid := (select unnest(p_event_ids) order by 1 desc limit 1);
 begin
     return query
-    select g.kind::text, sum(g.number)::bigint, seapost.retention_moment(min(g.first_id)::uuid)
-    from (select e.event_type, e.aggregate_kind as kind, count(*) as number, min(u.id::text collate "C") as first_id
-          from unnest(p_event_ids) as u (id)
-          cross join lateral (  -- LIMIT keeps one index probe for each
-              select e.event_type, e.aggregate_kind from seapost.event as e where e.event_id = u.id limit 1) as e
-          group by 1, 2 offset 0) as g
-    where g.event_type ~ '^(seapost|django)[.]tasks[.]'
-    group by g.kind;
+    select e.aggregate_kind::text, count(*),
+        seapost.retention_moment((select unnest(array_agg(e.event_id)) order by 1 limit 1))
+    from seapost.event as e
+    where e.event_id = any (p_event_ids) and e.event_id between v_first and v_last
+      and (starts_with(e.event_type, 'seapost.tasks.') or starts_with(e.event_type, 'django.tasks.'))
+    group by e.aggregate_kind;
 end $$;
