@@ -49,7 +49,7 @@ class DeliverySummary:
 
     Attributes:
         event_type, key: None if the event is only in an archive. The key is the aggregate's kind and ID.
-        since: when it became or becomes due, or when it was quarantined or retired.
+        since: when it became or becomes due, when its running attempt began, or when it was quarantined or retired.
         available_at: the earliest time of its next attempt; None during an attempt, in quarantine, and while it waits
             for its group.
         cause: the label of the last error, such as `handler-KeyError` or `http-401`, or else its code.

@@ -8,8 +8,11 @@ from collections.abc import Mapping
 from itertools import accumulate
 from math import log2
 from threading import Lock
+from typing import Final
 
 from seapost.model.task_names import kind_in
+
+_SHORTEST_SECONDS: Final = 0.001
 
 
 class Durations:
@@ -23,7 +26,7 @@ class Durations:
 
     def add(self, envelope: bytes, seconds: float) -> None:
         """Count one run of the job with this envelope."""
-        key = kind_in(envelope), round(4 * log2(max(seconds * 1_000, 1)))
+        key = kind_in(envelope), round(4 * log2(seconds / _SHORTEST_SECONDS)) if seconds > _SHORTEST_SECONDS else 0
         with self._lock:
             self._runs[key] += 1
 

@@ -126,6 +126,8 @@ async def test_a_job_whose_lease_has_expired_is_interrupted(database, jobs):
         assert f"{job} {state}" in await read(browser, "/events")
         assert f"Attempt 1: {state}" in (page := await read(browser, f"/events/{job}"))
         assert f"State {state}" in page
+    starts = database.connect().execute("select started_at from seapost.delivery_attempt_start order by event_id")
+    assert [(one.since,) for one in (await Operator(database.dsn).deliveries()).items] == starts.fetchall()
     assert "Running 1 Interrupted 1" in await read(browser, "/destinations/queue-default")
     assert "Attempt 1 was interrupted" in await shown(database, lost)
     assert re.search(f"{lost} +refuse +interrupted", await command(database, "delivery", "list"))

@@ -1,6 +1,6 @@
 -- Purpose: lists up to `p_limit` unfinished deliveries of a destination with an event ID above `p_after`, in ID order.
 -- The states are pending, retrying, running, interrupted (its lease has expired), scheduled, blocked and quarantined.
--- `since` is when the delivery became due, or was quarantined, and `p_since` is the earliest to list.
+-- `since` is when the delivery became due, or was claimed or quarantined, and `p_since` is the earliest to list.
 -- `cause` is the label of the error's reference, such as http-401, or else its code. `p_type` is a type or a task.
 -- One call considers at most `p_scan` waiting and `p_scan` quarantined deliveries. If that may
 -- not be all, a last row without a state has the ID to continue after. `p_key` is an aggregate ID, kind/ID or kind/.
@@ -80,7 +80,9 @@ begin
                   null as reason, null as ref, null::timestamptz as reviewed_at, null::bigint as attempt_id
               from seapost.delivery_ready as r where r.event_id = any (v_waiting) and r.destination = p_destination
               union all
-              select l.event_id, l.member_id, l.attempt_count - 1, l.created_at, null,
+              select l.event_id, l.member_id, l.attempt_count - 1,
+                  (select s.started_at from seapost.delivery_attempt_start as s
+                   where s.event_id = l.event_id and s.attempt_id = l.attempt_id), null,
                   case when l.expires_at > v_now then 'running' else 'interrupted' end, null, null, null, null
               from seapost.delivery_lease as l where v_leases and l.destination = p_destination
               union all
