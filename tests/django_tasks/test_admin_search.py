@@ -111,7 +111,7 @@ class Narrowing(TransactionTestCase):
         for page, texts in ((LIST, counts), (LIST + "calls/", ["иван", "hunter2"])):
             for text in texts:
                 with patch.object(call_search, "call_in", wraps=call_search.call_in) as masking:
-                    with patch.object(call_search, "PAGE_SIZE", 5):
+                    with patch.multiple(call_search, PAGE_SIZE=5, SECONDS=600):
                         found = self.client.get(page, {"q": text})
                 self.assertEqual(len(found.context["rows"]), counts[text], text)
                 self.assertLess(masking.call_count, 15, text)

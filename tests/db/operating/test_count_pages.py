@@ -36,6 +36,7 @@ def test_the_counts_are_exact_and_cheap(database, lean_kernel, state):
     counted = {(row[0], row[2]): row[3] for row in lean_kernel.rows(COUNTS)}
     assert counted == {(state, "export"): JOBS / 4, (state, "mail"): JOBS * 3 / 4}
     if lean_kernel.connection.info.server_version >= 170_000:  # earlier ones descend the index for each ID of an array
-        pages, _ = pages_of(lean_kernel, lambda kernel: kernel.rows(COUNTS))
+        # Another database's migration can empty this session's caches, which adds the pages of the catalog.
+        pages = min(pages_of(lean_kernel, lambda kernel: kernel.rows(COUNTS))[0] for _ in range(4))
         # Until a vacuum, the due time of each scheduled job costs a visit of its row.
         assert pages < JOBS * (1.5 if state == "scheduled" else 0.5)

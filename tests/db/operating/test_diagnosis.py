@@ -15,7 +15,6 @@ from tests.kit.commands import seapost
 from tests.kit.dispatching import QUICK, ScriptedTransport, all_acknowledged, serving
 from tests.kit.eventually import eventually_async
 from tests.kit.ordering import revisions, take
-from tests.kit.planners import await_horizon
 from tests.kit.plans import Watched
 
 pytestmark = pytest.mark.req("MET-01")
@@ -155,9 +154,8 @@ async def test_an_open_transaction_is_named_once_it_slows_an_empty_queue(databas
     clock = Clock(lean_kernel.connection)
     clock.set(datetime.now(UTC))
     _report(lean_kernel, acknowledged=50_000)
-    await_horizon(lean_kernel)  # otherwise another database's writer could make the snapshot older than that report
     with database.connect() as holder:
-        holder.execute("select pg_current_xact_id()")
+        holder.execute("select pg_current_xact_id()")  # it keeps no snapshot, which other databases could make older
         clock.advance(60)
         _report(lean_kernel, acknowledged=9_999)
         clock.advance(130)
