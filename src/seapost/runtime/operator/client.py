@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Collection
 from contextlib import aclosing, asynccontextmanager
 from copy import copy
-from dataclasses import replace
 from typing import Final, Literal, Self
 from uuid import UUID
 
@@ -43,8 +42,7 @@ from seapost.runtime.operator.arguments import (
 from seapost.runtime.operator.connections import UNREADABLE, Readers, why_unreadable
 from seapost.runtime.operator.deliveries import group_deliveries, list_deliveries
 from seapost.runtime.operator.history import read_history
-from seapost.runtime.operator.overview import read_status
-from seapost.runtime.operator.projection_notices import read_notices
+from seapost.runtime.operator.overview import read_report
 from seapost.runtime.operator.redelivery import Redelivery
 from seapost.runtime.operator.results import (
     DeliveryDetails,
@@ -61,7 +59,6 @@ from seapost.store import destination as controls
 from seapost.store import inspection, quarantine, retention, status
 from seapost.store.archive import ArchiveRecord
 from seapost.store.destination import BlockedKey
-from seapost.store.projection_routes import paused
 from seapost.store.quarantine import LegacyRecord
 from seapost.store.redelivery import now
 from seapost.store.retention import Hold
@@ -108,12 +105,7 @@ class Operator:
         for destination in destinations:
             check_texts(destination=destination)
         async with acting(self.settings.database) if audit else self.readers.connection() as connection:
-            pauses = await paused(connection)
-            found = await read_status(
-                connection, destinations, pauses, audit=audit, maintenance=self.settings.maintenance
-            )
-            notices = await read_notices(connection, self.readers, self.settings, destinations, pauses)
-        return replace(found, projection_notices=notices)
+            return await read_report(connection, self.readers, self.settings, destinations, audit=audit)
 
     async def activity(self, *destinations: str, minutes: int = 60) -> dict[str, list[ActivityPoint]]:
         """Throughput and latency of these destinations, or of all, in up to 60 points over up to 1,440 minutes."""
