@@ -8,6 +8,7 @@ import pytest
 from seapost import Queue, append_many, prepare
 from seapost.runtime import apply_routes
 from tests.kit import old_events
+from tests.kit.eventually import eventually
 from tests.kit.planners import pages_of
 
 pytestmark = pytest.mark.req("F83")
@@ -40,3 +41,26 @@ def test_the_counts_are_exact_and_cheap(database, lean_kernel, state):
         pages = min(pages_of(lean_kernel, lambda kernel: kernel.rows(COUNTS))[0] for _ in range(4))
         # Until a vacuum, the due time of each scheduled job costs a visit of its row.
         assert pages < JOBS * (1.5 if state == "scheduled" else 0.5)
+
+
+def test_jobs_of_many_limit_keys_cost_no_page_each(database, lean_kernel):
+    """In the order of their keys, neighbouring jobs are on different pages."""
+    queue = Queue("counted")
+
+    @queue.task(limit=1, per="account")
+    def synchronize(account: int) -> None: ...
+
+    apply_routes(queue, database.dsn)
+    with database.connect() as connection:
+        append_many(connection, [synchronize.event(number % 20) for number in range(JOBS)])
+    held = "select blocked from seapost.destination_held('queue-counted')"
+    assert lean_kernel.value(held) == 0
+    lean_kernel.run("update seapost.delivery_ready set blocked = true, revision = 1")
+    assert lean_kernel.value(held) == JOBS
+
+    def is_cheap():
+        lean_kernel.run("vacuum analyze seapost.delivery_ready")  # older transactions can keep a page from it
+        assert lean_kernel.value(held) == JOBS
+        return pages_of(lean_kernel, lambda kernel: kernel.rows(held))[0] < JOBS / 4
+
+    eventually(is_cheap, what="a count by pages", deadline_seconds=90)

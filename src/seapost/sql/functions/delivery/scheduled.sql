@@ -10,6 +10,7 @@ stable
 set search_path = pg_catalog, pg_temp
 set enable_seqscan = off
 set enable_bitmapscan = on
+set enable_sort = off
 set plan_cache_mode = force_custom_plan
 set jit = off
 as $$
