@@ -116,6 +116,7 @@ class RolledBack(TestCase):
         with transaction.atomic():
             self.assertEqual([bool(cancel(UUID(one.id))) for one in (done, waiting)], [False, True])
         self.assertEqual((after_run(waiting).status, waiting.attempts), ("FAILED", 0))
+        self.assertEqual([one.exception_class for one in waiting.errors], [seapost.Retire])
 
     def test_unknown_ids(self):
         for one in ("", "x\0", 123, str(uuid4()), echo.using(backend="other").enqueue().id):
