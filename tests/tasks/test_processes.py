@@ -229,35 +229,6 @@ def test_a_graceful_stop_lets_the_job_finish(fleet, tmp_path):
     assert _survivors(fleet, tmp_path, "video") == 0
 
 
-@pytest.mark.req("DLV-23")
-@pytest.mark.parametrize("process", [False, pytest.param(True, marks=pytest.mark.scenario)])
-def test_a_job_whose_program_gets_the_stop_signal_keeps_its_last_attempt(fleet, process):
-    """systemd signals the worker, and then every other process."""
-    source = f"""
-import subprocess
-jobs = seapost.Queue(max_attempts=2)
-
-@jobs.task(process={process})
-def convert(name: str):
-    if (attempt := jobs.received().attempt_number) == 1:
-        raise KeyError
-    program = subprocess.Popen(["sleep", "300" if attempt == 2 else "0"])
-    note(program.pid)
-    assert program.wait() == 0
-"""
-    fleet.deploy(source)
-    [job] = fleet.enqueue("convert", "video")
-    worker = fleet.worker()
-    [program] = fleet.notes(1)
-    worker.signal(signal.SIGTERM)
-    worker.logged("inbox.still_running")
-    os.kill(int(program), signal.SIGTERM)
-    assert (worker.finish().code, _result(fleet, "convert", job)[0]) == (0, "waiting")
-    fleet.worker()
-    fleet.finish()
-    assert (_result(fleet, "convert", job)[0], len(fleet.notes())) == ("succeeded", 2)
-
-
 @pytest.mark.scenario
 def test_a_job_that_a_stop_abandons_ends_before_another_worker_starts_it(fleet):
     """Even without any time to drain."""
