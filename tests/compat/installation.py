@@ -150,11 +150,12 @@ def _examine(site):
 
 
 @contextmanager
-def unchanged(site, databases, relations):
-    """Check that the block keeps every row of these relations; it may add columns."""
+def unchanged(site, databases, relations, *, dropped=()):
+    """Check that the block keeps every row of these relations; it may add columns, and drop the given ones."""
 
     def read(database, relation):
-        return [row for (row,) in site.rows(database, f"select to_jsonb(r) from {relation} as r")]  # noqa: S608
+        rows = site.rows(database, f"select to_jsonb(r) from {relation} as r")  # noqa: S608
+        return [{name: value for name, value in row.items() if name not in dropped} for (row,) in rows]
 
     before = {(database, relation): read(database, relation) for database in databases for relation in relations}
     assert any(before.values())

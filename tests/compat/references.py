@@ -126,6 +126,7 @@ def losses(page, released, current):
     """What the current text no longer promises, without the parts of a lost whole, and what it newly requires."""
     old, new = promises(page, released), promises(page, current)
     lost = {path for path in old - new if path[-1] != REQUIRED and "`" in "".join(path)}
+    lost = {path for path in lost if not re.fullmatch(r"`_[a-z]\w*`", path[-1])}  # a private parameter is no promise
     found = [f"{' '.join(path)} is gone" for path in lost if path[:-1] not in lost]
     for *path, last in new - old:
         if (last == REQUIRED and tuple(path[:-1]) in old) or (last == ASYNC and tuple(path) in old):

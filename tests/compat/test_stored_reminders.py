@@ -13,6 +13,8 @@ from tests.kit.eventually import eventually_async
 
 TABLES = ("schedule", "named_event", "cancellation", "destination_setting", "delivery_attempt_finish")
 FACTS = ("seapost.outbox_events", "seapost.outbox_deliveries", *(f"seapost.{name}" for name in TABLES))
+DROPPED = ["tick_members"]
+"""It only listed the routes that had scheduled runs, which their limit keys now tell."""
 REASONS = "select error_message from seapost.delivery_attempt_finish where error_message is not null"
 
 
@@ -29,7 +31,7 @@ async def test_missed_ticks_and_waiting_events_come_once_and_cancelled_ones_neve
         return sorted(text for (text,) in site.rows("outbox", "select text from sent"))
 
     with restored("reminders", release) as site:
-        with unchanged(site, ["outbox"], FACTS):
+        with unchanged(site, ["outbox"], FACTS, dropped=DROPPED):
             site.run("seapost migrate --post")
             site.run("seapost migrate --post --consumer")
         with psycopg.connect(site.dsn("outbox")) as connection:

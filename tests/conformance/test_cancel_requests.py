@@ -33,7 +33,7 @@ class SlowCancels(Proxy):
         super().__init__(target)
         self.waited = []
 
-    def _pump(self, gate, from_socket, to_socket):
+    def _pump(self, gate, from_socket, to_socket, count):
         with suppress(OSError, ValueError):  # select raises ValueError once the proxy has closed the socket
             if gate is self._gates[Way.DOWN]:
                 if not from_socket.recv(1, socket.MSG_PEEK):
@@ -43,7 +43,7 @@ class SlowCancels(Proxy):
                 self.waited.append(not select.select([from_socket], [], [], 0.2)[0])
                 from_socket.shutdown(socket.SHUT_RDWR)
                 return
-        super()._pump(gate, from_socket, to_socket)
+        super()._pump(gate, from_socket, to_socket, count)
 
 
 @pytest.mark.parametrize("kind", ["psycopg", "psycopg-async", *INBOXES])

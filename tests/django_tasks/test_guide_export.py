@@ -50,7 +50,7 @@ class Export(TestCase):
         self.assertNotEqual(again := bob.post("/exports").url, failing)
         ada.post(f"{again}/stop")
         self.assertEqual(bob.get(again).content, b"False 0")
-        self.assertEqual(bob.post(f"{again}/stop", follow=True).content, b"True 0")
+        self.assertEqual(bob.post(f"{again}/stop", follow=True).content, b"True 1")
         self.assertEqual(ada.get(ada.post(f"{first}/stop").url).url, "https://files.example/1.csv")
 """
 IMPORT = """

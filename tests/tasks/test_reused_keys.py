@@ -79,7 +79,7 @@ def test_a_command_names_the_later_call_before_it_asks(database, capsys, monkeyp
         run([*words, "--event", clicks.ids[number], "--case=INC-1", "--dsn", database.dsn])
         return re.findall(r"(?s)A later call, (\S+) \((\w+)\).*Continue\?", capsys.readouterr().err)
 
-    assert [asked(one) for one in (0, 2, 4)] == [[(clicks.ids[2], "failed")], [], []]
+    assert [asked(one) for one in (0, 2, 4)] == [[(clicks.ids[2], "retired" if is_retired else "failed")], [], []]
     assert (command(database, *words, "--event", clicks.ids[2]), clicks.run()) == (0, [2])
     assert (asked(0), clicks.run()) == ([(clicks.ids[2], "succeeded")], [])
 

@@ -149,6 +149,7 @@ async def test_an_old_snapshot_is_found_without_pg_monitor(database, lean_kernel
     assert await _verdict(operator) == ("delivering", "ok")
 
 
+@pytest.mark.req("F77")
 async def test_an_open_transaction_is_named_once_it_slows_an_empty_queue(database, lean_kernel, operator):
     """Attempts from before it began leave no rows that it keeps, so they do not count."""
     clock = Clock(lean_kernel.connection)

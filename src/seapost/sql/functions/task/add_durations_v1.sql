@@ -5,11 +5,13 @@
 create or replace function seapost.task_add_durations_v1(p_destination text, p_durations jsonb)
 returns void
 language plpgsql
-strict
 security definer
 set search_path = pg_catalog, pg_temp
 as $$
 begin
+    if p_durations is null then
+        return;
+    end if;
     perform pg_advisory_xact_lock(hashtextextended('seapost.task_hour/' || p_destination, 0));
     insert into seapost.task_hour as h (hour_at, destination, aggregate_kind, durations)
     select date_trunc('hour', seapost.clock_now(), 'UTC'), p_destination, t.key,
