@@ -322,7 +322,7 @@ def test_options_and_sessions_that_do_not_fit_are_refused(database):
     jobs, connection = seapost.Queue(), database.connect()
     with pytest.raises(InvalidSetting, match="resumable: one is atomic"):
         jobs.task(name="one", atomic=True, resumable=True)(lambda _session: None)
-    with pytest.raises(InvalidSetting, match="Give it process=True.*or resumable=True"):
+    with pytest.raises(InvalidSetting, match=r"Give it process=True.*or resumable=True"):
         jobs.task(name="one", timeout_seconds=1)(lambda: None)
     with pytest.raises(InvalidSetting, match="need a task with resumable=True"):
         jobs.resume(connection, 0)
