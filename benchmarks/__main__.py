@@ -1,7 +1,5 @@
 """`python -m benchmarks [SECTION...]`: measure, and save the results and pages after each section."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time
@@ -24,12 +22,10 @@ def main(arguments: list[str] | None = None) -> int:
     """Run the sections. A missed goal or a failed system is reported, and does not change the exit code."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks")
     names = ", ".join(SECTIONS)
-    _ = parser.add_argument(
-        "sections", nargs="*", metavar="SECTION", help=f"replace only these in the last run: {names}"
-    )
+    parser.add_argument("sections", nargs="*", metavar="SECTION", help=f"replace only these in the last run: {names}")
     size = parser.add_mutually_exclusive_group()
-    _ = size.add_argument("--quick", action="store_true", help="smaller workloads; ratios are rough")
-    _ = size.add_argument("--smoke", action="store_true", help="tiny workloads, to check that everything runs")
+    size.add_argument("--quick", action="store_true", help="smaller workloads; ratios are rough")
+    size.add_argument("--smoke", action="store_true", help="tiny workloads, to check that everything runs")
     options = parser.parse_args(arguments)
     if unknown := [name for name in options.sections if name not in SECTIONS]:
         parser.error(f"SECTION must be one of {names}, not {unknown[0]!r}")
@@ -70,7 +66,7 @@ def measure(sections: Mapping[str, Section], settings: Settings, results: Result
 
     for name, section in sections.items():
         say(f"section {name}")
-        _ = results.failures.pop(name, None)
+        results.failures.pop(name, None)
         try:
             section(settings, results, say)
         except Exception as error:  # noqa: BLE001 - reported in the results

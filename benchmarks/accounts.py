@@ -1,7 +1,5 @@
 """The view that the measurements of projections fold: one balance for each account, in two versions side by side."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 
@@ -44,7 +42,7 @@ def accounts(version: str = "1") -> Projection:
         for item in items:
             assert isinstance(item.event, Moved)  # noqa: S101 - the only event it is registered for
             rows[item.key.id] = rows.get(item.key.id, 0) + item.event.amount
-        _ = transaction.execute(statement, (list(rows), list(rows.values())))
+        transaction.execute(statement, (list(rows), list(rows.values())))
 
     _ = fold
     return projection
@@ -61,14 +59,14 @@ def install(connection: psycopg.Connection[Any], *versions: str) -> None:
     """Make the versions known, each with its table; new events are for the first one."""
     for version in versions:
         table = sql.Identifier(table_of(version))
-        _ = connection.execute(
+        connection.execute(
             sql.SQL("create table public.{} (account text primary key, balance bigint not null)").format(table)
         )
-        _ = connection.execute(sql.SQL("grant select, insert, update on public.{} to seapost_consumer").format(table))
-        _ = accounts(version).register(connection, actor="bench")
+        connection.execute(sql.SQL("grant select, insert, update on public.{} to seapost_consumer").format(table))
+        accounts(version).register(connection, actor="bench")
     candidate = definition("1", projection_version=versions[0])
-    _ = connection.execute("select seapost.delivery_set_register_v1(%s, 'bench', 'bench')", (candidate,))
-    _ = connection.execute("select seapost.delivery_set_activate_v1('1', sha256(%s::bytea), 'bench')", (candidate,))
+    connection.execute("select seapost.delivery_set_register_v1(%s, 'bench', 'bench')", (candidate,))
+    connection.execute("select seapost.delivery_set_activate_v1('1', sha256(%s::bytea), 'bench')", (candidate,))
 
 
 def rebuild(dsn: str, version: str, *, workers: int = 2) -> RebuildReport:
@@ -101,10 +99,10 @@ _DELIVERIES: Final = """
 
 def fill(connection: psycopg.Connection[Any], events: int, *, revisions: int) -> None:
     """Write events with this many revisions for each account, and their deliveries, straight into the tables."""
-    _ = connection.execute("set synchronous_commit = off")
+    connection.execute("set synchronous_commit = off")
     for first in range(1, events + 1, CHUNK):
         bounds = {"first": first, "last": min(events, first + CHUNK - 1), "accounts": max(1, events // revisions)}
-        _ = connection.execute(_EVENTS, bounds)
-    _ = connection.execute(_DELIVERIES)
-    _ = connection.execute("reset synchronous_commit")
-    _ = connection.execute("vacuum analyze")
+        connection.execute(_EVENTS, bounds)
+    connection.execute(_DELIVERIES)
+    connection.execute("reset synchronous_commit")
+    connection.execute("vacuum analyze")

@@ -3,8 +3,6 @@
 Tables are filled in SQL with triggers off. Each request runs in process, and includes connecting and rendering.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import statistics

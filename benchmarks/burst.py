@@ -3,8 +3,6 @@
 Every worker runs four jobs at a time. The clock runs from the commit of the burst until the queue is empty.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys
@@ -63,7 +61,7 @@ def measure(server: str, system: str, processes: int, jobs: int) -> tuple[float,
             return False
 
         for _ in range(processes):
-            _ = workers.start(python, "-m", burst_app.__name__, name, journal)
+            workers.start(python, "-m", burst_app.__name__, name, journal)
             workers.wait_for_start(are_live)
         time.sleep(1)  # a worker registers before it listens
         append(queue, range(jobs))
@@ -104,7 +102,7 @@ def figures(bursts: Mapping[str, Burst]) -> str:
 def main() -> None:
     """Measure and print."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.burst")
-    _ = parser.add_argument("--jobs", type=int, default=JOBS, help=f"the size of the burst (default {JOBS})")
+    parser.add_argument("--jobs", type=int, default=JOBS, help=f"the size of the burst (default {JOBS})")
     if (jobs := parser.parse_args().jobs) < 1:
         parser.error("--jobs must be at least 1")
     logging.configure("error")

@@ -1,7 +1,5 @@
 """The figures of the scaling page: measured costs, and the capacity calculated from them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import astuple
 from math import ceil

@@ -1,7 +1,5 @@
 """The chart of a run as SVG: one panel per workload, one bar per system, longest first; plain text, no library."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from html import escape

@@ -4,8 +4,6 @@ The events, their receipts and the view are written straight into the tables, ea
 that does not call them complete fails the run.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time
@@ -59,10 +57,10 @@ _VIEW: Final = """
 def fold(connection: psycopg.Connection[Any], projection: Projection) -> None:
     """Write everything that folding the events leaves behind."""
     with connection.transaction():
-        _ = connection.execute("select set_config('seapost.projection', 'accounts@1', true)")  # the watch counts it
+        connection.execute("select set_config('seapost.projection', 'accounts@1', true)")  # the watch counts it
         for statement in (_RECEIPTS, _SUMS, _AGGREGATES, _VIEW):
-            _ = connection.execute(statement, {"key": projection.inbox.key})
-    _ = connection.execute("vacuum analyze")
+            connection.execute(statement, {"key": projection.inbox.key})
+    connection.execute("vacuum analyze")
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,12 +81,12 @@ def measure(dsn: str, events: int) -> list[Took]:
     """Each way to ask, by one process of the server, in a database of its own."""
     projection = accounts()
     with fresh_database(dsn) as database:
-        _ = migrate(database)
+        migrate(database)
         with psycopg.connect(database, autocommit=True) as connection:
             install(connection, "1")
             fill(connection, events, revisions=REVISIONS)
             fold(connection, projection)
-            _ = connection.execute("set max_parallel_workers_per_gather = 0")  # the time of further ones is not seen
+            connection.execute("set max_parallel_workers_per_gather = 0")  # the time of further ones is not seen
             ways: list[tuple[str, Callable[[], bool]]] = [
                 ("first prove", lambda: prove(connection, projection).is_complete),
                 ("prove", lambda: prove(connection, projection).is_complete),
@@ -111,7 +109,7 @@ def _took(connection: psycopg.Connection[Any], name: str, ask: Callable[[], bool
 def main(arguments: list[str] | None = None) -> int:
     """Fill, ask, print."""
     parser = argparse.ArgumentParser(prog="benchmarks.completeness")
-    _ = parser.add_argument("--events", type=int, default=EVENTS)
+    parser.add_argument("--events", type=int, default=EVENTS)
     options = parser.parse_args(arguments)
     logging.configure("error")
     with measured_server(Settings.from_environment(quick=True).dsn) as dsn:

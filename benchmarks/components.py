@@ -1,7 +1,5 @@
 """What one delivery over NATS costs each component, with outbox and consumer on separate PostgreSQL servers."""
 
-from __future__ import annotations
-
 import os
 import signal
 from contextlib import ExitStack
@@ -90,20 +88,20 @@ class _Pipeline:
         self._outbox, self._inbox = (
             stack.enter_context(psycopg.connect(one, autocommit=True)) for one in (outbox, inbox)
         )
-        _ = self._inbox.execute(SCHEMA.encode())
+        self._inbox.execute(SCHEMA.encode())
         self._workload = replace(WORKLOADS[handler], transport="NATS")
         self._workers = Workers(stack, outbox, self._workload, inbox)
         self._dispatcher = self._workers.start_seapost(broker_nodes=BROKER_NODES)
         self._producer = stack.enter_context(Hosted(entrants.SEAPOST))
         self._producer.call("setup", dsn=outbox, install=False)
         self._workers.append_seapost(self._outbox, range(warm_up))
-        _ = self._outbox.execute(ANALYZE[SEAPOST])
+        self._outbox.execute(ANALYZE[SEAPOST])
         self._appended = warm_up
         self._wait()
 
     def deliver(self, count: int, batch: int) -> dict[str, Usage]:
         """Append a backlog while the dispatcher is suspended, then drain it: batches are full, as under high load."""
-        _ = self._inbox.execute("truncate effect")
+        self._inbox.execute("truncate effect")
         before = self._usage()
         os.kill(self._dispatcher, signal.SIGSTOP)
         self._producer.call("append", count=count, batch=batch)

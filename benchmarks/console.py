@@ -1,7 +1,5 @@
 """`python -m benchmarks.console`: times the console's pages over a million events, and fails if one is slow."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os
@@ -131,8 +129,8 @@ async def measure(dsn: str) -> bool:
 def main() -> int:
     """Return 1 if any request takes 300 ms or more."""
     parser = argparse.ArgumentParser(prog="benchmarks.console")
-    _ = parser.add_argument("--events", type=int, default=1_000_000)
-    _ = parser.add_argument("--backlog", action="store_true", help="leave that many events pending")
+    parser.add_argument("--events", type=int, default=1_000_000)
+    parser.add_argument("--backlog", action="store_true", help="leave that many events pending")
     arguments = parser.parse_args()
     events = arguments.events
     if events < EVENTS_MIN:

@@ -3,8 +3,6 @@
 The jobs of a turn follow from a system's own speed, so that all turns of a workload take about as long.
 """
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Collection, Sequence
 from contextlib import ExitStack
@@ -119,7 +117,7 @@ class _System:
         while True:
             hosts[0].call("append", count=jobs, batch=FILL_BATCH)
             with psycopg.connect(self._database, autocommit=True) as connection:
-                _ = connection.execute("analyze")  # or a system's plans would depend on when autovacuum last ran
+                connection.execute("analyze")  # or a system's plans would depend on when autovacuum last ran
             meter.start()
             for host in hosts:
                 host.ask("drain", count=jobs if len(hosts) == 1 else 0)

@@ -4,8 +4,6 @@ Each phase does a fixed amount of work in fixed batches, on a server where nothi
 `server.COUNTED`). Two runs of one tree agree within about a percent.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess
@@ -97,7 +95,7 @@ async def _write_ahead_log(dsn: str, watcher: meters.Connection) -> dict[str, fl
         settling = Settling(connection, "one")
         await _append(connection, _batches(Measured, 0, WARM_UP))
         await settling.drain(BATCH)  # the tables have their first pages, the driver has prepared its statements
-        _ = watcher.execute("checkpoint")
+        watcher.execute("checkpoint")
         images = meters.page_images(watcher)
         batches = _batches(Measured, 0, DELIVERIES)
         start = meters.wal_position(watcher)
@@ -178,4 +176,4 @@ def _batches(kind: Kind, first: int, count: int) -> list[list[PreparedEvent]]:
 async def _append(connection: psycopg.AsyncConnection[Any], batches: Sequence[list[PreparedEvent]]) -> None:
     for batch in batches:
         async with connection.transaction():
-            _ = await append_many_async(connection, batch)
+            await append_many_async(connection, batch)

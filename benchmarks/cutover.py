@@ -4,8 +4,6 @@ A read must find its row every time. Every second switch is a way back to the ve
 meanwhile, so each version has something to catch up with.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import threading
@@ -91,7 +89,7 @@ class Traffic:
 def _append(connection: psycopg.Connection[Any], number: int) -> None:
     event = build_envelope(Moved(amount=1), key=f"new-{number}", revision=1, tenant=SINGLE_TENANT)
     with connection.transaction():
-        _ = append_many(connection, [event])
+        append_many(connection, [event])
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +111,7 @@ def switch(dsn: str, number: int, version: str) -> Switch:
     """Switch readers to a version; new events freeze it from then on."""
     candidate = definition(str(number), projection_version=version)
     with psycopg.connect(dsn, autocommit=True) as connection:
-        _ = connection.execute("select seapost.delivery_set_register_v1(%s, 'bench', 'bench')", (candidate,))
+        connection.execute("select seapost.delivery_set_register_v1(%s, 'bench', 'bench')", (candidate,))
     moments: dict[str, float] = {}
 
     def tell(text: str) -> None:
@@ -134,15 +132,15 @@ def switch(dsn: str, number: int, version: str) -> Switch:
 def measure(dsn: str, cutovers: int) -> tuple[Traffic, list[Switch]]:
     """Switch to and fro under traffic, in a database of its own."""
     with fresh_database(dsn) as database:
-        _ = migrate(database)
+        migrate(database)
         with psycopg.connect(database, autocommit=True) as connection:
             install(connection, "0", "1", "2")  # events are frozen to 0, so the feeds of the others bring them
             fill(connection, EVENTS, revisions=REVISIONS)
             tables = {version: f"public.{table_of(version)}" for version in ("1", "2")}
-            _ = connection.execute(reading.switching_view("public.balance", NAME, tables))
+            connection.execute(reading.switching_view("public.balance", NAME, tables))
         for version in ("1", "2"):
-            _ = rebuild(database, version)
-        _ = switch(database, 2, "1")
+            rebuild(database, version)
+        switch(database, 2, "1")
         with Traffic(database) as traffic:
             found = [switch(database, number + 3, "21"[number % 2]) for number in range(cutovers)]
         return traffic, found
@@ -151,7 +149,7 @@ def measure(dsn: str, cutovers: int) -> tuple[Traffic, list[Switch]]:
 def main(arguments: list[str] | None = None) -> int:
     """Measure; exit code 1 when a read failed or found nothing."""
     parser = argparse.ArgumentParser(prog="benchmarks.cutover")
-    _ = parser.add_argument("--cutovers", type=int, default=CUTOVERS)
+    parser.add_argument("--cutovers", type=int, default=CUTOVERS)
     options = parser.parse_args(arguments)
     logging.configure("error")
     with measured_server(Settings.from_environment(quick=True).dsn) as dsn:

@@ -3,8 +3,6 @@
 Each case has a database of its own and takes turns with a new one. Total times are compared, so that stalls count.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -35,7 +33,7 @@ def old_snapshot(settings: Settings, dsn: str, say: Say) -> Rounds:
     """A snapshot held since before `settings.churn` deliveries were made and finished."""
     with kernel_database(dsn) as plain, kernel_database(dsn) as pinned, psycopg.connect(pinned) as holder:
         holder.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
-        _ = holder.execute("select count(*) from seapost.delivery_ready")
+        holder.execute("select count(*) from seapost.delivery_ready")
         size = settings.scaled(SLICE, BATCH)
         turns = {HELD: _turns(pinned, size, churn=settings.churn), CONTROL: _turns(plain, size)}
         return alternate(Rounds(CONTROL, is_pooled=True), turns, {HELD: settings.goal}, say)
@@ -49,11 +47,11 @@ def large_tables(settings: Settings, dsn: str, say: Say) -> Rounds:
         def load(database: str, write: Callable[[psycopg.Connection[Any], str, int], None]) -> None:
             with psycopg.connect(database, autocommit=True) as connection:
                 write(connection, "one", settings.rows)
-                _ = connection.execute("vacuum analyze")
-                _ = connection.execute("checkpoint")
+                connection.execute("vacuum analyze")
+                connection.execute("checkpoint")
 
         with ThreadPoolExecutor() as pool:
-            _ = list(pool.map(load, (finished, waiting), (fill.finished, fill.waiting)))
+            list(pool.map(load, (finished, waiting), (fill.finished, fill.waiting)))
         size = settings.scaled(SLICE, BATCH)
         cases = {f"{settings.rows:,} finished events": finished, f"{settings.rows:,} pending events": waiting}
         turns = {name: _turns(database, size) for name, database in (cases | {CONTROL: empty}).items()}
@@ -72,7 +70,7 @@ def _turns(dsn: str, size: int, *, churn: int = 0) -> Turns:
                 loop.run(_append(connection, size))
                 loop.run(_deliver(settling, size))
             if churn:  # only the dead rows that the snapshot protects remain
-                _ = loop.run(connection.execute("vacuum seapost.delivery_ready, seapost.delivery_lease"))
+                loop.run(connection.execute("vacuum seapost.delivery_ready, seapost.delivery_lease"))
             ended = perf_counter()
             while True:
                 loop.run(_append(connection, size))
@@ -91,7 +89,7 @@ async def _append(connection: psycopg.AsyncConnection[Any], count: int) -> None:
     events = prepare(Measured, 0, count)
     for start in range(0, count, FILL_BATCH):
         async with connection.transaction():
-            _ = await append_many_async(connection, events[start : start + FILL_BATCH])
+            await append_many_async(connection, events[start : start + FILL_BATCH])
 
 
 async def _deliver(settling: Settling, count: int) -> None:

@@ -6,8 +6,6 @@ function and its number of repetitions, and is answered when that has run.
 # pyright: basic
 # Django has no types of its own.
 
-from __future__ import annotations
-
 import io
 import sys
 import unittest

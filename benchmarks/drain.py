@@ -1,7 +1,5 @@
 """Draining through the dispatcher, with a real inbox behind it: what a user runs, and nothing else."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncGenerator, Sequence

@@ -4,8 +4,6 @@ The latency is from the commit of an append to the request's arrival at a health
 a process of its own, with default settings. Each endpoint is a port on loopback, and its URL comes from a table.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import os
@@ -80,8 +78,8 @@ class Endpoints:
             while True:
                 lines = (await reader.readuntil(b"\r\n\r\n")).decode().lower().strip().split("\r\n")
                 headers = dict(line.split(": ", 1) for line in lines[1:])
-                _ = await reader.readexactly(int(headers["content-length"]))
-                _ = self.arrived.setdefault(headers["webhook-id"], time.monotonic())
+                await reader.readexactly(int(headers["content-length"]))
+                self.arrived.setdefault(headers["webhook-id"], time.monotonic())
                 if number >= HANGING:
                     writer.write(b"HTTP/1.1 204 No Content\r\n\r\n")
         self.connections -= 1
@@ -93,15 +91,15 @@ async def _running(dsn: str) -> AsyncGenerator[Endpoints]:
     async with AsyncExitStack() as stack:
         for number in range(ENDPOINTS):
             server = await asyncio.start_server(partial(endpoints.serve, number), "127.0.0.1", 0)
-            _ = stack.callback(server.close)
+            stack.callback(server.close)
             endpoints.urls.append(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/")
         command = ("dispatch", "--app", "benchmarks.endpoints:application", "--dsn", dsn)
         allowed = {"SEAPOST_DESTINATIONS_HOOKS_ALLOW_NETWORKS": "127.0.0.1"}
         process = await asyncio.create_subprocess_exec(
             Path(sys.executable).with_name("seapost"), *command, "--log-level", "error", env=os.environ | allowed
         )
-        _ = stack.push_async_callback(process.wait)
-        _ = stack.callback(process.kill)
+        stack.push_async_callback(process.wait)
+        stack.callback(process.kill)
         yield endpoints
 
 
@@ -116,9 +114,9 @@ async def _measure(dsn: str, backlog: int) -> tuple[list[float], int]:
 
         async def append(*events: seapost.PreparedEvent) -> None:
             async with connection.transaction():
-                _ = await seapost.append_many_async(connection, events)
+                await seapost.append_many_async(connection, events)
 
-        _ = await connection.execute("create table endpoint (id int primary key, url text not null)")
+        await connection.execute("create table endpoint (id int primary key, url text not null)")
         await connection.cursor().executemany("insert into endpoint values (%s, %s)", list(enumerate(endpoints.urls)))
         await append(*(_event(HANGING + number) for number in range(HANGING)))
         async with asyncio.timeout(60):
@@ -147,8 +145,8 @@ def main() -> None:
     with measured_server(os.environ.get("BENCH_DSN")) as server:
         for name, backlog, options in RUNS:
             with fresh_database(server) as dsn:
-                _ = runtime.migrate(dsn)
-                _ = runtime.apply_routes(_declare(**options), dsn)
+                runtime.migrate(dsn)
+                runtime.apply_routes(_declare(**options), dsn)
                 found, connections = asyncio.run(_measure(dsn, backlog))
             alone = alone or found
             values = [(percentile(found, percent), percentile(alone, percent)) for percent in (50, 95, 99)]

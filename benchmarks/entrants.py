@@ -1,7 +1,5 @@
 """Who is measured, and where each of them runs: what is missing on this machine is said, never left out."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """What the workloads append and receive: two events of about one kilobyte, their routes, and the usual consumer."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Generator
 from contextlib import contextmanager
@@ -60,7 +58,7 @@ def kernel_database(dsn: str) -> Generator[str]:
 
 def install(dsn: str) -> None:
     """Migrate an empty database and activate the routes; not inside an event loop."""
-    _ = migrate(dsn)
+    migrate(dsn)
     asyncio.run(_activate(dsn))
 
 

@@ -5,8 +5,6 @@ UUIDv7, one per row and rising, so that the tables have the order that they get 
 `AGE_SECONDS` ago.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final, LiteralString
 
 import psycopg
@@ -112,9 +110,9 @@ def _fill(
     arguments |= {"total": count, "age": AGE_SECONDS, "until": until_seconds}
     for first in range(1, count + 1, CHUNK):
         with connection.transaction():
-            _ = connection.execute("set local synchronous_commit = off")
-            _ = connection.execute(_SOURCE)
+            connection.execute("set local synchronous_commit = off")
+            connection.execute(_SOURCE)
             bounds = {"first": first, "last": min(count, first + CHUNK - 1)}
-            _ = connection.execute(_ROWS, arguments | bounds)
+            connection.execute(_ROWS, arguments | bounds)
             for statement in statements:
-                _ = connection.execute(statement, arguments)
+                connection.execute(statement, arguments)

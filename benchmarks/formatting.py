@@ -1,7 +1,5 @@
 """Numbers and tables as the reports print them."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Iterable, Sequence
 from decimal import Decimal

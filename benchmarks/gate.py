@@ -4,8 +4,6 @@ A counter that is more than a tenth worse than the baseline fails the run; so do
 One that is more than a tenth better asks for a new baseline, so that the gain cannot be lost again unseen.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys
@@ -78,12 +76,12 @@ def passes(judged: list[Judged]) -> bool:
 def main(arguments: list[str] | None = None) -> int:
     """Measure and compare, or write the baseline with `--write`; returns the exit code."""
     parser = argparse.ArgumentParser(prog="benchmarks.gate")
-    _ = parser.add_argument("--write", action="store_true", help="make what is measured now the baseline")
+    parser.add_argument("--write", action="store_true", help="make what is measured now the baseline")
     options = parser.parse_args(arguments)
     logging.configure("error")
     measured = {name: round(value, DIGITS) for name, value in measure().items()}
     if options.write:
-        _ = BASELINE.write_text(json.dumps(measured, indent=2) + "\n", encoding="utf-8")
+        BASELINE.write_text(json.dumps(measured, indent=2) + "\n", encoding="utf-8")
         print(f"wrote {BASELINE.name}: {len(measured)} counters")
         return 0
     judged = judge(read_baseline(), measured)

@@ -1,7 +1,5 @@
 """The goals of speed and size: what was asked, what a run measured, and whether it was met."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

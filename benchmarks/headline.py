@@ -1,7 +1,5 @@
 """The main results against other queues, as one table for the README."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from benchmarks.entrants import SEAPOST, TASKS_DB

@@ -1,7 +1,5 @@
 """A system's process, seen from the one that measures: requests and answers as lines of JSON."""
 
-from __future__ import annotations
-
 import json
 import os
 import selectors
@@ -59,7 +57,7 @@ class Hosted:
         """Send a request; several processes can be asked before the first one answers."""
         assert self._process.stdin is not None  # noqa: S101 - a pipe was asked for
         try:
-            _ = self._process.stdin.write(json.dumps({"call": name, **arguments}).encode() + b"\n")
+            self._process.stdin.write(json.dumps({"call": name, **arguments}).encode() + b"\n")
             self._process.stdin.flush()
         except OSError:
             raise self._failed(f"{name}: the process has ended") from None
@@ -83,10 +81,10 @@ class Hosted:
         with suppress(OSError):  # it may have ended already
             self._process.stdin.close()
         try:
-            _ = self._process.wait(END_SECONDS_MAX)
+            self._process.wait(END_SECONDS_MAX)
         except subprocess.TimeoutExpired:
             self._process.kill()
-            _ = self._process.wait()
+            self._process.wait()
         self._process.stdout.close()
         self._log.close()
 
@@ -94,7 +92,7 @@ class Hosted:
         stream = self._process.stdout
         assert stream is not None  # noqa: S101 - a pipe was asked for
         with selectors.DefaultSelector() as selector:
-            _ = selector.register(stream, selectors.EVENT_READ)
+            selector.register(stream, selectors.EVENT_READ)
             if not selector.select(max(0.0, deadline - time.monotonic())):
                 self._process.kill()  # it must not disturb the systems that are measured next
                 raise self._failed(f"{name}: no answer in time")
@@ -104,6 +102,6 @@ class Hosted:
         self._received += data
 
     def _failed(self, text: str) -> SystemFailed:
-        _ = self._log.seek(0)
+        self._log.seek(0)
         log = self._log.read()[-LOG_BYTES_MAX:].decode(errors="replace").strip()
         return SystemFailed(f"{self.entrant.name}: {text}" + (f"\n{log}" if log else ""))

@@ -1,7 +1,5 @@
 """What a queue costs a Django project outside its workers: tests, `migrate`, a unique enqueue and the help."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import resource
@@ -107,7 +105,7 @@ def _help(command: tuple[str, ...]) -> Turns:
 
     while True:
         before = used_us()
-        _ = subprocess.run([*command, "--help"], env=os.environ | _CACHING, capture_output=True, check=True)
+        subprocess.run([*command, "--help"], env=os.environ | _CACHING, capture_output=True, check=True)
         yield Sample(used := used_us() - before, None, used)
 
 
@@ -121,6 +119,6 @@ async def _round_trips(queue: str, dsn: str) -> dict[str, float]:
         with _project(queue, relay.dsn) as project:
             found = {MIGRATE: await counted("migrate", 1)}
             if queue in _WITH_UNIQUE_KEYS:
-                _ = await counted("unique", 1)  # a process's first one may connect, and compare the routes
+                await counted("unique", 1)  # a process's first one may connect, and compare the routes
                 found[UNIQUE] = await counted("unique", JOBS)
     return found

@@ -5,8 +5,6 @@ milliseconds, and the claims that one event needs behind a long backlog. The con
 in the process of the dispatcher, so that only the kernel is measured.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time
@@ -173,7 +171,7 @@ async def _produce(dsn: str, sources: Sequence[Source], seconds: float, warm_up_
                     prepared.append((_event(source.kind, source.tenant, number), source.watched))
             last = now
             if prepared:
-                _ = await outbox.append_async(connection, outbox.Batch([one.envelope for one, _ in prepared]))
+                await outbox.append_async(connection, outbox.Batch([one.envelope for one, _ in prepared]))
                 if now - started > warm_up_seconds:
                     moment = time.monotonic()
                     committed.update((UUID(str(one.event_id)), moment) for one, watched in prepared if watched)
@@ -209,9 +207,9 @@ async def _claims_needed(dsn: str, *, batch: int, claims_max: int) -> int | None
     async with await psycopg.AsyncConnection.connect(dsn, autocommit=True) as connection:
         for start in range(0, BACKLOG, 1_000):
             events = [_event(Healthy, "a", number).envelope for number in range(start, start + 1_000)]
-            _ = await outbox.append_async(connection, outbox.Batch(events))
+            await outbox.append_async(connection, outbox.Batch(events))
         lone = _event(Healthy, "b", BACKLOG)
-        _ = await outbox.append_async(connection, outbox.Batch([lone.envelope]))
+        await outbox.append_async(connection, outbox.Batch([lone.envelope]))
         for number in range(1, claims_max + 1):
             claims = await delivery.claim(
                 connection,
@@ -242,7 +240,7 @@ async def _activate(dsn: str) -> None:
 def _run(server: str, work: Callable[[str], Awaitable[Any]]) -> Any:  # noqa: ANN401 - what the work returns
     """One measurement in a database of its own."""
     with fresh_database(server) as dsn:
-        _ = migrate(dsn, guards=GuardLevel.LEAN)
+        migrate(dsn, guards=GuardLevel.LEAN)
 
         async def run() -> Any:  # noqa: ANN401 - what the work returns
             await _activate(dsn)

@@ -3,8 +3,6 @@
 Seapost's worker and django-tasks-db's take turns. With `--against`, so does the worker of another checkout.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys
@@ -29,8 +27,8 @@ BACKLOG_TASKS: Final = 400
 def main() -> int:
     """Print each worker's medians, and its ratio to django-tasks-db. Returns 1 if a worker has failed."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.lone_task")
-    _ = parser.add_argument("--against", type=Path, help="another checkout")
-    _ = parser.add_argument("--rounds", type=int, default=6)
+    parser.add_argument("--against", type=Path, help="another checkout")
+    parser.add_argument("--rounds", type=int, default=6)
     options = parser.parse_args()
     logging.configure("error")
     workers: dict[str, tuple[str, Path | None]] = {TASKS_DB: (TASKS_DB, None), SEAPOST: (SEAPOST, None)}

@@ -1,7 +1,5 @@
 """The shape of the machine and the versions of what ran, without names or places."""
 
-from __future__ import annotations
-
 import os
 import platform
 import re

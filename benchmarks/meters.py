@@ -3,8 +3,6 @@
 Counters are the same on every machine; CPU time is nearly so. Neither is a wall clock.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Sequence
@@ -27,13 +25,13 @@ def wal_position(connection: Connection) -> int:
 
 def page_images(connection: Connection) -> int:
     """Full-page images so far, of the whole server; a figure of WAL bytes is only good if none were added."""
-    _ = connection.execute("select pg_stat_clear_snapshot()")
+    connection.execute("select pg_stat_clear_snapshot()")
     return int(scalar(connection, "select wal_fpi from pg_stat_wal"))
 
 
 def wal_fsyncs(connection: Connection) -> int:
     """Flushes of the write-ahead log so far that somebody waited for, of sessions that have ended (PostgreSQL 18)."""
-    _ = connection.execute("select pg_stat_clear_snapshot()")
+    connection.execute("select pg_stat_clear_snapshot()")
     return int(
         scalar(
             connection,
@@ -44,7 +42,7 @@ def wal_fsyncs(connection: Connection) -> int:
 
 def dead_rows(connection: Connection) -> int:
     """Dead rows of the kernel's tables, as sessions that have ended reported them."""
-    _ = connection.execute("select pg_stat_clear_snapshot()")
+    connection.execute("select pg_stat_clear_snapshot()")
     return int(
         scalar(connection, "select coalesce(sum(n_dead_tup), 0) from pg_stat_user_tables where schemaname = 'seapost'")
     )
@@ -52,7 +50,7 @@ def dead_rows(connection: Connection) -> int:
 
 def rows_scanned(connection: Connection, table: str) -> int:
     """Index entries and rows that scans of a kernel table have read, by sessions that have ended."""
-    _ = connection.execute("select pg_stat_clear_snapshot()")
+    connection.execute("select pg_stat_clear_snapshot()")
     return int(
         scalar(
             connection,

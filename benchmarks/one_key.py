@@ -5,8 +5,6 @@ ratio is the median over the rounds. The handler runs at its defaults and with `
 the default handler on another checkout, which then is the reference.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess
@@ -64,7 +62,7 @@ published.route(Moved, seapost.Destination("out", publish_only=True, ordered=Tru
 @inbox.consumer(Moved, **_OPTIONS)
 async def post(transaction: psycopg.AsyncConnection[Any], event: Moved) -> None:
     """Record the order of arrival."""
-    _ = await transaction.execute("insert into posting (key, step) values (%s, %s)", (event.key, event.step))
+    await transaction.execute("insert into posting (key, step) values (%s, %s)", (event.key, event.step))
 
 
 class _Pipeline:
@@ -78,18 +76,18 @@ class _Pipeline:
         self._steps, self._events = 0, {1: EVENTS_MIN, KEYS: KEYS}
         self._consumer = self._start("subscriber" if broker else "worker", "direct", "--app", f"{_MODULE}:inbox")
         self._producer = self._start("publisher", "published") if broker else self._consumer
-        _ = self._consumer.execute(_TABLE)
+        self._consumer.execute(_TABLE)
 
     def _start(self, role: str, application: str, *options: str) -> meters.Connection:
         dsn = self._stack.enter_context(fresh_database(self._server))
         file = self._folder / f"{role}{id(self)}.toml"
-        _ = file.write_text(_SETTINGS[role].format(**self._names), encoding="utf-8")
+        file.write_text(_SETTINGS[role].format(**self._names), encoding="utf-8")
         environment = os.environ | {"SEAPOST_CONFIG": str(file), "SEAPOST_DATABASE_DSN": dsn}
         environment |= self._variant | {"SEAPOST_LOG_LEVEL": "error"}
         for command in (("migrate",), ("routes", "apply", f"{_MODULE}:{application}")):
-            _ = subprocess.run([*_CLI, *command], env=environment, check=True, stdout=subprocess.DEVNULL)
+            subprocess.run([*_CLI, *command], env=environment, check=True, stdout=subprocess.DEVNULL)
         process = self._stack.enter_context(subprocess.Popen([*_CLI, "dispatch", *options], env=environment))
-        _ = self._stack.callback(process.terminate)
+        self._stack.callback(process.terminate)
         return self._stack.enter_context(psycopg.connect(dsn, autocommit=True))
 
     def turn(self, keys: int) -> float:
@@ -98,8 +96,8 @@ class _Pipeline:
         events = [Moved(key=str(key), step=step) for step in steps for key in range(keys)]
         self._steps = steps[-1]
         envelopes = [seapost.prepare(one, key=one.key, revision=one.step).envelope for one in events]
-        _ = self._consumer.execute("truncate posting")
-        _ = self._producer.execute("select seapost.outbox_append_v1(%s)", (envelopes,))  # every release has it
+        self._consumer.execute("truncate posting")
+        self._producer.execute("select seapost.outbox_append_v1(%s)", (envelopes,))  # every release has it
         deadline = time.monotonic() + TURN_SECONDS_MAX
         while (count := meters.scalar(self._consumer, "select count(*) from posting")) < len(events):
             if time.monotonic() > deadline:
@@ -115,8 +113,8 @@ class _Pipeline:
 def main() -> int:
     """Print the rates and their ratios."""
     parser = argparse.ArgumentParser(prog=f"python -m {_MODULE}")
-    _ = parser.add_argument("--against", type=Path, metavar="CHECKOUT", help="another checkout to compare with")
-    _ = parser.add_argument("--rounds", type=int, default=5, choices=range(1, 51), metavar="N")
+    parser.add_argument("--against", type=Path, metavar="CHECKOUT", help="another checkout to compare with")
+    parser.add_argument("--rounds", type=int, default=5, choices=range(1, 51), metavar="N")
     options = parser.parse_args()
     checkouts = {_SEVERAL: ROOT, "default": ROOT} | ({"other": options.against.resolve()} if options.against else {})
     variants = {
@@ -125,7 +123,7 @@ def main() -> int:
     }
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        _ = ensure_pair(folder / "private.pem", folder / "public.pem")
+        ensure_pair(folder / "private.pem", folder / "public.pem")
         server, broker = stack.enter_context(measured_server(None)), stack.enter_context(NatsCluster(folder / "nats"))
         pipelines = {
             (path, name): _Pipeline(stack, server, folder, variant, broker.url if path == STREAM else None)

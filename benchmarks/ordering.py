@@ -4,8 +4,6 @@ Each scenario has its own database, default dispatcher settings and an in-proces
 arrivals. Rounds alternate between the scenarios, and the median rate counts.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os
@@ -43,9 +41,9 @@ def _enable(dsn: str, blocked: int) -> None:
         if blocked:
             fill.waiting(connection, drain.DESTINATION, blocked + 1, envelope_bytes=64)
         started = time.monotonic()
-        _ = connection.execute("select seapost.destination_set_ordered_v1(%s, true, 'bench')", (drain.DESTINATION,))
+        connection.execute("select seapost.destination_set_ordered_v1(%s, true, 'bench')", (drain.DESTINATION,))
         print(f"enabling ordering on a backlog of {blocked:,}: {time.monotonic() - started:.2f} s")
-        _ = connection.execute(_QUARANTINE_HEAD, {"name": drain.DESTINATION})
+        connection.execute(_QUARANTINE_HEAD, {"name": drain.DESTINATION})
 
 
 async def _drain(dsn: str, count: int, *, ordered: bool) -> float:
@@ -73,7 +71,7 @@ def main() -> int:
     """Print the rates; return 1 if a ratio misses the goal."""
     parser = argparse.ArgumentParser(prog="benchmarks.ordering")
     for name, default in (("--events", 20_000), ("--blocked", 100_000), ("--rounds", 3)):
-        _ = parser.add_argument(name, type=int, default=default)
+        parser.add_argument(name, type=int, default=default)
     options = parser.parse_args()
     logging.configure("error")
     behind = f"ordered, {options.blocked:,} blocked"
@@ -90,7 +88,7 @@ def main() -> int:
             for name, dsn in databases.items():
                 with psycopg.connect(dsn) as connection:
                     for start in range(0, len(events), EVENTS_PER_CALL_MAX):
-                        _ = seapost.append_many(connection, events[start : start + EVENTS_PER_CALL_MAX])
+                        seapost.append_many(connection, events[start : start + EVENTS_PER_CALL_MAX])
                 rates[name].append(asyncio.run(_drain(dsn, len(events), ordered=name != UNORDERED)))
     medians = {name: statistics.median(values) for name, values in rates.items()}
     for name, rate in medians.items():

@@ -1,7 +1,5 @@
 """`python -m benchmarks.pair ROW...`: single rows in paired rounds, for use while optimizing. Writes no report."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from dataclasses import replace
@@ -39,10 +37,10 @@ def main(arguments: list[str] | None = None) -> int:
     """Measure and print. Returns 1 when a contestant failed or could not run; speed never decides."""
     names = [*CONTESTS, *(one.name for one in (*COMPARED, STORAGE, KEPT, *MEMORY)), *SEPARATE]
     parser = argparse.ArgumentParser(prog="python -m benchmarks.pair")
-    _ = parser.add_argument("rows", nargs="+", choices=names, metavar="ROW", help=", ".join(names).replace("%", "%%"))
-    _ = parser.add_argument("--scale", type=float, default=1.0, help="multiplies every turn and the churn (default 1)")
-    _ = parser.add_argument("--seconds", type=float, default=16.0, help="cap on the turns of each pair (default 16)")
-    _ = parser.add_argument("--rounds", "--repetitions", type=int, default=4, help="at least so many (default 4)")
+    parser.add_argument("rows", nargs="+", choices=names, metavar="ROW", help=", ".join(names).replace("%", "%%"))
+    parser.add_argument("--scale", type=float, default=1.0, help="multiplies every turn and the churn (default 1)")
+    parser.add_argument("--seconds", type=float, default=16.0, help="cap on the turns of each pair (default 16)")
+    parser.add_argument("--rounds", "--repetitions", type=int, default=4, help="at least so many (default 4)")
     options = parser.parse_args(arguments)
     if not 0 < options.scale <= SCALE_MAX:
         parser.error(f"--scale must be above 0 and at most {SCALE_MAX}")

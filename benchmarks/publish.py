@@ -1,7 +1,5 @@
 """`make bench WHAT=publish`: generate the figures of the manual and the README from the last full run."""
 
-from __future__ import annotations
-
 import argparse
 import shlex
 import sys
@@ -57,7 +55,7 @@ def write(results: Results, folder: Path) -> None:
     """Save the raw figures, then the pages made from them. The page of goals is written only here."""
     results.save(folder)
     for name, text in _pages(results).items():
-        _ = (folder / name).write_text(text, encoding="utf-8")
+        (folder / name).write_text(text, encoding="utf-8")
 
 
 def publish(built: Path, root: Path, *, force: bool = False) -> list[Path]:
@@ -112,7 +110,7 @@ def publish_part(built: Path, root: Path, name: str) -> list[Path]:
 
 def _written(files: dict[Path, str]) -> list[Path]:
     for path, text in files.items():
-        _ = path.write_text(text, encoding="utf-8")
+        path.write_text(text, encoding="utf-8")
     return list(files)
 
 
@@ -143,9 +141,9 @@ def _filled(page: Path, figures: str) -> str:
 def main(arguments: list[str] | None = None) -> int:
     """Publish the last run; returns the exit code."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.publish")
-    _ = parser.add_argument("folder", nargs="?", type=Path, default=BUILT, help="of the run (default build/bench)")
-    _ = parser.add_argument("--force", action="store_true", help="accept a short or incomplete run; the pages say so")
-    _ = parser.add_argument("--only", choices=PARTS, help="publish only these figures, as a separate run")
+    parser.add_argument("folder", nargs="?", type=Path, default=BUILT, help="of the run (default build/bench)")
+    parser.add_argument("--force", action="store_true", help="accept a short or incomplete run; the pages say so")
+    parser.add_argument("--only", choices=PARTS, help="publish only these figures, as a separate run")
     options = parser.parse_args(arguments)
     try:
         if options.only:

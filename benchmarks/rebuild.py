@@ -4,8 +4,6 @@ The events are written straight into the tables; the folds are real. Beside it, 
 `eventsourcing` builds an equal view from its own store. `--against` adds another checkout, in alternating rounds.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess
@@ -68,7 +66,7 @@ class Rebuilt:
 def measure(dsn: str, events: int, workers: int = 1) -> Rebuilt:
     """A rebuild of that many events, in a database of their own."""
     with fresh_database(dsn) as database:
-        _ = migrate(database)
+        migrate(database)
         with psycopg.connect(database, autocommit=True) as connection:
             install(connection, "1", "2")
             fill(connection, events, revisions=REVISIONS)
@@ -113,8 +111,8 @@ def compare(dsn: str, other: Path, events: int, rounds: int) -> float:
 def measure_rival(dsn: str, rival: Entrant, events: int) -> float:
     """Events a second of a rival, whose history is shorter because it takes each event by itself."""
     with fresh_database(dsn) as database, Hosted(rival) as host:
-        _ = host.call("setup", dsn=database, install=True)
-        _ = host.call("append", count=events, batch=100)
+        host.call("setup", dsn=database, install=True)
+        host.call("append", count=events, batch=100)
         drained = host.call("drain", count=events)
         return events / (drained["last"] - drained["first"])
 
@@ -122,12 +120,10 @@ def measure_rival(dsn: str, rival: Entrant, events: int) -> float:
 def main(arguments: list[str] | None = None) -> int:
     """Rebuild views of growing histories, and an equal one by each rival that is installed."""
     parser = argparse.ArgumentParser(prog="benchmarks.rebuild")
-    _ = parser.add_argument("--events", type=int, nargs="+", default=SIZES, help="sizes of the histories")
-    _ = parser.add_argument(
-        "--rival-events", type=int, default=RIVAL_EVENTS, help="of the rival's history; 0: no rival"
-    )
-    _ = parser.add_argument("--against", type=Path, metavar="CHECKOUT", help="another checkout to compare with")
-    _ = parser.add_argument("--rounds", type=int, default=3, choices=range(1, 21), metavar="N", help="with --against")
+    parser.add_argument("--events", type=int, nargs="+", default=SIZES, help="sizes of the histories")
+    parser.add_argument("--rival-events", type=int, default=RIVAL_EVENTS, help="of the rival's history; 0: no rival")
+    parser.add_argument("--against", type=Path, metavar="CHECKOUT", help="another checkout to compare with")
+    parser.add_argument("--rounds", type=int, default=3, choices=range(1, 21), metavar="N", help="with --against")
     options = parser.parse_args(arguments)
     logging.configure("error")
     best = 0.0

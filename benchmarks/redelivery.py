@@ -1,7 +1,5 @@
 """`python -m benchmarks.redelivery`: redelivers a large quarantine, and checks that batches do not slow down."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os
@@ -49,7 +47,7 @@ async def _measure(dsn: str, count: int) -> bool:
 def main() -> int:
     """Print the times; return 1 if a delivery is missing or late batches are much slower than early ones."""
     parser = argparse.ArgumentParser(prog="benchmarks.redelivery")
-    _ = parser.add_argument("--deliveries", type=int, default=100_000)
+    parser.add_argument("--deliveries", type=int, default=100_000)
     count = parser.parse_args().deliveries
     with measured_server(os.environ.get("BENCH_DSN") or None) as server, kernel_database(server) as dsn:
         with psycopg.connect(dsn, autocommit=True) as connection:

@@ -5,8 +5,6 @@ Query" and "Simple Query"), however many statements travel before it. So the cou
 statements that share one Sync in pipeline mode count once, as they should.
 """
 
-from __future__ import annotations
-
 import asyncio
 import struct
 import tempfile
@@ -83,7 +81,7 @@ class Relay:
         if self._server is not None:
             self._server.close()
         for task in list(self._tasks):
-            _ = task.cancel()
+            task.cancel()
         self._folder.cleanup()
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -1,7 +1,5 @@
 """The results page of the manual."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from statistics import median
 from typing import Final

@@ -7,8 +7,6 @@ That difference is often smaller than the noise, so the parts are also measured 
 is always printed, and with `--interval 0.15` every event causes one check.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import math
@@ -52,9 +50,9 @@ class Sample(NamedTuple):
 def main() -> None:
     """Print each round's pair, and the differences with their standard errors."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.restore_detection")
-    _ = parser.add_argument("--events", type=int, default=10_000, help="events per round")
-    _ = parser.add_argument("--rounds", type=int, default=16)
-    _ = parser.add_argument("--interval", type=float, default=0.0, help="seconds between appends; 0 drains a backlog")
+    parser.add_argument("--events", type=int, default=10_000, help="events per round")
+    parser.add_argument("--rounds", type=int, default=16)
+    parser.add_argument("--interval", type=float, default=0.0, help="seconds between appends; 0 drains a backlog")
     options = parser.parse_args()
     if options.events < 1 or options.rounds <= 1 or options.interval < 0:
         parser.error("--events must be at least 1, --rounds at least 2, and --interval not negative")
@@ -82,7 +80,7 @@ def _stop_recording(dsn: str) -> None:
         changed, count = _RECORDING.subn("", source)
         if count != 1:
             raise RuntimeError("delivery_acknowledge_v1 has changed; update _RECORDING")
-        _ = connection.execute(changed.encode())
+        connection.execute(changed.encode())
 
 
 async def _recording_microseconds(off: str, on: str) -> list[float]:
@@ -98,7 +96,7 @@ async def _recording_microseconds(off: str, on: str) -> list[float]:
             sides.reverse()
             for connection, settling, sign in sides:
                 async with connection.transaction():
-                    _ = await append_many_async(connection, events)
+                    await append_many_async(connection, events)
                 claims = await settling.claim(BATCH)
                 start = await _backend_microseconds(connection)
                 await settling.acknowledge(claims)
@@ -120,7 +118,7 @@ def _side(options: argparse.Namespace, barrier: Barrier, *, is_on: bool) -> list
         outbox, inbox = (stack.enter_context(kernel_database(server)) for _ in range(2))
         watcher = stack.enter_context(psycopg.connect(outbox, autocommit=True))
         if not is_on:
-            _ = stack.enter_context(patch.object(assembly, "local_lookup", return_value=None))
+            stack.enter_context(patch.object(assembly, "local_lookup", return_value=None))
             _stop_recording(outbox)
         samples = asyncio.run(_rounds(options, barrier, watcher, outbox, inbox))
         has_recorded = meters.scalar(watcher, "select exists (select from seapost.latest_receipt)")
@@ -145,24 +143,24 @@ async def _rounds(
     ):
         for number, count in enumerate([WARM_UP] + [options.events] * options.rounds):
             events, is_paced = prepare(Measured, 0, count), bool(number and options.interval)
-            _ = watcher.execute("select seapost.destination_set_paused_v1(%s, true, 'bench')", (DESTINATION,))
+            watcher.execute("select seapost.destination_set_paused_v1(%s, true, 'bench')", (DESTINATION,))
             for first in range(0, 0 if is_paced else count, WARM_UP):
                 async with producer.transaction():
-                    _ = await append_many_async(producer, events[first : first + WARM_UP])
+                    await append_many_async(producer, events[first : first + WARM_UP])
             arrived.clear()
-            _ = await asyncio.to_thread(barrier.wait)
+            await asyncio.to_thread(barrier.wait)
             start = cpu_seconds()
             with patch.object(reconcile, "latest_receipts", wraps=reconcile.latest_receipts) as checks:
-                _ = watcher.execute("select seapost.destination_set_paused_v1(%s, false, 'bench')", (DESTINATION,))
+                watcher.execute("select seapost.destination_set_paused_v1(%s, false, 'bench')", (DESTINATION,))
                 for event in events if is_paced else ():
                     await asyncio.sleep(options.interval)
                     async with producer.transaction():
-                        _ = await append_many_async(producer, [event])
+                        await append_many_async(producer, [event])
                 async with asyncio.timeout(WAIT_SECONDS_MAX):
                     while len(arrived) < count:  # noqa: ASYNC110 - an event would add work to the handler
                         await asyncio.sleep(0.05)
             samples.append(Sample((cpu_seconds() - start) / count * 1e6, checks.call_count))
-            _ = await asyncio.to_thread(barrier.wait)
+            await asyncio.to_thread(barrier.wait)
     return samples[1:]
 
 

@@ -1,7 +1,5 @@
 """Everything that one run found, and how it becomes a file and comes back from it."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -97,8 +95,8 @@ class Results:
         """Write every figure; an interruption leaves the previous file intact."""
         folder.mkdir(parents=True, exist_ok=True)
         draft = folder / f"{FILE}.new"
-        _ = draft.write_bytes(TypeAdapter(Results).dump_json(self, indent=1))
-        _ = draft.replace(folder / FILE)
+        draft.write_bytes(TypeAdapter(Results).dump_json(self, indent=1))
+        draft.replace(folder / FILE)
 
     @staticmethod
     def load(folder: Path) -> Results | None:

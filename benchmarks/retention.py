@@ -5,8 +5,6 @@ oldest partition, full of archived events, is removed: alone, beside a transacti
 for a while, and at guard level strict.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os
@@ -82,16 +80,16 @@ def old_partition(dsn: str, rows: int, *, strict: bool) -> Generator[str]:
     """A database whose first partition is full of archived events and old enough to leave."""
     with kernel_database(dsn) as target:
         if strict:
-            _ = migrate(target, guards="strict")
+            migrate(target, guards="strict")
         with psycopg.connect(target, autocommit=True) as connection:
-            _ = connection.execute(_THEN)
-            _ = connection.execute("select seapost.retention_set_v1(1, 2, 90, 180, 'bench')")
+            connection.execute(_THEN)
+            connection.execute("select seapost.retention_set_v1(1, 2, 90, 180, 'bench')")
             Retention(connection, actor="bench").extend()
-            _ = connection.execute(_NOW)
-            _ = connection.execute("set session_replication_role = replica")  # strict would read what is no envelope
+            connection.execute(_NOW)
+            connection.execute("set session_replication_role = replica")  # strict would read what is no envelope
             fill.finished(connection, "one", rows, until_seconds=OLD_DAYS * 86_400)
-            _ = connection.execute(_ARCHIVED)
-            _ = connection.execute("vacuum analyze")
+            connection.execute(_ARCHIVED)
+            connection.execute("vacuum analyze")
         yield target
 
 
@@ -108,7 +106,7 @@ async def measure(target: str, *, reader: bool) -> tuple[Felt, float, Removal]:
                 event = build_envelope(content, key=f"bench-{number}", revision=1, tenant=SINGLE_TENANT)
                 began = time.perf_counter()
                 async with connection.transaction():
-                    _ = await append_many_async(connection, [event])
+                    await append_many_async(connection, [event])
                 felt.calls.append((began, (time.perf_counter() - began) * 1_000))
 
     async def settle() -> None:
@@ -124,8 +122,8 @@ async def measure(target: str, *, reader: bool) -> tuple[Felt, float, Removal]:
 
     async with asyncio.TaskGroup() as group:
         for number in range(PRODUCERS):
-            _ = group.create_task(produce(number * 1_000_000))
-        _ = group.create_task(settle())
+            group.create_task(produce(number * 1_000_000))
+        group.create_task(settle())
         await asyncio.sleep(CALM_SECONDS)
         began = time.perf_counter()
         work = asyncio.to_thread(_remove, target)
@@ -136,7 +134,7 @@ async def measure(target: str, *, reader: bool) -> tuple[Felt, float, Removal]:
 
 async def _beside_a_reader(target: str, work: Any) -> Removal:  # noqa: ANN401 - an awaitable
     async with await psycopg.AsyncConnection.connect(target) as connection:
-        _ = await connection.execute("select from seapost.event limit 1")
+        await connection.execute("select from seapost.event limit 1")
         task = asyncio.ensure_future(work)
         await asyncio.sleep(READER_SECONDS)
         await connection.rollback()
@@ -153,8 +151,8 @@ def _remove(target: str) -> Removal:
 def main(say: Callable[[str], object] = print) -> None:
     """Measure the cases and tell them."""
     parser = argparse.ArgumentParser(prog="benchmarks.retention")
-    _ = parser.add_argument("--rows", type=int, default=ROWS, help="events in the partition that leaves")
-    _ = parser.add_argument("--cases", nargs="+", choices=CASES, default=list(CASES))
+    parser.add_argument("--rows", type=int, default=ROWS, help="events in the partition that leaves")
+    parser.add_argument("--cases", nargs="+", choices=CASES, default=list(CASES))
     options = parser.parse_args()
     rows: int = options.rows
     with measured_server(os.environ.get("BENCH_DSN")) as dsn:

@@ -4,8 +4,6 @@ A shared machine changes speed over seconds. Both sides of a round meet nearly t
 much less than either rate.
 """
 
-from __future__ import annotations
-
 import statistics
 import time
 from collections.abc import Callable, Generator, Mapping, Sequence
@@ -126,7 +124,7 @@ def alternate(rounds: Rounds, contestants: Mapping[str, Turns], budgets: Mapping
     running, seconds = list(contestants), dict.fromkeys(contestants, 0.0)
     with ExitStack() as stack:
         for turns in contestants.values():
-            _ = stack.enter_context(closing(turns))
+            stack.enter_context(closing(turns))
         for number in count():
             for name in order(running, number):
                 started = time.monotonic()
@@ -136,7 +134,7 @@ def alternate(rounds: Rounds, contestants: Mapping[str, Turns], budgets: Mapping
                     reason = f"not run: {error}" if isinstance(error, NotRun) else f"failed: {error!s:.2000}"
                     say(f"{name}: {reason}")
                     rounds.failures[name] = reason.splitlines()[0]
-                    _ = rounds.samples.pop(name, None)
+                    rounds.samples.pop(name, None)
                     running.remove(name)
                     continue
                 if number:

@@ -1,7 +1,5 @@
 """The sections of a run. Each has a new server and measures both sides of its ratios, so it can be repeated alone."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
@@ -78,7 +76,7 @@ def _orbit(settings: Settings, results: Results, say: Say) -> None:
 
 def _decay(name: str, compare: Callable[[Settings, str, Say], Rounds]) -> Section:
     def section(settings: Settings, results: Results, say: Say) -> None:
-        _ = results.decay.pop(name, None)
+        results.decay.pop(name, None)
         with _server(settings, results) as dsn:
             results.decay[name] = compare(settings, dsn, say)
 

@@ -1,7 +1,5 @@
 """The server that is measured, and databases on it: an embedded PostgreSQL with fsync on, or the one of BENCH_DSN."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Mapping
 from contextlib import contextmanager
 from types import MappingProxyType

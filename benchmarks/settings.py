@@ -1,7 +1,5 @@
 """The sizes of the full, the quick and the smoke run, some of them from the environment."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass, replace
 from typing import Final

@@ -1,7 +1,5 @@
 """The verbs of a delivery one by one: claim, receive and acknowledge through the store, without a dispatcher."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -82,7 +80,7 @@ class Settling:
             )
             for claim, subject in ((claim, _subject(claim)) for claim in claims)
         ]
-        _ = await call_async(self._connection, RECEIVE, inbox.receipt_arguments(self._destination, receipts))
+        await call_async(self._connection, RECEIVE, inbox.receipt_arguments(self._destination, receipts))
 
     async def acknowledge(self, claims: Sequence[Claim]) -> None:
         """Confirm the claims; raise RuntimeError when one was refused."""

@@ -9,8 +9,6 @@ if the producer's cost with ten exceeds `RATIO_MAX`.
 those of the other stream. The first may exceed the second by no more than `RATIO_MAX` either.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import signal
@@ -59,7 +57,7 @@ inbox: Final = seapost.Inbox("effects")
 @inbox.batch(Measured)
 async def insert(transaction: psycopg.AsyncConnection[Any], events: list[Measured]) -> None:
     """One row per event; the primary key refuses a second."""
-    _ = await transaction.execute("insert into effect select unnest(%s::int[])", ([one.number for one in events],))
+    await transaction.execute("insert into effect select unnest(%s::int[])", ([one.number for one in events],))
 
 
 class Cost(NamedTuple):
@@ -83,18 +81,18 @@ class _Pipeline:
         outbox = stack.enter_context(fresh_database(stack.enter_context(measured_server(None, _COUNTING))))
         self._outbox = _install(stack, outbox, seapost.Destination("out", publish_only=True))
         self._observer = stack.enter_context(psycopg.connect(outbox, autocommit=True))
-        _ = self._observer.execute("create extension pg_stat_statements; set pg_stat_statements.track = none")
+        self._observer.execute("create extension pg_stat_statements; set pg_stat_statements.track = none")
         self._inboxes = [_install(stack, one, seapost.Destination("effects")) for one in databases]
         self._supervisor = Supervisor(folder, preload=("seapost.cli.main",))
-        _ = stack.callback(self._supervisor.close)
+        stack.callback(self._supervisor.close)
         self._start(f"dispatcher{subscribers}", _PUBLISH, outbox)
         for number, dsn in enumerate(databases):
-            _ = self._inboxes[number].execute("create table effect (number int primary key)")
+            self._inboxes[number].execute("create table effect (number int primary key)")
             self._start(f"subscriber{subscribers}-{number}", _SUBSCRIBE, dsn, "--app", "benchmarks.streams:inbox")
 
     def _start(self, name: str, settings: str, dsn: str, *options: str) -> None:
         file = self._folder / f"{name}.toml"
-        _ = file.write_text(settings.format(name=name, **self._names), encoding="utf-8")
+        file.write_text(settings.format(name=name, **self._names), encoding="utf-8")
         environment = {"SEAPOST_CONFIG": str(file), "SEAPOST_DATABASE_DSN": dsn}
         self._supervisor.start(name, *_SEAPOST, *options, environment=environment)
 
@@ -105,12 +103,12 @@ class _Pipeline:
         """
         self._signal(signal.SIGSTOP)
         before = self._cost()
-        _ = self._outbox.execute(_PAUSE, (True,))
+        self._outbox.execute(_PAUSE, (True,))
         for first in range(self._appended, self._appended + count, BATCH):
             with self._outbox.transaction():
-                _ = seapost.append_many(self._outbox, [_event(number) for number in range(first, first + BATCH)])
+                seapost.append_many(self._outbox, [_event(number) for number in range(first, first + BATCH)])
         self._appended += count
-        _ = self._outbox.execute(_PAUSE, (False,))
+        self._outbox.execute(_PAUSE, (False,))
         for pipeline in reading:
             pipeline._signal(signal.SIGCONT)  # noqa: SLF001
         self._wait(self._observer, _PUBLISHED)
@@ -174,10 +172,10 @@ def _event(number: int) -> seapost.PreparedEvent:
 
 
 def _install(stack: ExitStack, dsn: str, destination: seapost.Destination) -> meters.Connection:
-    _ = migrate(dsn)
+    migrate(dsn)
     application = seapost.Application("bench")
     application.route(Measured, destination)
-    _ = apply_routes(application, dsn)
+    apply_routes(application, dsn)
     return stack.enter_context(psycopg.connect(dsn, autocommit=True))
 
 
@@ -213,9 +211,9 @@ def _report(rounds: list[dict[str, Cost]]) -> bool:
 def main() -> int:
     """Print the ratios, and the figures of the scaling page for one subscriber."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.streams")
-    _ = parser.add_argument("--events", type=int, default=2_000, help=f"events per round, a multiple of {BATCH}")
-    _ = parser.add_argument("--rounds", type=int, default=25, help="fewer cannot resolve 10%% of CPU time")
-    _ = parser.add_argument("--together", action="store_true", help="add the cases with competing subscribers")
+    parser.add_argument("--events", type=int, default=2_000, help=f"events per round, a multiple of {BATCH}")
+    parser.add_argument("--rounds", type=int, default=25, help="fewer cannot resolve 10%% of CPU time")
+    parser.add_argument("--together", action="store_true", help="add the cases with competing subscribers")
     options = parser.parse_args()
     if options.events < BATCH or options.events % BATCH or options.rounds < 1:
         parser.error(f"--events must be a positive multiple of {BATCH}, and --rounds at least 1")
@@ -223,12 +221,12 @@ def main() -> int:
         parser.error("needs Linux process accounting")
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        _ = ensure_pair(folder / "private.pem", folder / "public.pem")
+        ensure_pair(folder / "private.pem", folder / "public.pem")
         broker = stack.enter_context(NatsCluster(folder / "nats"))
         pipelines: list[_Pipeline] = []
         for subscribers in (1, MANY):
             pipelines.append(_Pipeline(stack, folder, broker, subscribers))
-            _ = pipelines[-1].deliver(5 * BATCH)
+            pipelines[-1].deliver(5 * BATCH)
         one, many = pipelines
         rounds = [_round(one, many, options.events, together=options.together) for _ in range(options.rounds)]
     print(capacity.figures({"Stream, one subscriber": {name: [u[name] for _, u in rounds] for name in rounds[0][1]}}))

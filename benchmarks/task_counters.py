@@ -2,8 +2,6 @@
 # pyright: basic
 # Django has no types of its own.
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

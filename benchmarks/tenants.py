@@ -4,8 +4,6 @@ A `Worker` with default settings runs the jobs. Latency is from just before the 
 Each flood is appended while the quiet tenant is measured. Exits with 1 if a limited destination misses the goal.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys
@@ -47,7 +45,7 @@ class Job(seapost.Event, type="bench.job@1"):
 async def _append(dsn: str, jobs: list[Job], tenant: seapost.Tenant) -> None:
     async with await psycopg.AsyncConnection.connect(dsn) as connection:
         for job in jobs:
-            _ = await seapost.append_async(connection, job, tenant=tenant)
+            await seapost.append_async(connection, job, tenant=tenant)
 
 
 async def _latencies(dsn: str, destination: seapost.Destination, flood: int) -> list[float]:
@@ -61,20 +59,20 @@ async def _latencies(dsn: str, destination: seapost.Destination, flood: int) -> 
         started[job.number] = time.monotonic()
         await asyncio.sleep(JOB_SECONDS)
 
-    _ = inbox.consumer(Job)(run)
+    inbox.consumer(Job)(run)
     async with await psycopg.AsyncConnection.connect(dsn, autocommit=True) as connection:
-        _ = await routes.deploy(connection, application, source_release="bench", actor="bench")
+        await routes.deploy(connection, application, source_release="bench", actor="bench")
         async with Worker(inbox, dsn=dsn), await psycopg.AsyncConnection.connect(dsn) as loud:
             await _append(dsn, [Job()] * 8, QUIET)  # opens the connections, and shows the inbox how slow a job is
             await asyncio.sleep(1)
             for _ in range(flood):
-                _ = await seapost.append_async(loud, Job(), tenant=LOUD)
+                await seapost.append_async(loud, Job(), tenant=LOUD)
             for number in range(QUIET_EVENTS):
                 if number == QUIET_EVENTS // 10:
                     await loud.commit()
                 appended[number] = time.monotonic()
                 async with connection.transaction():
-                    _ = await seapost.append_async(connection, Job(number=number), tenant=QUIET)
+                    await seapost.append_async(connection, Job(number=number), tenant=QUIET)
                 await asyncio.sleep(QUIET_EVERY_SECONDS)
             ends_at = time.monotonic() + WAIT_SECONDS_MAX
             while appended.keys() - started.keys() and time.monotonic() < ends_at:  # noqa: ASYNC110
@@ -93,7 +91,7 @@ def main() -> int:
             found: list[list[float]] = []
             for flood in (0, FLOOD):
                 with fresh_database(server) as dsn:
-                    _ = migrate(dsn, guards=GuardLevel.LEAN)
+                    migrate(dsn, guards=GuardLevel.LEAN)
                     found.append(asyncio.run(_latencies(dsn, destination, flood)))
             alone, beside = (percentile(one, 99) for one in found)
             goal = GOAL_FACTOR * alone + JOB_SECONDS * 1_000

@@ -5,8 +5,6 @@
 Each file needs a time or ID column. The expected totals come from `csv` and `Decimal` alone.
 """
 
-from __future__ import annotations
-
 import argparse
 import csv
 import json

@@ -1,7 +1,5 @@
 """Wiring only: the plugins that every test may use, whose work is in `tests/kit`, and a Ctrl-C that reaches them."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

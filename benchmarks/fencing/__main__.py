@@ -5,8 +5,6 @@ system that is not installed is named as absent. Exit code 1 when Seapost believ
 the true owner, or could not be asked.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os
@@ -50,7 +48,7 @@ class Row:
 def main() -> int:
     """Ask everybody and print the table."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.fencing", description=__doc__)
-    _ = parser.add_argument(
+    parser.add_argument(
         "--python", type=Path, default=RIVAL_PYTHON, help="the interpreter of the environment with the rivals"
     )
     arguments = parser.parse_args()
@@ -60,7 +58,7 @@ def main() -> int:
             rows.append(_ask_rival(name, arguments.python, (f"{PACKAGE}.{module}", scenario), dsn))
     _print(rows)
     REPORT.parent.mkdir(exist_ok=True)
-    _ = REPORT.write_text(json.dumps([_fact(row) for row in rows], indent=1) + "\n", encoding="utf-8")
+    REPORT.write_text(json.dumps([_fact(row) for row in rows], indent=1) + "\n", encoding="utf-8")
     own = rows[0].observation
     believed_right = own is not None and not own.stale.believed and own.owner.believed
     return 0 if believed_right else 1
@@ -115,7 +113,7 @@ def _print(rows: list[Row]) -> None:
     Console(width=None if sys.stdout.isatty() else 160).print(table)
     asked = [row for row in rows if row.observation is not None]
     accepting = [row.name for row in asked if row.observation is not None and row.observation.stale.believed]
-    _ = sys.stdout.write(f"evidence: asked={len(asked)} absent={len(rows) - len(asked)} accepting={len(accepting)}\n")
+    sys.stdout.write(f"evidence: asked={len(asked)} absent={len(rows) - len(asked)} accepting={len(accepting)}\n")
 
 
 def _fact(row: Row) -> dict[str, object]:

@@ -5,8 +5,6 @@ the job. Then A, still alive, reports success; then B fails. Each report is made
 and after each the stored state is read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable
 from dataclasses import dataclass
 from typing import Final, Literal, Protocol

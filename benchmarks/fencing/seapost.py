@@ -1,7 +1,5 @@
 """Seapost: a claim is lost when its lease has expired and is recovered; the next claim carries another token."""
 
-from __future__ import annotations
-
 import asyncio
 from hashlib import sha256
 from typing import Any, Final, override
@@ -47,7 +45,7 @@ class Seapost(Scenario):
     @override
     async def append(self) -> None:
         async with self._session.transaction():
-            _ = await append_many_async(self._session, prepare(Measured, 0, 1))
+            await append_many_async(self._session, prepare(Measured, 0, 1))
 
     @override
     async def claim(self, worker: Worker) -> None:
@@ -69,7 +67,7 @@ class Seapost(Scenario):
     @override
     async def lose(self) -> None:
         await asyncio.sleep(2 * LEASE_SECONDS)
-        _ = await delivery.recover(self._session, limit=1)
+        await delivery.recover(self._session, limit=1)
 
     @override
     async def succeed(self, worker: Worker) -> object:
@@ -77,7 +75,7 @@ class Seapost(Scenario):
         subject = _subject(claim)
         reference, candidate = self._writer.reference(subject), self._writer.candidate(subject)
         receipt = inbox.NewReceipt(claim.fence.event_id, claim.event_digest, reference, candidate)
-        _ = await call_async(self._session, RECEIVE, inbox.receipt_arguments(DESTINATION, [receipt]))
+        await call_async(self._session, RECEIVE, inbox.receipt_arguments(DESTINATION, [receipt]))
         refusals = await delivery.acknowledge(
             self._session,
             destination=DESTINATION,

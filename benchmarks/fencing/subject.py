@@ -3,8 +3,6 @@
 What a library prints goes to standard error, so that the answer stays alone on standard output.
 """
 
-from __future__ import annotations
-
 import asyncio
 import importlib
 import json
@@ -19,7 +17,7 @@ from benchmarks.fencing.scenario import Scenario, observe
 def main() -> None:
     """Play the scenario and print what was seen; a package that is not there is an answer too."""
     answers = os.fdopen(os.dup(1), "w", encoding="utf-8")
-    _ = os.dup2(2, 1)
+    os.dup2(2, 1)
     _, module, name, dsn = sys.argv
     try:
         scenario: Scenario = getattr(importlib.import_module(module), name)()
@@ -28,7 +26,7 @@ def main() -> None:
     else:
         versions = {package: version(package) for package in scenario.packages}
         answer = {"versions": versions, "observation": asdict(asyncio.run(observe(scenario, dsn)))}
-    _ = answers.write(json.dumps(answer) + "\n")
+    answers.write(json.dumps(answer) + "\n")
     answers.close()
 
 

@@ -1,7 +1,5 @@
 """The same Celery task on Redis, on Seapost, and relayed by Seapost to Redis: its rates and its CPU time."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import time
@@ -84,8 +82,8 @@ class Project:
     def __init__(self, stack: ExitStack, dsn: str, system: str, *, has_worker: bool) -> None:
         database = stack.enter_context(fresh_database(dsn))
         self._database = stack.enter_context(psycopg.connect(database, autocommit=True))
-        _ = self._database.execute(SCHEMA.encode())
-        _ = self._database.execute(DJANGO_COLUMNS)
+        self._database.execute(SCHEMA.encode())
+        self._database.execute(DJANGO_COLUMNS)
         self._workers = workers = Workers(stack, database, CELERY, database)
         self._system, self._succeeded = system, 0
         self._ask = workers.start_celery(
@@ -96,16 +94,16 @@ class Project:
     def drain(self, events: int) -> Sample:
         """One backlog. Raises SystemFailed when the worker fails, is too slow, reconnects or leaves wrong results."""
         self._reset()
-        _ = self._ask(f"hold {events}")
+        self._ask(f"hold {events}")
         self._meter.start()
-        _ = self._ask("release")
+        self._ask("release")
         return self._finish(events)
 
     def cpu(self, events: int) -> Sample:
         """Calls while the workers run. The value is the CPU time of all processes, in microseconds per task."""
         self._reset()
         self._meter.start()
-        _ = self._ask(f"delay {events}")
+        self._ask(f"delay {events}")
         sample = self._finish(events)
         if sample.server_us is None or sample.client_us is None:
             raise NotRun("needs Linux, and a server on this machine")
@@ -121,7 +119,7 @@ class Project:
         return sample
 
     def _reset(self) -> None:
-        _ = self._database.execute(RESET.encode())
+        self._database.execute(RESET.encode())
         self._workers.progress.reset()
 
     def _finish(self, events: int) -> Sample:

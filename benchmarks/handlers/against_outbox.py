@@ -1,7 +1,5 @@
 """Seapost's relay and django-celery-outbox, from `delay` to Redis: the costs of a call and of a backlog."""
 
-from __future__ import annotations
-
 import sys
 import time
 from contextlib import ExitStack
@@ -79,9 +77,9 @@ class _Project:
 
     def drain(self, messages: int) -> Sample:
         """The time begins when Redis has a message, so that it omits the peer's wait for its next poll."""
-        _ = self._ask(f"hold {messages}")
+        self._ask(f"hold {messages}")
         self._meter.start()
-        _ = self._ask("release")
+        self._ask("release")
         self._workers.wait_for_start(self._published)
         early, started = self._published(), time.monotonic()
         is_in_time = self._workers.wait(lambda: self._published() >= messages, DRAIN_SECONDS_MAX)
@@ -97,7 +95,7 @@ class _Project:
         """The value is the caller's CPU time. Raises SystemFailed unless each call stored one task."""
         before = self._stored()
         self._meter.start()
-        _ = self._ask(f"{'atomic' if is_atomic else 'delay'} {messages}")
+        self._ask(f"{'atomic' if is_atomic else 'delay'} {messages}")
         sample = self._sample(messages)
         if (stored := self._stored() - before) != messages:
             raise SystemFailed(f"{stored} tasks were stored, not {messages}")

@@ -1,7 +1,5 @@
 """Tasks of a `seapost.Queue` beside the queues on Redis and PgQueuer: drains, CPU time, memory and enqueueing."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal
@@ -139,10 +137,10 @@ class Contestant:
         workers.use_peer(peer)
         redis = workers.process_ids
         self._ask = workers.start_producer(python, APP + "produce()")
-        _ = self._ask("enqueue 0")
+        self._ask("enqueue 0")
         self._client = workers.start(python, "-c", APP + "system.work()") if has_worker else workers.process_ids[-1]
         # Parents come first, so that a supervisor cannot replace a killed child.
-        _ = stack.callback(lambda: _signal(meters.family(self._client), signal.SIGKILL))
+        stack.callback(lambda: _signal(meters.family(self._client), signal.SIGKILL))
         self._meter = meters.CpuMeter(dsn, [self._client], server_ids=redis)
 
     def drain(self, jobs: int) -> Sample:
@@ -152,10 +150,10 @@ class Contestant:
         # Redis shows each job at once.
         suspended = meters.family(self._client) if self._peer.is_on_redis and self._jobs else []
         _signal(suspended, signal.SIGSTOP)
-        _ = self._ask(f"fill {jobs}")
+        self._ask(f"fill {jobs}")
         self._meter.start()
         _signal(suspended, signal.SIGCONT)
-        _ = self._ask("release")
+        self._ask("release")
         self._jobs += jobs
         workers.wait_for_start(lambda: progress.started_at)
         if not workers.wait(lambda: progress.returns >= jobs and not self._count(QUEUED), DRAIN_SECONDS_MAX):

@@ -1,7 +1,5 @@
 """`python -m benchmarks.handlers.burst_app SYSTEM JOURNAL`: one worker of the burst benchmark."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys
@@ -19,7 +17,7 @@ async def job(number: int, **_others: object) -> None:
     """Wait, then note which process ran the job."""
     await asyncio.sleep(JOB_SECONDS)
     with Path(sys.argv[2]).open("a", encoding="ascii") as journal:  # noqa: ASYNC230 - one short line
-        _ = journal.write(f"{os.getpid()} {number}\n")
+        journal.write(f"{os.getpid()} {number}\n")
 
 
 def _seapost() -> None:
@@ -31,8 +29,8 @@ def _seapost() -> None:
         await job(event.number)
 
     inbox = Inbox(DESTINATION)
-    _ = inbox.effect(Measured, concurrency=CONCURRENCY)(run)
-    _ = runtime.Worker(inbox).run()
+    inbox.effect(Measured, concurrency=CONCURRENCY)(run)
+    runtime.Worker(inbox).run()
 
 
 async def _procrastinate() -> None:

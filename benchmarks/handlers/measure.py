@@ -4,8 +4,6 @@ The clock starts at the first handler call. It stops when the queue is empty or,
 the last row is committed. The lone event has no backlog and no clock: its figure is CPU time.
 """
 
-from __future__ import annotations
-
 import statistics
 import time
 from collections.abc import Sequence
@@ -108,7 +106,7 @@ def peak_mib(dsn: str, workload: Workload, events: int) -> float | None:
     """The dispatcher's peak resident memory for one backlog; None where the operating system does not tell."""
     with ExitStack() as stack:
         worker = Drainer(stack, dsn, workload, SEAPOST)
-        _ = worker.drain(events)
+        worker.drain(events)
         return meters.peak_mib(worker.process_id)
 
 
@@ -118,11 +116,11 @@ def stored_bytes(dsn: str, workload: Workload, events: int) -> dict[str, float]:
         worker = Drainer(stack, dsn, workload, SEAPOST)
 
         def size_after(statement: LiteralString) -> float:
-            _ = worker.queue.execute(statement)
+            worker.queue.execute(statement)
             return meters.scalar(worker.queue, STORED) / events
 
         empty = size_after("vacuum")
-        _ = worker.drain(events)
+        worker.drain(events)
         delivered = size_after("vacuum")
         compacted = size_after("vacuum full seapost.delivery_ready, seapost.delivery_lease")
         return {workload.name: delivered - empty, REUSED: delivered - compacted}
@@ -134,8 +132,8 @@ def kept_bytes(dsn: str, workload: Workload, system: str, tasks: int) -> float:
         worker = Drainer(stack, dsn, workload, system)
         sizes: list[int] = []
         for _ in range(1 + KEPT_BACKLOGS):
-            _ = worker.drain(tasks)
-            _ = worker.queue.execute("vacuum (index_cleanup on)")
+            worker.drain(tasks)
+            worker.queue.execute("vacuum (index_cleanup on)")
             sizes.append(meters.scalar(worker.queue, STORED))
         return (sizes[-1] - sizes[0]) / (KEPT_BACKLOGS * tasks)
 
@@ -150,9 +148,9 @@ class Drainer:
         self.queue, self._effects = (
             stack.enter_context(psycopg.connect(one, autocommit=True)) for one in (database, consumer)
         )
-        _ = self._effects.execute(SCHEMA.encode())
+        self._effects.execute(SCHEMA.encode())
         if workload.is_django:
-            _ = self._effects.execute(DJANGO_COLUMNS)
+            self._effects.execute(DJANGO_COLUMNS)
         self._workers = workers = Workers(stack, database, workload, consumer)
         start, self._append = {
             SEAPOST: (workers.start_seapost, workers.append_seapost),
@@ -167,11 +165,11 @@ class Drainer:
         """One backlog. Raises SystemFailed when the worker fails, is too slow or leaves wrong results."""
         workload, workers, progress = self._workload, self._workers, self._workers.progress
         expected = sum(not workload.fails(number) for number in range(events))
-        _ = self._effects.execute(RESET.encode())
+        self._effects.execute(RESET.encode())
         progress.reset()
         with self.queue.transaction():
             self._append(self.queue, range(events))
-            _ = self.queue.execute(ANALYZE[self._system])
+            self.queue.execute(ANALYZE[self._system])
             self._meter.start()
 
         def is_done() -> bool:
@@ -191,11 +189,11 @@ class Drainer:
     def overtake(self, events: int) -> Sample:
         """Urgent tasks, each behind a backlog of this size. The value is their median wait in milliseconds."""
         workers, progress = self._workers, self._workers.progress
-        _ = self._effects.execute(RESET.encode())
+        self._effects.execute(RESET.encode())
         progress.reset()
         with self.queue.transaction():
             self._append(self.queue, backlog := range(events))
-            _ = self.queue.execute(ANALYZE[self._system])
+            self.queue.execute(ANALYZE[self._system])
         workers.wait_for_start(lambda: progress.returns >= events * WARM_UP_SHARE / 2)
         waits: list[float] = []
         for number in range(-URGENT_TASKS, 0):
@@ -207,16 +205,16 @@ class Drainer:
             if not workers.wait(lambda since=committed_at: progress.urgent_at > since, DRAIN_SECONDS_MAX):
                 raise workers.failure(f"did not start an urgent task within {DRAIN_SECONDS_MAX:g} s")
             waits.append((progress.urgent_at - committed_at) * 1e3)
-        _ = self.queue.execute(DROP_WAITING[self._system])
+        self.queue.execute(DROP_WAITING[self._system])
         self._wait_for(QUEUED[self._system], 0)
         verify(self._effects, self._workload, progress.returns)
-        _ = self.queue.execute("vacuum")  # or autovacuum would clean up during the other system's turn
+        self.queue.execute("vacuum")  # or autovacuum would clean up during the other system's turn
         return Sample(statistics.median(waits), times_ms=tuple(waits))
 
     def trickle(self, events: int, rest_seconds: float = REST_SECONDS) -> Sample:
         """Lone events. The value is the CPU time of the worker and its sessions, in microseconds per event."""
         own_ids = [one.info.backend_pid for one in (self.queue, self._effects)]
-        _ = self._effects.execute(RESET.encode())
+        self._effects.execute(RESET.encode())
         self._meter.start()
         before = self._sessions_seconds(own_ids)
         for number in range(events):
@@ -252,7 +250,7 @@ class Drainer:
 
         def is_empty() -> bool:
             if self._system == SEAPOST:
-                _ = self.queue.execute("delete from seapost.delivery_ready where attempt_count > 0")
+                self.queue.execute("delete from seapost.delivery_ready where attempt_count > 0")
             return meters.scalar(self.queue, QUEUED[self._system]) == 0
 
         if not self._workers.wait(is_empty, DRAIN_SECONDS_MAX):

@@ -1,7 +1,5 @@
 """The producer and the worker of the peer that BENCH_PEER names. Each imports only that peer's packages."""
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import json
@@ -34,7 +32,7 @@ def job(number: int, filler: str) -> int | None:
     if _WORK.workload.wait_seconds:
         time.sleep(_WORK.workload.wait_seconds)
     if _WORK.workload.computations:
-        _ = sum(one * one for one in range(_WORK.workload.computations))
+        sum(one * one for one in range(_WORK.workload.computations))
     if _PEER.uses_processes:
         fcntl.lockf(_LOCK_FILE, fcntl.LOCK_EX)
         _WORK.progress.note_return()
@@ -59,7 +57,7 @@ def _become(*command: object) -> None:
 def _hold() -> None:
     """Say that the backlog is stored, and wait for the word to release it."""
     print(flush=True)
-    _ = sys.stdin.readline()
+    sys.stdin.readline()
 
 
 class _System:

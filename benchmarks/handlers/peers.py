@@ -1,7 +1,5 @@
 """The task queues that the section `redis` compares: their settings, and what a crash costs each."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Final
 

@@ -4,8 +4,6 @@
 # pyright: reportUnknownArgumentType=false, reportUntypedFunctionDecorator=false
 # PgQueuer is installed in a separate environment, which the type checker does not see.
 
-from __future__ import annotations
-
 import json
 import os
 from typing import Any

@@ -1,7 +1,5 @@
 """`python -m benchmarks.handlers.queue_app SYSTEM`: a worker of `seapost.Queue` or Procrastinate, with one function."""
 
-from __future__ import annotations
-
 import os
 import sys
 from functools import cache
@@ -37,7 +35,7 @@ def write_atomic(connection: Connection[Any], number: int, filler: str) -> None:
     del filler
     progress = _work().progress
     progress.note_call(is_urgent=number < 0)
-    _ = connection.execute(INSERT, (number,))
+    connection.execute(INSERT, (number,))
     with _LOCK:
         progress.note_return()
 

@@ -1,7 +1,5 @@
 """Tasks beside other queues on PostgreSQL: their rate, an urgent task's wait, and the bytes that one keeps."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Final

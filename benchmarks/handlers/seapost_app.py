@@ -1,7 +1,5 @@
 """The inbox that `seapost dispatch --app` and `seapost serve` load."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from functools import cache

@@ -1,7 +1,5 @@
 """The steps of a resumable task, beside bare transactions and DBOS's transactional steps."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import psycopg
@@ -34,11 +32,11 @@ def _turns(entrant: Entrant, dsn: str, steps: int) -> Turns:
     if reason := entrant.missing():
         raise NotRun(reason)
     with fresh_database(dsn) as url, psycopg.connect(url, autocommit=True) as connection, Hosted(entrant) as hosted:
-        _ = connection.execute("create table item (n int, at timestamptz default clock_timestamp())")
+        connection.execute("create table item (n int, at timestamptz default clock_timestamp())")
         hosted.call("start", url=url.replace("postgresql:", "postgresql+psycopg:", 1))
         meter = meters.CpuMeter(dsn, [hosted.process_id])
         while True:
-            _ = connection.execute("truncate item")
+            connection.execute("truncate item")
             meter.start()
             hosted.call("run", steps=steps)
             [(rows, distinct, seconds)] = connection.execute(_WRITTEN)

@@ -1,7 +1,5 @@
 """The workloads, and the handler body that both systems run. Imports no third-party package."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import mmap
@@ -162,7 +160,7 @@ class Progress:
 
     def __init__(self, path: Path) -> None:
         with path.open("a+b") as file:
-            _ = file.truncate(24)
+            file.truncate(24)
             self._cells = memoryview(mmap.mmap(file.fileno(), 0)).cast("q")
 
     @property
@@ -220,5 +218,5 @@ class Work:
             message = f"event {number} always fails"
             raise RuntimeError(message)
         if execute is not None and self.workload.statement:
-            _ = await execute()
+            await execute()
         self.progress.note_return()

@@ -1,7 +1,5 @@
 """`python -m benchmarks.orbit [--quick]`: Orbit's chapter alone, into build/bench/orbit.md and orbit.json."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os
@@ -21,7 +19,7 @@ OUTPUT: Final = ROOT / "build" / "bench"
 def main(arguments: list[str] | None = None) -> int:
     """Measure and write."""
     parser = argparse.ArgumentParser(prog="benchmarks.orbit")
-    _ = parser.add_argument("--quick", action="store_true", help="a minute; only to see that everything runs")
+    parser.add_argument("--quick", action="store_true", help="a minute; only to see that everything runs")
     options = parser.parse_args(arguments)
     logging.configure("error")
     shape = machine.shape()
@@ -33,9 +31,9 @@ def main(arguments: list[str] | None = None) -> int:
         sections.append(customers.report(rounds=1, seconds=1) if options.quick else customers.report())
     OUTPUT.mkdir(parents=True, exist_ok=True)
     heading = "# Orbit\n\n" + ", ".join(f"{name}: {value}" for name, value in shape.items())
-    _ = (OUTPUT / "orbit.md").write_text("\n\n".join([heading, *sections]) + "\n", encoding="utf-8")
+    (OUTPUT / "orbit.md").write_text("\n\n".join([heading, *sections]) + "\n", encoding="utf-8")
     document = {"machine": shape, **figures.document()}
-    _ = (OUTPUT / "orbit.json").write_text(json.dumps(document, indent=1) + "\n", encoding="utf-8")
+    (OUTPUT / "orbit.json").write_text(json.dumps(document, indent=1) + "\n", encoding="utf-8")
     print(f"the report is {(OUTPUT / 'orbit.md').relative_to(ROOT)}")
     return 0
 

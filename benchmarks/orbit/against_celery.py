@@ -3,8 +3,6 @@
 Both systems have default settings and two worker processes, and flush each change to disk before they answer.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os
@@ -59,14 +57,14 @@ class Processes:
             command, cwd=self._folder, env=self._environment, stdin=subprocess.PIPE, stdout=output, stderr=log
         )
         self._processes.append(self._stack.enter_context(process))
-        _ = self._stack.callback(process.terminate)
+        self._stack.callback(process.terminate)
 
     def turns(self, tasks: int, pause: float) -> Turns:
         """The value is the CPU time of all processes, in microseconds per task."""
         client = self._processes[-1]
         while client.stdin and client.stdout:
             before = self._cpu_seconds()
-            _ = os.write(client.stdin.fileno(), f"{tasks} {pause}\n".encode())
+            os.write(client.stdin.fileno(), f"{tasks} {pause}\n".encode())
             if not client.stdout.readline() or any(one.poll() is not None for one in self._processes):
                 raise SystemFailed(f"a process ended\n{(self._folder / 'log').read_text()[-1_500:]}")
             yield Sample((self._cpu_seconds() - before) * 1e6 / tasks)
@@ -131,7 +129,7 @@ def report(*, rounds: int = ROUNDS, scale: float = 1.0) -> str:
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(prog="benchmarks.orbit.against_celery")
-    _ = parser.add_argument("--quick", action="store_true", help="only to see that everything runs")
+    parser.add_argument("--quick", action="store_true", help="only to see that everything runs")
     is_quick = parser.parse_args().quick
     if sys.platform != "linux" or not (shutil.which("redis-server") and find_spec("celery") and find_spec("redis")):
         sys.exit("This needs Linux, redis-server, and the packages celery and redis.")

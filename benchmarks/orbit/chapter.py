@@ -1,7 +1,5 @@
 """The page of `python -m benchmarks.orbit`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from benchmarks.formatting import table

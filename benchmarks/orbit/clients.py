@@ -1,7 +1,5 @@
 """`python -m benchmarks.orbit.clients [COUNT...]`: the cost of idle consumers, and their return after a restart."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import logging

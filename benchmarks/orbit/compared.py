@@ -1,7 +1,5 @@
 """Orbit in paired rounds: against two Python queues, and under an old snapshot."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Generator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """`python -m benchmarks.orbit.customers`: the cost of one customer's result, alone and beside 59 quiet customers."""
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 import time

@@ -4,8 +4,6 @@ A client reads `COUNT PAUSE` lines. It submits so many tasks, PAUSE seconds apar
 line when it has received and checked every result.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import threading
@@ -54,8 +52,8 @@ def _orbit(role: str) -> None:
             return _work(task.input)
 
         runner = sdk.TaskRunner(url, token)
-        _ = runner.task(queue)(work)
-        _ = runner.run()
+        runner.task(queue)(work)
+        runner.run()
         return
     with sdk.ManagementClient(url, token) as management:
         subscription = management.create_subscription(name="results", queue=queue)
@@ -68,9 +66,9 @@ def _orbit(role: str) -> None:
     def turn(count: int, pause: float) -> list[object]:
         if pause:
             for given in _paced(count, pause):
-                _ = client.submit(queue, given)
+                client.submit(queue, given)
         else:
-            _ = client.submit_many(sdk.NewTask(queue, given) for given in _paced(count, pause))
+            client.submit_many(sdk.NewTask(queue, given) for given in _paced(count, pause))
         return [received.get(timeout=RESULT_SECONDS_MAX) for _ in range(count)]
 
     _answer(turn)

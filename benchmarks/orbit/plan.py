@@ -1,7 +1,5 @@
 """Which measurements make a run, and how they are carried out (P6-05)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -108,4 +106,4 @@ def _drains(
         say(f"orbit: {backlog.subscriptions} subscriptions, {backlog.deliveries:,} deliveries each")
         yield asyncio.run(asyncio.wait_for(deliveries.consume(dsn, tenant, backlog), DRAIN_SECONDS_MAX))
         with psycopg.connect(dsn, autocommit=True) as connection:
-            _ = connection.execute("vacuum analyze")
+            connection.execute("vacuum analyze")

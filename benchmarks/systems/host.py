@@ -4,8 +4,6 @@
 `{"error": …}`. What a library prints goes to standard error, so that answers stay alone on standard output.
 """
 
-from __future__ import annotations
-
 import asyncio
 import importlib
 import json
@@ -25,7 +23,7 @@ from benchmarks.systems.system import Drained, System
 def main() -> None:
     """Serve one system until standard input ends."""
     answers = os.fdopen(os.dup(1), "w", encoding="utf-8")
-    _ = os.dup2(2, 1)
+    os.dup2(2, 1)
     logging.disable(logging.WARNING)
     _, module, name, *arguments = sys.argv
     system: System = getattr(importlib.import_module(module), name)(*arguments)
@@ -40,7 +38,7 @@ async def _serve(system: System, answers: TextIO) -> None:
             answer = {"result": await _answer(system, request.pop("call"), request)}
         except Exception as error:  # noqa: BLE001 - a library may raise anything; the report shows it
             answer = {"error": f"{type(error).__name__}: {error}"[:2_000]}
-        _ = answers.write(json.dumps(answer) + "\n")
+        answers.write(json.dumps(answer) + "\n")
         answers.flush()
     await system.close()
 

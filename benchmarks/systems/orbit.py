@@ -1,7 +1,5 @@
 """Orbit through its SDK, against an `orbit serve` of its own."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import AsyncExitStack
@@ -53,7 +51,7 @@ class Orbit:
         """Migrate, create a namespace with one queue and start the server."""
         del install
         self._dsn = dsn
-        _ = await asyncio.to_thread(migrate, dsn, tree=orbit_tree())
+        await asyncio.to_thread(migrate, dsn, tree=orbit_tree())
         self._tenant = await new_tenant(dsn, "bench", 1)
         self._url = self._stack.enter_context(serving(dsn, self._commit))
 
@@ -61,9 +59,9 @@ class Orbit:
         """Fill the journal with copies of one real result; confirming each would take longer than delivering it."""
         produce_results(self._dsn, self._tenant, 1, result_text(RESULT_BYTES))
         async with await psycopg.AsyncConnection.connect(self._dsn, autocommit=True) as connection:
-            _ = await connection.execute("set session_replication_role = replica")
-            _ = await connection.execute(COPY_RESULT, (count - 1,))
-            _ = await connection.execute("vacuum analyze")
+            await connection.execute("set session_replication_role = replica")
+            await connection.execute(COPY_RESULT, (count - 1,))
+            await connection.execute("vacuum analyze")
 
     async def hold_snapshot(self) -> None:
         """Until the process ends."""
@@ -85,10 +83,10 @@ class Orbit:
 
         async def stop() -> None:
             self._allow(2 * CAPACITY)
-            _ = await asyncio.gather(consumer.stop(), running)
+            await asyncio.gather(consumer.stop(), running)
 
-        _ = self._consuming.push_async_callback(stop)
-        _ = await self.deliver(1)
+        self._consuming.push_async_callback(stop)
+        await self.deliver(1)
 
     async def deliver(self, count: int) -> float:
         """Seconds until so many further events were handled. Each needs an earlier one's acknowledgement."""
@@ -97,7 +95,7 @@ class Orbit:
         started = time.monotonic()
         self._allow(count)
         async with asyncio.timeout(SETTLE_SECONDS_MAX):
-            _ = await self._reached.wait()
+            await self._reached.wait()
         return time.monotonic() - started
 
     def _allow(self, count: int) -> None:
@@ -105,7 +103,7 @@ class Orbit:
             self._permits.release()
 
     async def _handle(self, event: ReceivedEvent) -> None:
-        _ = await self._permits.acquire()
+        await self._permits.acquire()
         if event.event_id in self._seen:
             self._permits.release()  # a redelivery is no progress
         self._seen.add(event.event_id)
@@ -128,15 +126,15 @@ class Orbit:
                 if isinstance(outcome, OrbitApiError):
                     raise outcome
                 if not number:
-                    _ = loop.call_soon_threadsafe(has_task.set)
+                    loop.call_soon_threadsafe(has_task.set)
 
         async def work() -> None:
-            _ = await has_task.wait()  # on an empty queue it would sleep for half of a turn
-            _ = await runner.run_async()
+            await has_task.wait()  # on an empty queue it would sleep for half of a turn
+            await runner.run_async()
 
         with TaskClient(self._url, token, worker_id="producer") as producer:
             started = time.monotonic()
-            _ = await asyncio.gather(asyncio.to_thread(submit, producer), work())
+            await asyncio.gather(asyncio.to_thread(submit, producer), work())
             seconds = time.monotonic() - started
         if (succeeded := sum(receipt.task_state == "succeeded" for receipt in receipts)) != count:
             raise RuntimeError(f"{succeeded} of {count} tasks succeeded")

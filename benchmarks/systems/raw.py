@@ -1,7 +1,5 @@
 """The raw limit: one table, one index, update and delete; no facts, no receipts, no fence, nobody checks anything."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from typing import Any, Final, override
@@ -47,7 +45,7 @@ class Raw(System):
         self._connection = await psycopg.AsyncConnection.connect(dsn, autocommit=True)
         if install:
             for statement in CREATE:
-                _ = await self._connection.execute(statement)
+                await self._connection.execute(statement)
 
     @override
     async def append(self, count: int, batch: int) -> float:
@@ -56,7 +54,7 @@ class Raw(System):
     async def _commit(self, numbers: Sequence[int]) -> None:
         bodies = ByteaArray(payload_text(number).encode() for number in numbers)
         async with self._session.transaction():
-            _ = await self._session.execute("insert into raw_job (body) select unnest(%b::bytea[])", (bodies,))
+            await self._session.execute("insert into raw_job (body) select unnest(%b::bytea[])", (bodies,))
 
     @override
     async def drain(self, count: int) -> Drained:
@@ -71,9 +69,7 @@ class Raw(System):
         if rows:
             for _, body in rows:
                 self._handler.value({"number": len(body)})
-            _ = await self._session.execute(
-                "delete from raw_job where id = any(%b)", (Int8Array(row[0] for row in rows),)
-            )
+            await self._session.execute("delete from raw_job where id = any(%b)", (Int8Array(row[0] for row in rows),))
             self._handler.last = time.monotonic()
         return len(rows)
 

@@ -5,8 +5,6 @@
 # pyright: reportUntypedClassDecorator=false, reportAttributeAccessIssue=false, reportFunctionMemberAccess=false
 # The rival lives in an environment of its own, which the type checker does not see.
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 from importlib.metadata import version
@@ -62,7 +60,7 @@ class Chancy(System):
     async def _commit(self, numbers: Sequence[int]) -> None:
         jobs = [handle.job.with_kwargs(**payload(number)) for number in numbers]
         async with self._producer.transaction(), self._producer.cursor(row_factory=dict_row) as cursor:
-            _ = await self._app.push_many_ex(cursor, jobs)
+            await self._app.push_many_ex(cursor, jobs)
 
     @override
     async def drain(self, count: int) -> Drained:

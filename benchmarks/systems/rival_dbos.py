@@ -4,8 +4,6 @@
 # pyright: reportUntypedFunctionDecorator=false, reportUnknownArgumentType=false
 # The rival lives in an environment of its own, which the type checker does not see.
 
-from __future__ import annotations
-
 import asyncio
 
 from dbos import DBOS, SQLAlchemyDatasource

@@ -5,8 +5,6 @@
 # pyright: reportUntypedBaseClass=false, reportUnknownLambdaType=false
 # The rival lives in an environment of its own, which the type checker does not see.
 
-from __future__ import annotations
-
 import asyncio
 import time
 from importlib.metadata import version
@@ -101,7 +99,7 @@ class Eventsourcing(System):
             "POSTGRES_PASSWORD": str(given.get("password", "none")),
         }
         with psycopg.connect(dsn, autocommit=True) as connection:
-            _ = connection.execute(
+            connection.execute(
                 sql.SQL("alter database {} set synchronous_commit = {}").format(
                     sql.Identifier(str(given["dbname"])), sql.Literal(self._synchronous_commit)
                 )
@@ -116,7 +114,7 @@ class Eventsourcing(System):
             for _ in range(REVISIONS - 1):
                 for account in accounts:
                     account.move(1)
-            _ = application.save(*accounts)
+            application.save(*accounts)
         application.close()
         return time.monotonic() - started
 

@@ -4,8 +4,6 @@
 # pyright: reportUnknownArgumentType=false, reportUnknownParameterType=false, reportUntypedFunctionDecorator=false
 # The rival lives in an environment of its own, which the type checker does not see.
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from importlib.metadata import version
 from typing import Any, Final, override
@@ -56,7 +54,7 @@ class FaststreamOutbox(System):
         jobs = [payload(number) for number in numbers]
         async with self._producer.begin():
             if len(jobs) == 1:
-                _ = await self._publisher.publish(jobs[0], queue=QUEUE, session=self._producer)
+                await self._publisher.publish(jobs[0], queue=QUEUE, session=self._producer)
             else:
                 await self._publisher.publish_batch(*jobs, queue=QUEUE, session=self._producer)
 

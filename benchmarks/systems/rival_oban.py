@@ -5,8 +5,6 @@
 # pyright: reportUntypedClassDecorator=false, reportAttributeAccessIssue=false, reportFunctionMemberAccess=false
 # The rival lives in an environment of its own, which the type checker does not see.
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from importlib.metadata import version
 from typing import Any, Final, override
@@ -64,7 +62,7 @@ class Oban(System):
     async def _commit(self, numbers: Sequence[int]) -> None:
         jobs = [Work.new(payload(number)) for number in numbers]
         async with self._producer.transaction():
-            _ = await self._client.enqueue_many(jobs, conn=self._producer)
+            await self._client.enqueue_many(jobs, conn=self._producer)
 
     @override
     async def drain(self, count: int) -> Drained:

@@ -4,8 +4,6 @@
 # pyright: reportUnknownArgumentType=false, reportUnknownParameterType=false, reportUntypedFunctionDecorator=false
 # The rival lives in an environment of its own, which the type checker does not see.
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from datetime import timedelta
@@ -54,7 +52,7 @@ class PgQueuer(System):
     async def _commit(self, numbers: Sequence[int]) -> None:
         jobs = [payload_text(number).encode() for number in numbers]
         async with self._connection.transaction():
-            _ = await self._queries.enqueue([ENTRYPOINT] * len(jobs), jobs, [0] * len(jobs))
+            await self._queries.enqueue([ENTRYPOINT] * len(jobs), jobs, [0] * len(jobs))
 
     @override
     async def drain(self, count: int) -> Drained:

@@ -4,8 +4,6 @@
 # pyright: reportUnknownArgumentType=false, reportUnknownParameterType=false, reportUntypedFunctionDecorator=false
 # The rival lives in an environment of its own, which the type checker does not see.
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
@@ -59,7 +57,7 @@ class Procrastinate(System):
     async def _commit(self, numbers: Sequence[int]) -> None:
         jobs = [payload(number) for number in numbers]
         async with self._producer.transaction():
-            _ = await self._task.configure(connection=self._producer).batch_defer_async(*jobs)
+            await self._task.configure(connection=self._producer).batch_defer_async(*jobs)
 
     @override
     async def drain(self, count: int) -> Drained:
@@ -96,6 +94,6 @@ class Procrastinate(System):
 
 
 async def _ended(worker: asyncio.Task[None]) -> None:
-    _ = worker.cancel()
+    worker.cancel()
     with suppress(asyncio.CancelledError):
         await worker

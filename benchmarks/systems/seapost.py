@@ -1,7 +1,5 @@
 """Seapost at default settings, through its public API: `append` in the caller's transaction, and a `Worker`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from importlib.metadata import version
@@ -74,10 +72,10 @@ class Seapost(System):
         made = [self._kind(number=number, filler=FILLER) for number in numbers]
         async with self._producer.transaction():
             if len(made) == 1:
-                _ = await self._outbox.append_async(self._producer, made[0], key=numbers[0], revision=1)
+                await self._outbox.append_async(self._producer, made[0], key=numbers[0], revision=1)
             else:
                 prepared = [seapost.prepare(event, key=event.number, revision=1) for event in made]
-                _ = await self._outbox.append_many_async(self._producer, prepared)
+                await self._outbox.append_many_async(self._producer, prepared)
 
     def _worker(self) -> Worker:
         self._handler.reset()

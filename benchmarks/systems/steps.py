@@ -1,7 +1,5 @@
 """Steps that each insert a row through a SQLAlchemy session: in bare transactions, and in a resumable task."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack
 from typing import Final
@@ -29,7 +27,7 @@ class Bare:
     def _load(self, steps: int) -> None:
         with self._sessions() as session:
             for n in range(steps):
-                _ = session.execute(INSERT, {"n": n})
+                session.execute(INSERT, {"n": n})
                 session.commit()
 
     async def close(self) -> None:
@@ -52,19 +50,19 @@ class Resumable:
             with sessions() as session:
                 for n in range(jobs.resume(session, 0), steps):
                     with jobs.step(session, n + 1):
-                        _ = session.execute(INSERT, {"n": n})
-            _ = loop.call_soon_threadsafe(self._ended.set)
+                        session.execute(INSERT, {"n": n})
+            loop.call_soon_threadsafe(self._ended.set)
 
         self._load = load
-        _ = await asyncio.to_thread(migrate, url, applications=[jobs])
-        _ = await self._stack.enter_async_context(Worker(jobs, dsn=url))
+        await asyncio.to_thread(migrate, url, applications=[jobs])
+        await self._stack.enter_async_context(Worker(jobs, dsn=url))
 
     async def run(self, steps: int) -> None:
         """Return after the last step."""
         self._ended.clear()
         with self._sessions.begin() as session:
-            _ = self._load.enqueue(session, steps)
-        _ = await self._ended.wait()
+            self._load.enqueue(session, steps)
+        await self._ended.wait()
 
     async def close(self) -> None:
         """Stop the worker."""

@@ -3,8 +3,6 @@
 Every time is `time.monotonic()`, which processes of one machine share.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -3,8 +3,6 @@
 In the repository they remain links, and `tests/contract/test_links.py` checks their files and headings.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

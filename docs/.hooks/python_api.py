@@ -1,7 +1,5 @@
 """Renders the Python API reference from signatures and Google-style docstrings."""
 
-from __future__ import annotations
-
 import ast
 import copy
 import importlib

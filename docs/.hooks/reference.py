@@ -4,8 +4,6 @@ MkDocs calls `on_pre_build`; `python docs/.hooks/reference.py` does the same wit
 that they can be read in the repository, and a test fails when they are stale.
 """
 
-from __future__ import annotations
-
 import inspect
 import os
 import re
@@ -74,7 +72,7 @@ def on_pre_build(**_: object) -> None:
         if not path.is_file() or path.read_text(encoding="utf-8") != text:
             if os.environ.get("CI"):
                 raise SystemExit(f"{path.resolve().relative_to(ROOT)} is stale; run `make generate` and commit it")
-            _ = path.write_text(text, encoding="utf-8")
+            path.write_text(text, encoding="utf-8")
 
 
 # Commands -----------------------------------------------------------------------------------------------

@@ -6,8 +6,6 @@ drain are those of `seapost.testing`; in production `manage.py seapost_worker` r
 # pyright: basic, reportAttributeAccessIssue=false, reportGeneralTypeIssues=false, reportArgumentType=false
 # Django has no types of its own.
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import Final

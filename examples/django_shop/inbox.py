@@ -2,8 +2,6 @@
 # pyright: basic, reportAttributeAccessIssue=false, reportGeneralTypeIssues=false, reportArgumentType=false
 # Django has no types of its own.
 
-from __future__ import annotations
-
 from django.core.mail import send_mail
 
 import seapost

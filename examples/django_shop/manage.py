@@ -2,8 +2,6 @@
 # pyright: basic, reportAttributeAccessIssue=false, reportArgumentType=false
 # Django has no types of its own.
 
-from __future__ import annotations
-
 import os
 
 from django.core.management import execute_from_command_line

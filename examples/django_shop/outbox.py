@@ -1,7 +1,5 @@
 """The events and their routes."""
 
-from __future__ import annotations
-
 import seapost
 
 

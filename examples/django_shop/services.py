@@ -2,8 +2,6 @@
 # pyright: basic, reportAttributeAccessIssue=false, reportGeneralTypeIssues=false, reportArgumentType=false
 # Django has no types of its own.
 
-from __future__ import annotations
-
 from uuid import UUID
 
 from django.db import transaction

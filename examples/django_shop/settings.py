@@ -1,7 +1,5 @@
 """Settings of the project; the database comes from `DJANGO_SHOP_DSN`."""
 
-from __future__ import annotations
-
 import os
 from typing import Final
 

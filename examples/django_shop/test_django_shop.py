@@ -2,8 +2,6 @@
 # pyright: basic, reportAttributeAccessIssue=false, reportArgumentType=false
 # Django has no types of its own.
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from django.core import mail

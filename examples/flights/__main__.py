@@ -1,7 +1,5 @@
 """`python -m examples.flights`, which `make demo` runs: the report, then the evidence as the last line."""
 
-from __future__ import annotations
-
 import sys
 from typing import Final
 

@@ -5,8 +5,6 @@ in flight, because killing an idle process tests nothing. A dispatcher is paused
 response, so it resumes with stale fencing tokens.
 """
 
-from __future__ import annotations
-
 import random
 import signal
 import time
@@ -195,7 +193,7 @@ class Chaos(ChaosLoop):
         sessions = self._observers[SOURCE].execute(_SESSIONS, parameters).fetchall()
         chosen = self._rng.sample(sessions, min(len(sessions), self._rng.randint(1, SESSIONS_MAX)))
         for process_id, application, _ in chosen:
-            _ = self._observers[SOURCE].execute("select pg_terminate_backend(%s)", (process_id,))
+            self._observers[SOURCE].execute("select pg_terminate_backend(%s)", (process_id,))
             self._note("terminate", str(application), "a database session")
 
     def _awake(self, target: str) -> str:

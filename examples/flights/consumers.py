@@ -4,8 +4,6 @@ The handlers do not deduplicate. They increment a row, and the inbox commits tha
 one with `seapost serve examples.flights.consumers:punctuality`.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import psycopg
@@ -28,7 +26,7 @@ Transaction = psycopg.Connection[Any]
 def count_completed(transaction: Transaction, event: FlightCompleted) -> None:
     """A flight left: one more flight of its carrier, on time or not, with its delay."""
     delay = event.arrival_delay_minutes
-    _ = transaction.execute(
+    transaction.execute(
         """
         with turn as materialized (select pg_advisory_xact_lock(hashtext('punctuality')))
         insert into punctuality as p (carrier, flights, on_time, delay_minutes)
@@ -44,7 +42,7 @@ def count_completed(transaction: Transaction, event: FlightCompleted) -> None:
 @punctuality.consumer(FlightCancelled)
 def count_cancelled(transaction: Transaction, event: FlightCancelled) -> None:
     """A flight never left: one more cancellation of its carrier."""
-    _ = transaction.execute(
+    transaction.execute(
         """
         with turn as materialized (select pg_advisory_xact_lock(hashtext('punctuality')))
         insert into punctuality as p (carrier, cancelled)
@@ -57,7 +55,7 @@ def count_cancelled(transaction: Transaction, event: FlightCancelled) -> None:
 @mileage.consumer(FlightCompleted)
 def count_miles(transaction: Transaction, event: FlightCompleted) -> None:
     """A flight left: its miles go to its aircraft, or to the row of those whose tail number nobody wrote down."""
-    _ = transaction.execute(
+    transaction.execute(
         """
         with turn as materialized (select pg_advisory_xact_lock(hashtext('mileage')))
         insert into mileage as m (tailnum, flights, miles)

@@ -1,7 +1,5 @@
 """Selects the flights that a run uses."""
 
-from __future__ import annotations
-
 import csv
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Every process connects with no more rights than its part needs: the role is set 
 missing grant would show here first.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Mapping
@@ -102,16 +100,16 @@ def create(databases: Databases) -> None:
     """Make and migrate the databases, their tables and grants, and activate the routes."""
     with psycopg.connect(databases.server_dsn, autocommit=True, application_name=OBSERVER) as connection:
         for name in databases.names.values():
-            _ = connection.execute(sql.SQL("create database {}").format(sql.Identifier(name)))
+            connection.execute(sql.SQL("create database {}").format(sql.Identifier(name)))
     is_stream = LATECOMER in databases.dsns
     for part, dsn in databases.dsns.items():
         kind = PUNCTUALITY if part == LATECOMER else part
-        _ = migrate(dsn)
+        migrate(dsn)
         with databases.observe(part) as connection:
-            _ = connection.execute(TABLES[kind])
+            connection.execute(TABLES[kind])
         if is_stream:
             destination = Destination(STREAM, publish_only=True) if part == SOURCE else Destination(kind)
-            _ = apply_routes(routes_to(destination), dsn)
+            apply_routes(routes_to(destination), dsn)
     if not is_stream:
         asyncio.run(_apply_routes(databases))
 
@@ -120,7 +118,7 @@ def drop(databases: Databases) -> None:
     """Drop those of the databases that exist, whoever is still connected."""
     with psycopg.connect(databases.server_dsn, autocommit=True, application_name=OBSERVER) as connection:
         for name in databases.names.values():
-            _ = connection.execute(sql.SQL("drop database if exists {} with (force)").format(sql.Identifier(name)))
+            connection.execute(sql.SQL("drop database if exists {} with (force)").format(sql.Identifier(name)))
 
 
 async def _apply_routes(databases: Databases) -> None:

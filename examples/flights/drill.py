@@ -5,8 +5,6 @@ restored where nothing else is; the consumers' own handlers then count the archi
 read by plain SQL from both servers; that the drill says it passed is asked for as well, and is not enough.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
@@ -78,7 +76,7 @@ def _replay(inbox: seapost.Inbox) -> seapost.Projection:
     def fold(transaction: psycopg.Connection[Any], items: Sequence[Folded]) -> None:
         for item in items:
             pair = (item.event.event_type, item.event.event_schema_version)
-            _ = inbox.handlers[pair].function(transaction, item.event)
+            inbox.handlers[pair].function(transaction, item.event)
 
     return projection
 
@@ -87,7 +85,7 @@ def drill(databases: Databases, folder: Path) -> Drilled:
     """Archive the run into the folder, restore it on a second server there, and compare both."""
     archives = Folder(folder / "private" / "archives")
     with closing(databases.observe(SOURCE)) as source:
-        _ = Export(source, archives, kind="event", before=_now(source), actor=ACTOR).run()
+        Export(source, archives, kind="event", before=_now(source), actor=ACTOR).run()
         before = _digests(source)
     server = EmbeddedServer(folder / "second", durable=False)
     try:

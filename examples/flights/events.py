@@ -1,7 +1,5 @@
 """Two event types and their routes."""
 
-from __future__ import annotations
-
 import seapost
 
 PUNCTUALITY = "punctuality"

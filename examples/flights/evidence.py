@@ -4,8 +4,6 @@ A missing effect counts as lost and an extra one as doubled. A row with the righ
 the tables are also compared cell by cell.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Nothing here knows events, databases or handlers, and nothing there knows this f
 It reads columns by position and sums with counters, where the consumers read payloads and add one row at a time.
 """
 
-from __future__ import annotations
-
 import csv
 from collections import Counter
 from dataclasses import dataclass
@@ -45,7 +43,7 @@ def compute(selection: Selection) -> Expected:
     """Sum up the chosen lines of the file."""
     with open_flights() as text:
         lines = csv.reader(text)
-        _ = next(lines)
+        next(lines)
         chosen = (line for line in lines if selection.month is None or line[_MONTH] == str(selection.month))
         return sum_up(list(islice(chosen, selection.count_max)))
 

@@ -3,8 +3,6 @@
 The questions go to the fact tables themselves. Nothing is asked of a dispatcher, a consumer or a metric.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Ctrl-C and its kin, held back for the moments in which something has started and nobody can name it yet."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Generator
 from contextlib import contextmanager
@@ -26,11 +24,11 @@ def held_back() -> Generator[None]:
     before = {number: signal.getsignal(number) for number in ENDING}
     heard = {number: handler for number, handler in before.items() if handler is not signal.SIG_IGN}
     for number in heard:
-        _ = signal.signal(number, note)
+        signal.signal(number, note)
     try:
         yield
     finally:
         for number, handler in heard.items():
-            _ = signal.signal(number, handler)
+            signal.signal(number, handler)
         if caught:
             raise KeyboardInterrupt(caught[0])

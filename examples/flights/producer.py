@@ -4,8 +4,6 @@ It occasionally rolls back after appending; those events must never be delivered
 resumes from the flights committed in its own table, so no event is appended twice.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import random
@@ -109,8 +107,8 @@ def store(connection: psycopg.Connection, flights: list[Flight]) -> list[seapost
         )
         for flight, event in zip(flights, events, strict=True)
     ]
-    _ = connection.execute(_INSERT, [list(column) for column in zip(*rows, strict=True)])
-    _ = seapost.append_many(connection, events)
+    connection.execute(_INSERT, [list(column) for column in zip(*rows, strict=True)])
+    seapost.append_many(connection, events)
     return events
 
 
@@ -122,7 +120,7 @@ def take_back(connection: psycopg.Connection, flights: list[Flight]) -> None:
             seen = [event.event_id for event in store(connection, flights)]
             raise ChangedMind
     except ChangedMind:
-        _ = connection.execute("insert into taken_back (event_id) select unnest(%s::uuid[])", (seen,))
+        connection.execute("insert into taken_back (event_id) select unnest(%s::uuid[])", (seen,))
 
 
 def produce(dsn: str, settings: ProducerSettings) -> None:
@@ -141,7 +139,7 @@ def produce(dsn: str, settings: ProducerSettings) -> None:
                     take_back(connection, batch)
                     take_back_first = False
                 with connection.transaction():
-                    _ = store(connection, batch)
+                    store(connection, batch)
                 break
             except psycopg.OperationalError:
                 connection.close()
@@ -149,7 +147,7 @@ def produce(dsn: str, settings: ProducerSettings) -> None:
                 if _is_stored(connection, batch):
                     break
         done += len(batch)
-        _ = pace.wait(max(0.0, started + done / settings.flights_per_second - time.monotonic()))
+        pace.wait(max(0.0, started + done / settings.flights_per_second - time.monotonic()))
     connection.close()
 
 
@@ -164,7 +162,7 @@ def _connect(dsn: str) -> psycopg.Connection:
         try:
             return psycopg.connect(dsn, autocommit=True, application_name=APPLICATION_NAME)
         except psycopg.OperationalError:
-            _ = pause.wait(RECONNECT_SECONDS)
+            pause.wait(RECONNECT_SECONDS)
     return psycopg.connect(dsn, autocommit=True, application_name=APPLICATION_NAME)
 
 

@@ -1,7 +1,5 @@
 """What is seen while it runs: two bars and the last incident on a terminal, a line every few seconds elsewhere."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """The report: what was done to the run, what came of it, and the consumers' tables beside the file's."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final

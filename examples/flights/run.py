@@ -1,7 +1,5 @@
 """One run from set-up to evidence: a server, three databases, five processes, and the chaos among them."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 import time
@@ -67,13 +65,13 @@ def run(settings: DemoSettings, console: Console) -> Outcome:
             databases = stack.enter_context(_databases(settings, folder))
             broker = stack.enter_context(NatsCluster(folder / "private/nats")) if settings.transport == "nats" else None
             supervisor = Supervisor(folder / "private", preload=PRELOAD)
-            _ = stack.callback(supervisor.close)
+            stack.callback(supervisor.close)
             workers = Workers(folder / "private", databases, broker.url if broker else None)
             workers.start(supervisor)
         started = time.monotonic()
         chaos = _deliver(settings, console, workers, supervisor, databases, expected, measure, broker)
-        _ = supervisor.end(DISPATCHERS)
-        _ = supervisor.end(CONSUMERS)
+        supervisor.end(DISPATCHERS)
+        supervisor.end(CONSUMERS)
         seconds = time.monotonic() - started
         facts = gather_from(databases)
         evidence = judge(facts, expected, kills=supervisor.kills)
@@ -200,12 +198,12 @@ def _databases(settings: DemoSettings, folder: Path) -> Generator[Databases]:
     with ExitStack() as stack:
         if settings.server_dsn is None:
             server = EmbeddedServer(folder / "data", settings=SERVER_SETTINGS)
-            _ = stack.callback(server.stop)
+            stack.callback(server.stop)
             with held_back():
                 server.start()
             databases = databases_of_run.choose_names(server.dsn(), is_stream=is_stream)
         else:
             databases = databases_of_run.choose_names(settings.server_dsn, is_stream=is_stream)
-            _ = stack.callback(databases_of_run.drop, databases)
+            stack.callback(databases_of_run.drop, databases)
         databases_of_run.create(databases)
         yield databases

@@ -1,7 +1,5 @@
 """What a run of the demo is told, and what follows from it: pace, chaos, leases."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass

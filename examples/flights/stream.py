@@ -4,8 +4,6 @@ The producer finishes while every subscriber is down. Two then start, and a thir
 storage before they have read everything; they report the gap, and one command republishes what is missing.
 """
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Callable, Sequence
@@ -95,7 +93,7 @@ class StreamRun:
                 self._observers[part] = stack.enter_context(closing(self._databases.observe(part)))
             self._publish(broker, expected)
             self._subscribe(broker, expected)
-            _ = self._supervisor.end([*SUBSCRIBERS, *DISPATCHERS])
+            self._supervisor.end([*SUBSCRIBERS, *DISPATCHERS])
             outboxes = {name: (self._observers[name], inbox) for name, inbox in SUBSCRIBERS.items()}
             facts = gather(self._observers[SOURCE], self._observers[PUNCTUALITY], self._observers[MILEAGE], outboxes)
         late = replace(expected, tables=replace(expected.tables, latecomer=expected.tables.punctuality))
@@ -103,7 +101,7 @@ class StreamRun:
 
     def _publish(self, broker: NatsCluster, expected: Expected) -> None:
         measure = measure_for(expected.events)
-        _ = ensure_pair(self._folder / "signing.pem", self._folder / "verifying.pem")
+        ensure_pair(self._folder / "signing.pem", self._folder / "verifying.pem")
         for name in DISPATCHERS:
             text = _DISPATCH.format(destination=STREAM) + _PUBLISH.format(url=broker.url)
             self._start(name, text, self._databases.as_role(SOURCE, "dispatcher"))
@@ -111,7 +109,7 @@ class StreamRun:
         environment = pace.to_environment(self._databases.as_role(SOURCE, "producer"))
         self._supervisor.start(PRODUCER, "-m", "examples.flights.producer", environment=environment, restarts=False)
         self._kills_left = max(1, measure.kills // 2)
-        _ = self._until("publishing", self._unpublished, lambda found: found == [(0, expected.events)], DISPATCHERS)
+        self._until("publishing", self._unpublished, lambda found: found == [(0, expected.events)], DISPATCHERS)
         self._say(f"published {expected.events:,} events with every subscriber down; the producer has no backlog")
 
     def _subscribe(self, broker: NatsCluster, expected: Expected) -> None:
@@ -132,9 +130,9 @@ class StreamRun:
         start(PUNCTUALITY)
         start(MILEAGE)
         early, fifth = (PUNCTUALITY, MILEAGE), expected.completed // 5
-        _ = self._until("intake", self._standing, lambda found: all(row[0] > fifth for row in found[:2]), early)
+        self._until("intake", self._standing, lambda found: all(row[0] > fifth for row in found[:2]), early)
         start(LATECOMER)
-        _ = self._until("the late subscriber", self._standing, lambda found: found[2][0] > 0, early)
+        self._until("the late subscriber", self._standing, lambda found: found[2][0] > 0, early)
         broker.wipe()
         broker.start()
         self._say("two subscribers started, and a third joined late; then the broker lost its storage")
@@ -146,15 +144,15 @@ class StreamRun:
             environment = {"SEAPOST_DATABASE_DSN": self._databases.source}
             self._supervisor.start("republish", *SEAPOST, *command, environment=environment, restarts=False)
             self._say(f"running: seapost {' '.join(command)}")
-        _ = self._until(
+        self._until(
             "repair", self._standing, lambda rows: all(map(is_done, rows, SUBSCRIBERS, strict=False)), (*SUBSCRIBERS,)
         )
-        _ = self._until("republishing", self._unpublished, lambda rows: rows == [(0, expected.events)], ())
+        self._until("republishing", self._unpublished, lambda rows: rows == [(0, expected.events)], ())
         self._say("every subscriber has every event")
 
     def _start(self, name: str, settings: str, dsn: str, *options: str) -> None:
         file = self._folder / f"{name}.toml"
-        _ = file.write_text(settings, encoding="utf-8")
+        file.write_text(settings, encoding="utf-8")
         environment = {"SEAPOST_CONFIG": str(file), "SEAPOST_DATABASE_DSN": dsn}
         self._supervisor.start(name, *SEAPOST, "dispatch", *options, environment=environment)
 

@@ -1,7 +1,5 @@
 """The two tables that everything is about: once as the consumers kept them, once as the file says they must be."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 NO_TAILNUM = "(none)"

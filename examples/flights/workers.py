@@ -4,8 +4,6 @@ They are the commands of the command line with settings in files and variables, 
 Seapost is called from inside the demo to make them work.
 """
 
-from __future__ import annotations
-
 import re
 import socket
 import time
@@ -102,13 +100,13 @@ class Workers:
             + (f'consumer_key_files = ["{name}/verifying.pem"]\n' if broker_url else "")
             for name in CONSUMERS
         ]
-        _ = (folder / "dispatch.toml").write_text(_DISPATCH_FILE + "".join(destinations), encoding="utf-8")
+        (folder / "dispatch.toml").write_text(_DISPATCH_FILE + "".join(destinations), encoding="utf-8")
         for name in CONSUMERS:
             text = _SERVE_FILE.format(host=HOST, port=self.ports[name])
             if broker_url:
                 _write_keys(folder / name)
                 text = _CONSUME_FILE.format(name=name, port=self.ports[name], url=broker_url)
-            _ = (folder / f"{name}.toml").write_text(text, encoding="utf-8")
+            (folder / f"{name}.toml").write_text(text, encoding="utf-8")
 
     def start(self, supervisor: Supervisor) -> None:
         """Start consumers and dispatchers, and return when all of them are up.
@@ -171,4 +169,4 @@ class Workers:
 
 
 def _write_keys(folder: Path) -> None:
-    _ = ensure_pair(folder / "signing.pem", folder / "verifying.pem")
+    ensure_pair(folder / "signing.pem", folder / "verifying.pem")

@@ -1,7 +1,5 @@
 """`python -m examples.invoicing`: two customers with four endpoints, of which one fails twice and one is gone."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import tempfile

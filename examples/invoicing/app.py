@@ -1,7 +1,5 @@
 """The application. Each function runs in its caller's transaction."""
 
-from __future__ import annotations
-
 import base64
 import secrets
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """What takes days in production, with the testing kit."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 

@@ -6,8 +6,6 @@ by the task and only moves forward, because results of one task may arrive in an
 `task.needs_review` is neither success nor failure: an operator must review it, and an authoritative result may follow.
 """
 
-from __future__ import annotations
-
 import os
 import sqlite3
 import threading

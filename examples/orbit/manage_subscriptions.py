@@ -8,8 +8,6 @@ Changes use optimistic locking. Without `--revision`, the current revision is fe
 use; a program should pass the revision that it last read.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

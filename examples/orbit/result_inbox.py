@@ -8,8 +8,6 @@ is delivered again, the inbox knows it, and nothing is applied twice. `--db` tak
 (PostgreSQL).
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import contextlib

@@ -13,8 +13,6 @@
 Each receipt is one line of JSON. A receipt says that the result is in the journal: subscribers will get it.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

@@ -4,8 +4,6 @@ An embedded server holds two databases, one for orders and one for billing. The 
 invoice and its receipt commit together; the dispatcher acknowledges only after verifying the receipt.
 """
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from collections.abc import Generator

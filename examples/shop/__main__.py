@@ -3,8 +3,6 @@
 Both services run under uvicorn, on an embedded PostgreSQL server.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

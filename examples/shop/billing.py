@@ -4,8 +4,6 @@ Each handler writes through a SQLAlchemy Session whose transaction also holds th
 receipt commit atomically.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Switches the fixtures of `seapost.testing` on for the shop's tests."""
 
-from __future__ import annotations
-
 import pytest
 
 import seapost

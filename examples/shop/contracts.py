@@ -1,7 +1,5 @@
 """The events and routes that both services share."""
 
-from __future__ import annotations
-
 import seapost
 
 

@@ -1,7 +1,5 @@
 """The service that takes orders. Each change of an order and its event commit together."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, nullcontext

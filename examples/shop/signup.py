@@ -1,7 +1,5 @@
 """A whole service in one file: it stores a sign-up, and its worker sends the welcome mail."""
 
-from __future__ import annotations
-
 import os
 import smtplib
 from collections.abc import AsyncGenerator, Iterator

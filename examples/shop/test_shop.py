@@ -1,7 +1,5 @@
 """The shop's own tests, on real databases, without a running dispatcher."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator
 from http import HTTPStatus
 

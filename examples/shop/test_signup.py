@@ -1,7 +1,5 @@
 """The usual tests of a FastAPI service: one database, and a transaction for each test that is rolled back."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from email.message import EmailMessage
 from http import HTTPStatus

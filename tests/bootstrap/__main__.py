@@ -3,8 +3,6 @@
 The server is the embedded one, or the one that SEAPOST_TEST_DSN names.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

@@ -4,8 +4,6 @@ Envelopes, identifiers and digests are computed here once more, with `rfc8785` i
 that a mistake of the take-over cannot agree with its judge.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Judges a finished take-over by the facts in the database, against what was planted."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from hashlib import sha256

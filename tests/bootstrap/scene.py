@@ -1,7 +1,5 @@
 """A database with an old outbox beside Seapost's schema, and the declaration of its owner."""
 
-from __future__ import annotations
-
 import types
 from collections.abc import Generator
 from contextlib import contextmanager
@@ -79,5 +77,5 @@ def finish(database: TestDatabase) -> Finished:
     """One run with its verification."""
     with reading(database) as opened:
         work = Backfill(opened, actor=ACTOR, settings=SETTINGS)
-        _ = work.run()
+        work.run()
         return golden.finish(opened, work.migration, actor=ACTOR)

@@ -1,7 +1,5 @@
 """One take-over as it happens: old code still writes, new events are appended, the run is killed again and again."""
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from dataclasses import dataclass
@@ -57,7 +55,7 @@ class _OldCode:
                 size = min(LATE_CHUNK, count - start)
                 self.expected |= legacy.fill(connection, size, seed, first=first + start)
                 envelopes = [_continued(start + place) for place in range(3)]
-                _ = connection.execute("select seapost.outbox_append_v1(%s)", (envelopes,))
+                connection.execute("select seapost.outbox_append_v1(%s)", (envelopes,))
                 connection.commit()
                 self.appended += map(builders.event_id_of, envelopes)
 
@@ -82,7 +80,7 @@ def trial(database: TestDatabase, folder: Path, *, rows: int, seed: int, kills: 
         with Running("bootstrap", "run", legacy.DECLARED, "--batch", "100", *LIMIT, folder=folder, env=env) as run:
             eventually(lambda at=at: kernel.value(_DONE) >= at, what=f"{at} rows", deadline_seconds=SECONDS_MAX)
             run.signal(SIGKILL)
-            _ = run.finish()
+            run.finish()
     old_code.join()
     expected |= old_code.expected
     command = ("bootstrap", "run", legacy.DECLARED, "--finish", "--json", *LIMIT)

@@ -1,7 +1,5 @@
 """A page in the system's Chromium. A CSP violation, script error or external request fails the test."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

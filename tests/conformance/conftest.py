@@ -1,7 +1,5 @@
 """What the suite runs on: every driver, directly, and on request also through both kinds of PgBouncer."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """One suite for every library and mode: the caller's transaction decides everything, and nothing else does."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 from datetime import UTC, datetime

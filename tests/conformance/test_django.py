@@ -1,7 +1,5 @@
 """What only Django has: several databases, transactions by hand, and blocks that are broken before they end."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Append while the ground moves: locks, cancellation, lost connections, other sessions, other isolation levels."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Generator
 

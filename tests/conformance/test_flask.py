@@ -1,7 +1,5 @@
 """Handlers and effects that use a global session, and writes that they leave in another."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Receipt and effect are one transaction of the consumer's own library, whatever its handler does."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence

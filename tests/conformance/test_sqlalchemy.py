@@ -1,7 +1,5 @@
 """What only SQLAlchemy has: flushes, its own ways to begin, and errors that quote their parameters."""
 
-from __future__ import annotations
-
 import traceback
 from collections.abc import Iterator
 from typing import Any, cast

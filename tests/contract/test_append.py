@@ -1,7 +1,5 @@
 """One suite for both colours of append: the caller's transaction decides everything."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The Basics stay short, plain and executed."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

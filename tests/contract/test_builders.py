@@ -1,7 +1,5 @@
 """The documents that tests build with `rfc8785` alone are documents that the contracts of Seapost accept."""
 
-from __future__ import annotations
-
 import json
 
 from seapost.contracts.delivery_set import DeliverySetDefinition

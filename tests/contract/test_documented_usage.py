@@ -1,7 +1,5 @@
 """Commands, imports, metrics and links in the documentation exist in this release."""
 
-from __future__ import annotations
-
 import ast
 import pkgutil
 import re

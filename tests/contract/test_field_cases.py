@@ -1,7 +1,5 @@
 """The page of field cases and the tests agree: what it calls a proof exists and is marked with the case."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

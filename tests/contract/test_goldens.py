@@ -1,7 +1,5 @@
 """The published vectors: this release, its JSON Schemas and another language all agree with every one of them."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil
@@ -80,7 +78,7 @@ def test_a_changed_vector_is_noticed(tmp_path: Path, title: str, case: str, chan
     target = tmp_path / title / f"{case}.json"
     target.parent.mkdir()
     kept = {name: value for name, value in fields.items() if value is not None}
-    _ = target.write_text(json.dumps(kept), encoding="utf-8")
+    target.write_text(json.dumps(kept), encoding="utf-8")
     (result,) = verify_goldens(tmp_path)
     assert (result.title, result.case) == (title, case)
     assert result.problem

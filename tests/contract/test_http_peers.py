@@ -1,7 +1,5 @@
 """What the HTTP transport makes of peers that misbehave: always one outcome for each delivery, within its limits."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable, Sequence

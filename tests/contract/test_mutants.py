@@ -1,7 +1,5 @@
 """The catalogue of mutants fits the source and the tests as they are now, so that `make mutants` proves something."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

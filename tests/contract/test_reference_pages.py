@@ -1,7 +1,5 @@
 """The reference pages say what the code says, and every settings file that the documentation shows can be loaded."""
 
-from __future__ import annotations
-
 import importlib.util
 import re
 from collections.abc import Iterator

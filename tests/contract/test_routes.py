@@ -1,7 +1,5 @@
 """Declared routes become delivery sets: planned, registered, activated, compared."""
 
-from __future__ import annotations
-
 import psycopg
 import pytest
 

@@ -1,7 +1,5 @@
 """Every SQL file parses before any server sees it, PL/pgSQL bodies included, and says what it does."""
 
-from __future__ import annotations
-
 import re
 from graphlib import TopologicalSorter
 

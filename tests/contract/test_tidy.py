@@ -1,7 +1,5 @@
 """Lint rules for the repository: sizes, names, import cycles, current mutants, and no machine paths."""
 
-from __future__ import annotations
-
 import ast
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The trace itself: what counts as proof, and which claims it refuses."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """One suite for every transport: the same deliveries end in the same outcomes, in process and over HTTP."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress

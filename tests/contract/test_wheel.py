@@ -1,7 +1,5 @@
 """What the built wheel holds."""
 
-from __future__ import annotations
-
 from zipfile import ZipFile
 
 import pytest

@@ -1,7 +1,5 @@
 """An Alembic revision installs Seapost, and autogenerate leaves its schema alone."""
 
-from __future__ import annotations
-
 import io
 import logging
 from contextlib import suppress

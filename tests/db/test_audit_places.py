@@ -4,8 +4,6 @@ Each case is produced behind the triggers' back, by a superuser in replica mode,
 every state; the sound database reports nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import LiteralString
 

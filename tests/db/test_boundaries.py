@@ -1,7 +1,5 @@
 """What no single function says: databases that share nothing, one golden everywhere, and the end of a delivery."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 from importlib.resources import files

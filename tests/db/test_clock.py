@@ -1,7 +1,5 @@
 """Whose clock: every lease and due time is the database's, as an interval from its own now (F19)."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import psycopg

@@ -1,7 +1,5 @@
 """What a proof says of a projection, what a later look makes of it, and that no single fault passes."""
 
-from __future__ import annotations
-
 import asyncio
 from hashlib import sha256
 from typing import Any, Final
@@ -58,7 +56,7 @@ def test_a_complete_version_is_proved_and_stays_current_until_something_changes(
     database: TestDatabase, kernel: Kernel
 ) -> None:
     """The manifest holds every input; the answer is current exactly while all of them are the same."""
-    _ = built(database, kernel)
+    built(database, kernel)
     projection = kit.accounts("2")
     proof = prove(kernel.connection, projection)
     assert (proof.result, proof.document["integrity"]) == (COMPLETE, "passed")
@@ -77,11 +75,11 @@ def test_a_complete_version_is_proved_and_stays_current_until_something_changes(
 @pytest.mark.req("ORD-13", "NEG-35")
 def test_a_certain_gap_is_said_and_stale_never_says_complete(database: TestDatabase, kernel: Kernel) -> None:
     """An awaited revision is a certain gap, in a proof and in a later look."""
-    _ = built(database, kernel)
+    built(database, kernel)
     projection = kit.accounts("2")
     assert prove(kernel.connection, projection).is_complete
     kernel.append(kit.moved("gap", 2))
-    _ = kit.rebuild(database, projection)
+    kit.rebuild(database, projection)
     assert summary(compare(kernel.connection, projection)) == (
         "verified",
         "stale",
@@ -104,10 +102,10 @@ def test_the_metrics_of_a_projection_say_what_it_lacks(database: TestDatabase, k
     """Time to apply, events without receipt, open gaps and refused schemas: each has a line for its consumer."""
     foreign = kit.moved("harbour", 1, producer="harbour")
     odd = kit.delivery(builders.envelope(kit.MOVED, payload={"amount": "much"}), "2")
-    _ = asyncio.run(kit.deliver(database, kit.accounts("2", many=False), kit.delivery(foreign, "2"), odd))
+    asyncio.run(kit.deliver(database, kit.accounts("2", many=False), kit.delivery(foreign, "2"), odd))
     kernel.append(kit.moved("behind", 2))
-    _ = kit.rebuild(database, kit.accounts("2"), on_poison=OnPoison.SKIP)
-    _ = asyncio.run(kit.deliver(database, kit.accounts("2"), kit.delivery(kit.moved("ahead", 2), "2")))
+    kit.rebuild(database, kit.accounts("2"), on_poison=OnPoison.SKIP)
+    asyncio.run(kit.deliver(database, kit.accounts("2"), kit.delivery(kit.moved("ahead", 2), "2")))
     proof = prove(kernel.connection, kit.accounts("2"))
     assert proof.document["eventReceiptAntiJoin"] == 3  # the refused one, and the two behind a gap
     lines = metrics.exposition().decode().splitlines()
@@ -120,7 +118,7 @@ def test_the_metrics_of_a_projection_say_what_it_lacks(database: TestDatabase, k
 @pytest.mark.req("ORD-14", "NEG-35")
 def test_without_a_comparable_proof_nothing_is_verified(database: TestDatabase, kernel: Kernel) -> None:
     """No proof, another semantic check, a check that cannot be carried out: each has its reason."""
-    _ = built(database, kernel)
+    built(database, kernel)
 
     def passes(connection: psycopg.Connection[Any]) -> CheckResult:
         [(total,)] = connection.execute("select count(*) from public.balance_2").fetchall()
@@ -137,7 +135,7 @@ def test_without_a_comparable_proof_nothing_is_verified(database: TestDatabase, 
     broken = kit.accounts("2", semantic_check=breaks)
     assert summary(compare(kernel.connection, broken)) == (*UNVERIFIED, "guard_unavailable")
     with pytest.raises(InvalidSetting, match=r"could not be run: DivisionByZero at \S*test_completeness.py:\d+"):
-        _ = prove(kernel.connection, broken)
+        prove(kernel.connection, broken)
     assert prove(kernel.connection, sensible).is_complete
     assert summary(compare(kernel.connection, sensible)) == ("verified", "verified_current", COMPLETE, "passed", None)
 
@@ -145,7 +143,7 @@ def test_without_a_comparable_proof_nothing_is_verified(database: TestDatabase, 
 @pytest.mark.req("ORD-05")
 def test_a_view_that_makes_no_sense_is_not_complete(database: TestDatabase, kernel: Kernel) -> None:
     """The semantic check counts as much as every count."""
-    _ = built(database, kernel)
+    built(database, kernel)
 
     def fails(_: psycopg.Connection[Any]) -> CheckResult:
         return CheckResult(passed=False, digest="0" * 64)
@@ -172,7 +170,7 @@ def test_every_input_can_spoil_a_proof(
     database: TestDatabase, kernel: Kernel, trouble: str, field: str, result: str
 ) -> None:
     """Each of the inputs of ORD-05, alone, keeps the version from being complete."""
-    _ = built(database, kernel)
+    built(database, kernel)
     match trouble:
         case "unfinished":
             kernel.run("delete from seapost.delivery_ready")
@@ -183,7 +181,7 @@ def test_every_input_can_spoil_a_proof(
             event = kit.moved("bad", 1)
             kernel.append(event)
             kernel.run("delete from seapost.delivery_ready where event_id <> %s", kit.event_ids([event])[0])
-            _ = kernel.quarantine(kernel.claim_one(kit.DESTINATION))
+            kernel.quarantine(kernel.claim_one(kit.DESTINATION))
         case "unsupported":
             kernel.register(other_definition())
             kernel.activate("9", other_definition())
@@ -191,7 +189,7 @@ def test_every_input_can_spoil_a_proof(
                 builders.envelope("account.closed@1", aggregate={"kind": "account", "id": "x", "revision": 1})
             )
         case _:
-            _ = accept(kernel.connection, Observation(uuid4(), kit.NAME, b"{}"))
+            accept(kernel.connection, Observation(uuid4(), kit.NAME, b"{}"))
     proof = prove(kernel.connection, kit.accounts("2"))
     assert (proof.document[field], proof.result) == (1, result)
 
@@ -215,7 +213,7 @@ def other_definition() -> bytes:
 @pytest.mark.req("ORD-05", "ORD-11")
 def test_a_proof_holds_one_snapshot(database: TestDatabase, kernel: Kernel) -> None:
     """What commits while it is made is not in it, and makes it stale at once; outside a snapshot there is no proof."""
-    _ = built(database, kernel)
+    built(database, kernel)
 
     def meanwhile(_: psycopg.Connection[Any]) -> CheckResult:
         kernel.append(kit.moved(f"meanwhile-{uuid4()}", 1))
@@ -230,20 +228,20 @@ def test_a_proof_holds_one_snapshot(database: TestDatabase, kernel: Kernel) -> N
         )  # the check runs first, and takes the snapshot after its append
         assert compare(connection, projection).snapshot_currency == "stale"
         with pytest.raises(WrongIsolation):
-            _ = store.prove(connection, target=projection.target, semantic=FOUND_NOTHING, rehash=False)
+            store.prove(connection, target=projection.target, semantic=FOUND_NOTHING, rehash=False)
         with connection.transaction(), pytest.raises(InvalidSetting, match="inside a transaction"):
-            _ = prove(connection, projection)
+            prove(connection, projection)
 
 
 @pytest.mark.req("SEC-19", "NEG-35")
 def test_only_the_verifier_writes_a_proof(database: TestDatabase, kernel: Kernel) -> None:
     """Every other runtime role is refused; those who may look may compare."""
-    _ = built(database, kernel)
+    built(database, kernel)
     for role in ("producer", "dispatcher", "consumer", "operator", "auditor"):
         with database.connect(autocommit=True) as connection:
             connection.execute(sql.SQL("set role {}").format(sql.Identifier(f"seapost_{role}")))
             with pytest.raises(psycopg.errors.InsufficientPrivilege):
-                _ = prove(connection, kit.accounts("2"))
+                prove(connection, kit.accounts("2"))
             if role in {"operator", "auditor"}:
                 assert compare(connection, kit.accounts("2")).reason == "no_completed_snapshot"
     with database.connect(autocommit=True) as connection:
@@ -256,7 +254,7 @@ def test_only_the_verifier_writes_a_proof(database: TestDatabase, kernel: Kernel
 @pytest.mark.req("REF-52", "ORD-05")
 def test_observations_are_the_second_source(database: TestDatabase, kernel: Kernel) -> None:
     """They are accepted once, applied once to each version with a receipt, and count in its proof."""
-    _ = built(database, kernel)
+    built(database, kernel)
     projection = kit.accounts("2")
     one = Observation(uuid4(), kit.NAME, b'{"seen":1}')
     assert [accept(kernel.connection, one) for _ in range(2)] == [True, False]

@@ -1,7 +1,5 @@
 """A switch: frozen in one snapshot, caught up to its border, and done in one transaction; readers follow it."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from hashlib import sha256
@@ -75,9 +73,9 @@ def test_what_was_frozen_to_the_old_version_goes_on_and_the_new_one_is_fed(
 ) -> None:
     """An old delivery is settled by the old version alone; the new version gets the event by its feed."""
     old = kit.moved("a", 1)
-    _ = kit.rebuild(database, kit.accounts("2"))
+    kit.rebuild(database, kit.accounts("2"))
     kernel.append(kit.moved("seed", 1))
-    _ = kit.rebuild(database, kit.accounts("2"))
+    kit.rebuild(database, kit.accounts("2"))
     kernel.append(old)
     cutover(database).run()
     wrong, right = kit.delivery(old, "1"), kit.delivery(old, "1")
@@ -90,7 +88,7 @@ def test_what_was_frozen_to_the_old_version_goes_on_and_the_new_one_is_fed(
     follow = kit.moved("b", 1)
     kernel.append(follow)
     projection = kit.accounts("1")
-    _ = projection.inbox.close()
+    projection.inbox.close()
     with open_sync_pool(database.dsn, part="feed", role=kit.ROLE) as pool:
         with pool.connection() as connection:
             token = feed_store.claim(connection, target=projection.target, actor="feeder")
@@ -106,9 +104,9 @@ def test_what_was_frozen_to_the_old_version_goes_on_and_the_new_one_is_fed(
 def test_nothing_outside_the_border_and_no_former_claim_gets_in(database: TestDatabase, kernel: Kernel) -> None:
     """From the freeze on, the shadow folds exactly the members of the candidate, under the new claim."""
     kernel.append(kit.moved("a", 1))
-    _ = kit.rebuild(database, kit.accounts("2"))
+    kit.rebuild(database, kit.accounts("2"))
     projection = kit.accounts("2")
-    _ = projection.inbox.close()
+    projection.inbox.close()
     inside, outside = kit.moved("b", 1), kit.moved("c", 1)
     kernel.append(inside)
     with open_sync_pool(database.dsn, part="feed", role=kit.ROLE) as pool:
@@ -116,7 +114,7 @@ def test_nothing_outside_the_border_and_no_former_claim_gets_in(database: TestDa
             former = feed_store.claim(connection, target=projection.target, actor="feeder")
         token = begun(kernel)
         with pytest.raises(SwitchUnderWay), pool.connection() as connection:
-            _ = feed_store.claim(connection, target=projection.target, actor="another")
+            feed_store.claim(connection, target=projection.target, actor="another")
         frozen = store.freeze(kernel.connection, name=kit.NAME, token=token, rest_max=100)
         assert frozen.rest == 1
         assert store.freeze(kernel.connection, name=kit.NAME, token=token, rest_max=100) == frozen
@@ -126,9 +124,9 @@ def test_nothing_outside_the_border_and_no_former_claim_gets_in(database: TestDa
             for event_id, text in zip(kit.event_ids([inside, outside]), [inside, outside], strict=True)
         ]
         with pytest.raises(ClaimFenced):
-            _ = Feeder(projection, pool, former).take(events[:1])
+            Feeder(projection, pool, former).take(events[:1])
         with pytest.raises(OutsideCandidate):
-            _ = Feeder(projection, pool, frozen.claim_token).take(events)
+            Feeder(projection, pool, frozen.claim_token).take(events)
         assert kit.receipts(kernel, "2") == 1
         assert Feed(projection, pool, frozen.claim_token, is_bounded=True).catch_up() == 1
     assert kit.receipts(kernel, "2") == 2
@@ -140,9 +138,9 @@ def test_while_the_active_version_drains_its_deliveries_are_told_to_come_again(
 ) -> None:
     """They are answered retryable, with nothing written; giving up the switch lets them in again."""
     kernel.append(kit.moved("a", 1))
-    _ = kit.rebuild(database, kit.accounts("2"))
+    kit.rebuild(database, kit.accounts("2"))
     token = begun(kernel)
-    _ = store.freeze(kernel.connection, name=kit.NAME, token=token, rest_max=100)
+    store.freeze(kernel.connection, name=kit.NAME, token=token, rest_max=100)
     store.stop_active(kernel.connection, name=kit.NAME, token=token)
     late = kit.delivery(kit.moved("late", 1))
     [outcome] = asyncio.run(kit.deliver(database, kit.accounts("1"), late))
@@ -159,16 +157,16 @@ def test_while_the_active_version_drains_its_deliveries_are_told_to_come_again(
 def test_stopping_the_active_version_waits_for_what_it_is_applying(database: TestDatabase, kernel: Kernel) -> None:
     """A transaction in flight ends first; none begins afterwards."""
     kernel.append(kit.moved("a", 1))
-    _ = kit.rebuild(database, kit.accounts("2"))
+    kit.rebuild(database, kit.accounts("2"))
     token = begun(kernel)
-    _ = store.freeze(kernel.connection, name=kit.NAME, token=token, rest_max=100)
+    store.freeze(kernel.connection, name=kit.NAME, token=token, rest_max=100)
     with database.connect() as applying, database.connect(autocommit=True) as switching:
         applying.execute("select * from seapost.projection_meet_v3('accounts', '1', null, '{}', '{}', '{}', '{}')")
         waiting = threading.Thread(
             target=store.stop_active, args=(switching,), kwargs={"name": kit.NAME, "token": token}
         )
         waiting.start()
-        _ = eventually(lambda: kernel.value(WAITING) > 0, what="the stop waits for the transaction in flight")
+        eventually(lambda: kernel.value(WAITING) > 0, what="the stop waits for the transaction in flight")
         assert waiting.is_alive()
         applying.rollback()
         waiting.join(10)
@@ -182,9 +180,9 @@ def test_going_back_is_a_switch_to_the_version_that_drains(database: TestDatabas
     before = kit.movements(3, 4, 20)
     kernel.append(*before)
     for claim in [kit.delivery(text) for text in before]:
-        _ = asyncio.run(kit.deliver(database, kit.accounts("1"), claim))
+        asyncio.run(kit.deliver(database, kit.accounts("1"), claim))
     kernel.run("delete from seapost.delivery_ready")
-    _ = kit.rebuild(database, kit.accounts("2"))
+    kit.rebuild(database, kit.accounts("2"))
     cutover(database).run()
     after = [kit.moved(f"after-{number}", 1) for number in range(5)]
     kernel.append(*after)
@@ -209,7 +207,7 @@ def test_readers_follow_the_pointer_by_a_view_and_by_their_own_events(database: 
     kernel.append(event)
     tables = {version: f"public.{kit.table_of(version)}" for version in ("1", "2")}
     kernel.connection.execute(reading.switching_view("public.balance", kit.NAME, tables))
-    _ = kit.rebuild(database, kit.accounts("2"))
+    kit.rebuild(database, kit.accounts("2"))
     ids = kit.event_ids([event])
     assert (kernel.count("projection_pointer"), reading.applied(kernel.connection, kit.NAME, ids)) == (1, False)
     assert kernel.rows("select account from public.balance") == []

@@ -3,8 +3,6 @@
 Whatever the order, readers never see less than before, and in the end both versions hold every event once.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Iterator
@@ -73,13 +71,13 @@ class SwitchMachine(RuleBasedStateMachine):
     @rule(limit=st.integers(1, 5))
     def deliver(self, limit: int) -> None:
         """A dispatcher carries some events to the versions that they froze."""
-        _ = self._delivered(limit)
+        self._delivered(limit)
 
     @precondition(lambda self: self.token is None)
     @rule(version=st.sampled_from("12"))
     def follow(self, version: str) -> None:
         """A version is fed what no delivery brings it."""
-        _ = self._feed(version).once()
+        self._feed(version).once()
 
     @rule()
     def step(self) -> None:
@@ -91,7 +89,7 @@ class SwitchMachine(RuleBasedStateMachine):
             with suppress(NotReady):  # it has not begun to follow
                 self.frozen = store.freeze(self.kernel.connection, name=kit.NAME, token=self.token, rest_max=1_000)
         elif not self.is_stopped:
-            _ = self._bounded(version, self.frozen).catch_up()
+            self._bounded(version, self.frozen).catch_up()
             with suppress(NotReady):  # a delivery brings the rest
                 store.stop_active(self.kernel.connection, name=kit.NAME, token=self.token)
                 self.is_stopped = True
@@ -141,7 +139,7 @@ class SwitchMachine(RuleBasedStateMachine):
             if isinstance(outcome, Acknowledged):
                 self.applied.append(claim)
             else:
-                _ = self.kernel.retry(claim)
+                self.kernel.retry(claim)
         return len(claims)
 
     def _begun(self, version: str) -> UUID:
@@ -160,7 +158,7 @@ class SwitchMachine(RuleBasedStateMachine):
     def _switch(self, version: str, token: UUID) -> None:
         connection = self.kernel.connection
         manifest = prove(connection, kit.accounts(version)).digest
-        _ = store.switch(
+        store.switch(
             connection,
             name=kit.NAME,
             token=token,
@@ -174,14 +172,14 @@ class SwitchMachine(RuleBasedStateMachine):
     def _feed(self, version: str) -> Feed:
         """The feed of a version, under a claim of its own."""
         projection = kit.accounts(version)
-        _ = projection.inbox.close()
+        projection.inbox.close()
         with self.pool.connection() as connection:
             token = projection_feed.claim(connection, target=projection.target, actor="feeder")
         return Feed(projection, self.pool, token)
 
     def _bounded(self, version: str, frozen: store.Frozen) -> Feed:
         projection = kit.accounts(version)
-        _ = projection.inbox.close()
+        projection.inbox.close()
         return Feed(projection, self.pool, frozen.claim_token, is_bounded=True)
 
 

@@ -1,7 +1,5 @@
 """What a switch refuses: versions that are not ready, proofs of something else, steps out of order."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import timedelta
 from hashlib import sha256
@@ -30,7 +28,7 @@ def test_a_version_that_is_not_ready_is_refused(database: TestDatabase, kernel: 
     if trouble != "empty":
         kernel.append(kit.moved("a", 1), kit.moved("b", 1))
     if trouble != "building":
-        _ = kit.rebuild(database, kit.accounts("2"))
+        kit.rebuild(database, kit.accounts("2"))
     words = {
         "building": "it must be a shadow first",
         "empty": "it is empty",
@@ -70,13 +68,13 @@ def test_a_version_that_is_not_ready_is_refused(database: TestDatabase, kernel: 
 def test_no_other_proof_makes_a_version_ready(database: TestDatabase, kernel: Kernel) -> None:
     """Neither an older proof, nor one of another candidate, nor one that found a fault, nor none at all."""
     kernel.append(kit.moved("a", 1))
-    _ = kit.rebuild(database, kit.accounts("2"))
+    kit.rebuild(database, kit.accounts("2"))
     projection = kit.accounts("2")
     with database.connect(autocommit=True) as verifier:
         general = prove(verifier, projection)
         assert general.is_complete
         token = begun(kernel)
-        _ = store.freeze(kernel.connection, name=kit.NAME, token=token, rest_max=100)
+        store.freeze(kernel.connection, name=kit.NAME, token=token, rest_max=100)
         early = prove(verifier, projection)
         store.stop_active(kernel.connection, name=kit.NAME, token=token)
         kernel.run("update public.balance_2 set balance = balance + 1")
@@ -85,7 +83,7 @@ def test_no_other_proof_makes_a_version_ready(database: TestDatabase, kernel: Ke
         kernel.run("update public.balance_2 set balance = balance - 1")
         for manifest in (general.digest, early.digest, spoiled.digest, sha256(b"none").digest()):
             with pytest.raises(NotReady, match="needs a passing completeness proof"):
-                _ = switched(kernel, token, manifest)
+                switched(kernel, token, manifest)
         assert current(kernel) == "1"
         fresh = prove(verifier, projection)
         proof = switched(kernel, token, fresh.digest)
@@ -97,20 +95,20 @@ def test_no_other_proof_makes_a_version_ready(database: TestDatabase, kernel: Ke
 def test_steps_out_of_order_are_refused(database: TestDatabase, kernel: Kernel) -> None:
     """Each step knows the phases it may follow; a second switch and a wrong token are refused."""
     kernel.append(kit.moved("a", 1))
-    _ = kit.rebuild(database, kit.accounts("2"))
+    kit.rebuild(database, kit.accounts("2"))
     token = begun(kernel)
     assert begun(kernel) == token
     with pytest.raises(WrongPhase):
         store.stop_active(kernel.connection, name=kit.NAME, token=token)
     with pytest.raises(WrongPhase):
-        _ = switched(kernel, token, sha256(b"").digest())
+        switched(kernel, token, sha256(b"").digest())
     with pytest.raises(WrongPhase):
         store.finish(kernel.connection, name=kit.NAME, token=token, actor="tester")
     with pytest.raises(WrongPhase):
-        _ = store.freeze(kernel.connection, name=kit.NAME, token=uuid4(), rest_max=100)
+        store.freeze(kernel.connection, name=kit.NAME, token=uuid4(), rest_max=100)
     kernel.register(kit.definition("8", projection_version="2"))
     with pytest.raises(WrongPhase, match="another cutover"):
-        _ = store.begin(
+        store.begin(
             kernel.connection,
             target=kit.accounts("2").target,
             delivery_set_version="8",
@@ -127,7 +125,7 @@ def test_steps_out_of_order_are_refused(database: TestDatabase, kernel: Kernel) 
 def test_a_switch_ends_when_every_other_producer_has_activated(database: TestDatabase, kernel: Kernel) -> None:
     """Its row holds the projection until then, so no second switch and no retirement can overtake it."""
     kernel.append(kit.moved("a", 1))
-    _ = kit.rebuild(database, kit.accounts("2"))
+    kit.rebuild(database, kit.accounts("2"))
     cutover(database, producers=("billing", "core")).run()
     assert current(kernel) == "2"
     found = store.under_way(kernel.connection, name=kit.NAME)
@@ -149,7 +147,7 @@ def test_a_switch_ends_when_every_other_producer_has_activated(database: TestDat
 def test_a_version_is_retired_only_when_nothing_refers_to_it(database: TestDatabase, kernel: Kernel) -> None:
     """Rollback time, deliveries and quarantine hold it; a retired version is fed and served no more."""
     kernel.append(kit.moved("a", 1))
-    _ = kit.rebuild(database, kit.accounts("2"))
+    kit.rebuild(database, kit.accounts("2"))
     target = kit.accounts("1").target
 
     def retire() -> None:

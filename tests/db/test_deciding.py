@@ -1,7 +1,5 @@
 """A deciding inbox: what its handler returns is what is committed, and what every redelivery is answered with."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Decided receipts and receipts of a projection on the whole way: dispatcher, transport, inbox, and back."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncGenerator, Iterator, Sequence

@@ -1,7 +1,5 @@
 """The embedded server starts quickly, survives a crash of its own, and is adopted where it already runs."""
 
-from __future__ import annotations
-
 import builtins
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Claims over fair lanes take exactly what they should under every plan, and read a bounded number of rows."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import datetime, timedelta
 

@@ -1,7 +1,5 @@
 """What a deployment lacks is reported when it first runs."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

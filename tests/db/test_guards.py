@@ -1,7 +1,5 @@
 """The two guard levels: what strict refuses that lean leaves to the functions, and the way there and back."""
 
-from __future__ import annotations
-
 from typing import LiteralString
 
 import psycopg

@@ -1,7 +1,5 @@
 """Facts are never changed or deleted: by trigger against the owner, and by missing grant against every role."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import LiteralString
 

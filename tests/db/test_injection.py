@@ -1,7 +1,5 @@
 """Names and texts are data: nothing that looks like SQL runs, and no login climbs out of the role it was given."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Iterator
 

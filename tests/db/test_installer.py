@@ -1,7 +1,5 @@
 """The installer brings a database to a release, once, and says beforehand what it will do."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import psycopg

@@ -1,7 +1,5 @@
 """Several installers, blocked installers and killed installers: one state or the other, never half."""
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """Who may install: a superuser, or any user for whom an administrator has prepared roles and rights."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Iterator
 from dataclasses import dataclass

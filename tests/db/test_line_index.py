@@ -1,7 +1,5 @@
 """The index of the lines is built while appends pass, and has entries only for projections."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest

@@ -1,7 +1,5 @@
 """The listening connection hears quickly, knows when it is deaf, and comes back by itself."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import statistics

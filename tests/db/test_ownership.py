@@ -1,7 +1,5 @@
 """Single-role mode, conversion between modes, and repair after a restore without owners or privileges."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 

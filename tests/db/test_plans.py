@@ -1,7 +1,5 @@
 """The hot functions do the same thing under every plan, and touch a bounded number of pages whatever statistics say."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from uuid import UUID
 

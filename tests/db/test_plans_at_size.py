@@ -3,8 +3,6 @@
 `SEAPOST_PLAN_ROWS` sets the size: a small one with every test run, a million in a run of its own.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Every role, every object, every privilege: what the server says and what it lets happen equal the manifest (R7)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Who may do what: the complete matrix of roles, objects and privileges, and nothing for PUBLIC (SEC-01)."""
 
-from __future__ import annotations
-
 import re
 from typing import LiteralString
 

@@ -1,7 +1,5 @@
 """A projection: each event once, in the order of its aggregate, with receipt, gap and summary in one transaction."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Iterator, Sequence

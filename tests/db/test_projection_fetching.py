@@ -1,7 +1,5 @@
 """Events of another database that commit around a fetch keep their order, and do not stall a cutover."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterator

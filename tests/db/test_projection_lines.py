@@ -1,7 +1,5 @@
 """A version applies one event at a time, in the order of a rebuild, and lets no event pass one that fails."""
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """A projection's user learns of outdated views and missing grants before the read model is unreadable."""
 
-from __future__ import annotations
-
 import logging
 import re
 

@@ -1,7 +1,5 @@
 """Whatever the order in which events are appended, fed and delivered, a version ends as the fold of all of them."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 
@@ -41,7 +39,7 @@ def test_any_order_of_appends_feeds_and_deliveries_ends_as_the_fold(database: Te
                 part = [waiting.pop() for _ in range(min(len(waiting), choice.randrange(1, 4)))]
                 kernel.append(*part)
                 if choice.random() < 0.5:
-                    _ = kit.rebuild(database, kit.accounts("2", many=choice.random() < 0.5), batch=3, workers=1)
+                    kit.rebuild(database, kit.accounts("2", many=choice.random() < 0.5), batch=3, workers=1)
             foreign = [kit.moved(f"{round_}-f", revision, 1, producer="harbour") for revision in (1, 2, 3)]
             done += foreign
             todo = [kit.delivery(text, "2") for text in foreign]

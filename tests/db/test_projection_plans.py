@@ -1,7 +1,5 @@
 """What applying a batch touches does not grow with what was applied before, whatever the server knew at planning."""
 
-from __future__ import annotations
-
 from typing import LiteralString
 from uuid import UUID
 
@@ -34,7 +32,7 @@ def test_plans_made_on_empty_tables_stay_bounded_behind_a_large_projection(datab
     kernel.run("vacuum analyze")
     use_planner(kernel, {"plan_cache_mode": "force_generic_plan"})
     with kernel.connection.transaction(force_rollback=True):
-        _ = _measure(kernel, [_key(number) for number in range(BATCH)], [builders.new_event_id()], 0)
+        _measure(kernel, [_key(number) for number in range(BATCH)], [builders.new_event_id()], 0)
     small = _fill_and_measure(kernel, 0, SMALL)
     large = _fill_and_measure(kernel, SMALL, LARGE)
     assert all(pages > BATCH for pages in small.values()), small

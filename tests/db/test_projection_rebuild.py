@@ -1,7 +1,5 @@
 """A version built beside the one that is read: complete, resumable, fenced, and stopped by nothing but poison."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from threading import Event
@@ -80,7 +78,7 @@ def test_a_claim_that_was_taken_over_applies_nothing_more(database: TestDatabase
     kernel.append(kit.moved("a", 1))
     projection = kit.accounts("2")
     with open_sync_pool(database.dsn, part="feed", role=kit.ROLE) as pool:
-        _ = projection.inbox.close()
+        projection.inbox.close()
         with pool.connection() as connection:
             old = store.claim(connection, target=projection.target, actor="first")
         feeder = Feeder(projection, pool, old)
@@ -95,11 +93,11 @@ def test_a_claim_that_was_taken_over_applies_nothing_more(database: TestDatabase
             )
             new = store.claim(connection, target=projection.target, actor="second")
         with pytest.raises(ClaimFenced):
-            _ = feeder.take(read)
+            feeder.take(read)
         with pytest.raises(ClaimFenced):
-            _ = feeder.step(store.FIRST)
+            feeder.step(store.FIRST)
         with pool.connection() as connection, pytest.raises(ClaimFenced):
-            _ = store.progress(connection, target=projection.target, token=old, cursor=None, applied=1)
+            store.progress(connection, target=projection.target, token=old, cursor=None, applied=1)
         assert kit.receipts(kernel, "2") == 0
         assert Feeder(projection, pool, new).take(read).applied == 1
 
@@ -109,7 +107,7 @@ def test_pausing_a_claim_stops_the_feed(database: TestDatabase, kernel: Kernel) 
     """Nobody feeds a paused version, whatever token they hold."""
     kernel.append(kit.moved("a", 1))
     projection = kit.accounts("2")
-    _ = projection.inbox.close()
+    projection.inbox.close()
     with open_sync_pool(database.dsn, part="feed", role=kit.ROLE) as pool:
         with pool.connection() as connection:
             token = store.claim(connection, target=projection.target, actor="feeder")
@@ -128,7 +126,7 @@ def test_poison_stops_its_version_alone_and_is_remembered(database: TestDatabase
     acts = kit.Acts({"explode": _explode})
     for _ in range(2):
         with pytest.raises(Poisoned) as raised:
-            _ = kit.rebuild(database, kit.accounts("2", acts=acts), workers=1)
+            kit.rebuild(database, kit.accounts("2", acts=acts), workers=1)
         assert [raised.value.event_id] == kit.event_ids([bad])
         assert kernel.rows(
             "select stalled_event_id, stalled_reason from seapost.projection_versions where projection_version = '2'"
@@ -202,7 +200,7 @@ def test_two_events_of_one_revision_are_poison(database: TestDatabase, kernel: K
     twin = kit.moved("a", 1, 5)
     kernel.append(kit.moved("a", 1), twin)
     with pytest.raises(Poisoned, match="Reject"):
-        _ = kit.rebuild(database, kit.accounts("2"), workers=1)
+        kit.rebuild(database, kit.accounts("2"), workers=1)
     assert kit.receipts(kernel, "2") == 1
 
 
@@ -222,9 +220,9 @@ def test_a_mutation_cannot_append_while_it_is_replayed(database: TestDatabase, k
         transaction.execute("select seapost.outbox_append_v1(%s)", ([extra],))
 
     with pytest.raises(Poisoned, match="InsufficientPrivilege"):
-        _ = kit.rebuild(database, projection)
+        kit.rebuild(database, projection)
     with pytest.raises(Poisoned, match="must not append"):
-        _ = Rebuild(projection, database.dsn, actor="tester").run()
+        Rebuild(projection, database.dsn, actor="tester").run()
     assert kernel.count("event") == 1
 
 
@@ -268,7 +266,7 @@ def test_a_changed_projection_is_a_new_version(database: TestDatabase, kernel: K
         assert kit.accounts("2").register(connection, actor="tester") == "building"
         changed = kit.Projection(kit.NAME, "2", consumer=kit.CONSUMER, destination=kit.DESTINATION)
         with pytest.raises(ProjectionChanged):
-            _ = changed.register(connection, actor="tester")
+            changed.register(connection, actor="tester")
     assert kit.state(kernel, "2") == "building"
 
 
@@ -279,7 +277,7 @@ def test_a_migration_runs_once_with_the_registration(database: TestDatabase, ker
     with database.connect(autocommit=True) as connection:
         assert [made.register(connection, actor="tester") for _ in range(2)] == ["active", "active"]
         with pytest.raises(psycopg.Error):
-            _ = broken.register(connection, actor="tester")
+            broken.register(connection, actor="tester")
     assert kernel.value("select to_regclass('public.stock') is not null")
     assert kernel.value("select count(*) from seapost.projection_version where projection_name = 'waste'") == 0
 
@@ -304,4 +302,4 @@ def test_progress_is_told_and_the_rate_is_kept(database: TestDatabase, kernel: K
 def test_settings_out_of_range_are_named(settings: dict[str, float], words: str) -> None:
     """Each limit says which setting broke it."""
     with pytest.raises(InvalidSetting, match=words):
-        _ = RebuildSettings(**settings)  # pyright: ignore[reportArgumentType]
+        RebuildSettings(**settings)  # pyright: ignore[reportArgumentType]

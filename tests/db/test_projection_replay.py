@@ -1,7 +1,5 @@
 """The order in which a version gets its events, and those that it leaves out: not handled, or not due yet."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

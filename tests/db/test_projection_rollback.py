@@ -1,7 +1,5 @@
 """A version that follows after a rollback keeps the order, and operators learn where a version has left it."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from types import SimpleNamespace

@@ -1,8 +1,6 @@
 """A version's `migration` may insert initial rows. Rows from elsewhere still fail its proof."""
 # ruff: noqa: S608 - the versions are the tests' own
 
-from __future__ import annotations
-
 import pytest
 
 import seapost

@@ -1,7 +1,5 @@
 """Versions of a projection: each has its own target, receipts, revisions and summary, and must be registered."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest
@@ -97,7 +95,7 @@ async def test_one_consumer_serves_two_versions_and_each_delivery_meets_its_own(
             found = await versions.read(_question(receipt))
             assert (found.result, found.receipt) == ("found", receipt.canonical().decode())
         with pytest.raises(InvalidSetting, match="Two inboxes serve views as viewer"):
-            _ = by_place([first.receiving, first.receiving])
+            by_place([first.receiving, first.receiving])
 
 
 def _question(receipt: ViewReceipt) -> ReceiptReadRequest:

@@ -1,7 +1,5 @@
 """A version waits at an event that it cannot apply, says so, and goes on by the commands that `status` prints."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """No row that is dropped, doubled or altered passes a proof of completeness; what narrower looks miss is known."""
 
-from __future__ import annotations
-
 import random
 from typing import Final, LiteralString, NamedTuple
 from uuid import uuid4

@@ -1,7 +1,5 @@
 """A proof covers every due, committed event of the handled types, wherever it is, and each failure has a way out."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

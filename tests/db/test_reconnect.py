@@ -1,7 +1,5 @@
 """After an outage the pools come back soon, however long it was (F79)."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 

@@ -1,7 +1,5 @@
 """No definer function can be led astray: it finds names in pg_catalog, whatever the caller's session holds."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager, suppress
 from datetime import timedelta

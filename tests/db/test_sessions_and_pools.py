@@ -1,7 +1,5 @@
 """Sessions from pools are limited, in UTC, in their role; errors of our functions arrive as our exceptions."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 

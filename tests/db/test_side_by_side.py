@@ -1,7 +1,5 @@
 """The side-by-side of stale successes (`make fencing-rivals`): it sees what happens, and Seapost refuses."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -4,8 +4,6 @@ Two workers keep every claim they ever got and use any of them at any time. Each
 rolled back; on failure Hypothesis prints the steps and a blob that replays them.
 """
 
-from __future__ import annotations
-
 from datetime import timedelta
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """Processes that start their first servers at once agree on the system user that runs them."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import shutil

@@ -1,7 +1,5 @@
 """The logical structure of STO-05 to STO-11: every column is readable in every state of a delivery."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

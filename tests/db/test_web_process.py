@@ -1,7 +1,5 @@
 """A Worker in the processes of a web server."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import sys

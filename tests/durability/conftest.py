@@ -1,7 +1,5 @@
 """These tests change the server's configuration, so they share a server of their own."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.kit.standby import absent_standby, synchronous_server

@@ -1,7 +1,5 @@
 """No inbox acknowledges an event, new or duplicate, while the synchronous standby lacks its receipt."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

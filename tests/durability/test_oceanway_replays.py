@@ -1,7 +1,5 @@
 """OceanWay's repeated commands, and the reads that other services act on, wait for the synchronous standby."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """Orbit answers no request, first or repeated, while the synchronous standby lacks what it wrote."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

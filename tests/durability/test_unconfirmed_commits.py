@@ -1,7 +1,5 @@
 """A commit whose wait for the standby was cancelled is an error, and the kernel's replays wait like new commits."""
 
-from __future__ import annotations
-
 from uuid import uuid4
 
 import asyncpg

@@ -1,7 +1,5 @@
 """Follows the Basics from an empty folder and an empty database, as a reader would."""
 
-from __future__ import annotations
-
 import os
 
 import psycopg

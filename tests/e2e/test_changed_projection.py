@@ -3,8 +3,6 @@
 Each story runs in one database and in two, and follows the remedy that `migrate` and `status` name.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import signal

@@ -1,7 +1,5 @@
 """The command line prepares databases, and two of its processes carry a fact to its receipt."""
 
-from __future__ import annotations
-
 import json
 import signal
 import stat
@@ -116,7 +114,7 @@ def test_a_fact_walks_to_its_receipt_through_two_processes(new_shop: Shop) -> No
     with shop.serve() as receiver:
         address = receiver.logged("server.started")["address"]
         with shop.dispatch(address, "--monitor-port", "0", "--json") as dispatcher:
-            _ = dispatcher.logged("dispatcher.started")
+            dispatcher.logged("dispatcher.started")
             (event_id,) = shop.append("order-1")
             shop.wait(event_id, "acknowledged")
             _watch(dispatcher.logged("server.started")["address"])
@@ -153,7 +151,7 @@ def _watch(address: str) -> None:
         'seapost_deliveries_claimed_total{destination="billing"} 1.0',
         'part="dispatcher"',
     ):
-        _ = eventually(lambda line=line: line in get("/metrics"), what=line)
+        eventually(lambda line=line: line in get("/metrics"), what=line)
 
 
 def _verify_receipt(shop: Shop, event_id: UUID, delivery: dict[str, Any]) -> None:
@@ -192,7 +190,7 @@ def _verify_receipt(shop: Shop, event_id: UUID, delivery: dict[str, Any]) -> Non
 def test_a_dispatcher_delivers_inside_its_own_process(shop: Shop) -> None:
     """With `--app` no receiver is needed: the inbox works in the dispatcher, on its own database."""
     with shop.start("dispatch", "--app", "shop:inbox") as dispatcher:
-        _ = dispatcher.logged("dispatcher.started")
+        dispatcher.logged("dispatcher.started")
         event_ids = shop.append("order-1", "order-2")
         for event_id in event_ids:
             shop.wait(event_id, "acknowledged")

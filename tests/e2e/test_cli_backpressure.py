@@ -1,7 +1,5 @@
 """`seapost backpressure`: an operator limits a queue, a producer feels it, a look shows the gate."""
 
-from __future__ import annotations
-
 import pytest
 
 from seapost.model.errors import BackPressure

@@ -1,7 +1,5 @@
 """`seapost bootstrap` as its user meets it: what it prints, what it refuses, and the exit codes."""
 
-from __future__ import annotations
-
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -25,7 +23,7 @@ class _Owner:
         self.kernel: Kernel = scene.prepare(database)
         self._folder = folder
         self._env = {"SEAPOST_DATABASE_DSN": database.dsn}
-        _ = (folder / "declared.py").write_text(DECLARATION, encoding="utf-8")
+        (folder / "declared.py").write_text(DECLARATION, encoding="utf-8")
 
     def run(self, *arguments: str, role: str = "seapost_keeper") -> Finished:
         return seapost(*arguments, folder=self._folder, env={**self._env, "SEAPOST_DATABASE_ROLE": role})

@@ -1,7 +1,5 @@
 """What operators see and may do: quarantine, payloads, limits of a look, and rights."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path
@@ -52,7 +50,7 @@ def test_a_quarantined_delivery_is_seen_and_acknowledged_but_never_moved(shop: S
 def test_the_quarantine_is_paged_without_gap_or_repeat(folder: Path, database: TestDatabase) -> None:
     """Following `next` shows every delivery once, newest first, though all of them were quarantined at one moment."""
     kernel = Kernel(database.connect(autocommit=True))
-    _ = kernel.route()
+    kernel.route()
     event_ids = {str(event_id) for event_id in kernel.append_new(count=5)}
     assert kernel.quarantine(*kernel.claim()) == []
     env = {"SEAPOST_DATABASE_DSN": database.dsn}

@@ -1,7 +1,5 @@
 """The output and exit codes of `seapost retention`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest
@@ -34,7 +32,7 @@ def test_from_the_decision_to_the_removal(database: TestDatabase, lean_kernel: K
     assert refused.code == ExitCode.PARTIAL
     assert {one["source"] for one in refused.document["removals"]} <= {"accepted_event"}, "which holds nothing here"
     assert "is in an approved archive" in refused.document["refused"][0]
-    _ = old_events.archive(kernel, old[:5])
+    old_events.archive(kernel, old[:5])
     planned = run("plan").document
     assert planned["settings"]["decided_by"] == "governance"
     [removal] = planned["removals"]
@@ -50,7 +48,7 @@ def test_from_the_decision_to_the_removal(database: TestDatabase, lean_kernel: K
     [removed] = [one for one in done.document["removals"] if one["source"] == "event"]
     assert removed | {"run": None} == removal | {"archives": removed["archives"]}
     assert kernel.count("event") == 1
-    _ = old_events.archive(kernel, old[5:])
+    old_events.archive(kernel, old[5:])
     clock.advance(old_events.OLD.total_seconds())
     limited = run("apply", "--partitions", "1")
     assert (limited.code, len(limited.document["removals"])) == (ExitCode.PARTIAL, 1)

@@ -1,7 +1,5 @@
 """How the commands that go on start late, stop in order, and leave nothing behind."""
 
-from __future__ import annotations
-
 import json
 import signal
 from pathlib import Path
@@ -33,9 +31,9 @@ def test_a_stop_gives_back_what_cannot_finish(shop: Shop, signals: int, drain_se
         with shop.dispatch(address, SEAPOST_DISPATCHER_DRAIN_SECONDS=drain_seconds) as dispatcher:
             (event_id,) = shop.append("slow")
             shop.wait(event_id, "leased")
-            _ = eventually_row(holder, WAITING, (LOCK,))
+            eventually_row(holder, WAITING, (LOCK,))
             dispatcher.signal(signal.SIGTERM)
-            _ = dispatcher.logged("dispatcher.stopping")
+            dispatcher.logged("dispatcher.stopping")
             if signals == 2:
                 dispatcher.signal(signal.SIGTERM)
             stopped = dispatcher.finish()
@@ -60,7 +58,7 @@ def test_a_stop_before_the_database_answers_is_immediate(folder: Path) -> None:
     }
     arguments = ("dispatch", "--destination", "billing", "--wait", "600")
     with Running(*arguments, folder=folder, env=env) as dispatcher:
-        _ = eventually(lambda: any("waiting for [database]" in line for line in list(dispatcher.stderr)))
+        eventually(lambda: any("waiting for [database]" in line for line in list(dispatcher.stderr)))
         dispatcher.signal(signal.SIGTERM)
         assert dispatcher.finish().code == ExitCode.DONE
 
@@ -72,9 +70,9 @@ def test_a_dispatcher_waits_for_a_database_that_refuses(shop: Shop, database_ser
         name = sql.Identifier(shop.producer.name)
         server.execute(sql.SQL("alter database {} with allow_connections false").format(name))
         with shop.dispatch("http://127.0.0.1:9/") as dispatcher:
-            _ = eventually(lambda: any("waiting for [database]" in line for line in list(dispatcher.stderr)))
+            eventually(lambda: any("waiting for [database]" in line for line in list(dispatcher.stderr)))
             server.execute(sql.SQL("alter database {} with allow_connections true").format(name))
-            _ = dispatcher.logged("dispatcher.started")
+            dispatcher.logged("dispatcher.started")
             dispatcher.signal(signal.SIGTERM)
             assert dispatcher.finish().code == ExitCode.DONE
 

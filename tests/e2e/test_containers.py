@@ -4,8 +4,6 @@ The commands and variables are those of the files, with this machine's addresses
 the image copies, run as a user other than root, and cannot write to their working directory.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """`make demo` in small: real processes, real kills, and an evidence line that holds, or must not."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The Django app, driven through `manage.py` of the example project."""
 
-from __future__ import annotations
-
 import signal
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs the marked code blocks of the manual as printed."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

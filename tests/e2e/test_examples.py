@@ -1,7 +1,5 @@
 """The examples run as their README says, each from a process of its own, and so do their own tests."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from typing import Final

@@ -3,8 +3,6 @@
 A Python block whose first line is `# PATH` is a file of that project. `# PATH, NOTE` changes the file later.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import signal

@@ -1,7 +1,5 @@
 """The commands listen on an IPv6 address, and the URLs that they print lead there."""
 
-from __future__ import annotations
-
 import signal
 
 import httpx

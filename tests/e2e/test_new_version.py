@@ -1,7 +1,5 @@
 """`seapost projection cutover` takes a new version to its readers, and deployments cannot get in its way."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The example of the README, run as it stands and carried all the way to the receipt."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """A read model in a database of its own equals its producers' events, or the command says why not."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """The backup guide's commands for restoring over a database, and for removing Seapost."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

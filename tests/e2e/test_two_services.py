@@ -1,7 +1,5 @@
 """The tutorial that deploys two services: as it is written, and with each step or setting left out."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """What a worker prints during an outage and during development."""
 
-from __future__ import annotations
-
 import json
 import signal
 import sys

@@ -1,7 +1,5 @@
 """The nursery of the test process and the scene of each test."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The wire of the fault tests can swallow packets: nothing is confirmed, nothing refused, and it can be undone."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 

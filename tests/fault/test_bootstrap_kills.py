@@ -1,7 +1,5 @@
 """A take-over that is killed at random moments, while the old code writes and new events are appended."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

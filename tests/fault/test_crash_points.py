@@ -1,7 +1,5 @@
 """A process dies by SIGKILL at each point of the walk; a successor brings every delivery to its end, once."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import pytest

@@ -1,7 +1,5 @@
 """SIGTERM during work: out within the grace period, nothing left leased, no attempt held against any event (F16)."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Generator
 from contextlib import contextmanager

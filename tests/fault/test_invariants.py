@@ -1,7 +1,5 @@
 """The judge is judged: each invariant of the fault tests sees the very defect that it is there for."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import LiteralString
 

@@ -1,7 +1,5 @@
 """Database sessions vanish while work is under way: of the dispatcher, of the consumer, of the listener."""
 
-from __future__ import annotations
-
 import pytest
 
 from seapost.telemetry.catalog import LogEvent

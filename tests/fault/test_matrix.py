@@ -1,7 +1,5 @@
 """A short pass through the fault matrix: every fault once, with a seed of this run. `make faults` plays many."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Some of the defects are real ones of broken parts that really run; what no progr
 superuser who switches the guards off.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from dataclasses import replace

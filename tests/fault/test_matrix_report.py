@@ -1,7 +1,5 @@
 """The report of the matrix is judged: whatever is not zero fails the run, and names the command that plays it again."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The network between two healthy processes loses, holds and cuts what was said; both go on, and nothing is doubled."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Who owned the work is gone, came back under the same name, or is an older copy of itself (F15, F31)."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

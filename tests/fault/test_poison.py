@@ -1,7 +1,5 @@
 """An event that kills whoever handles it ends in quarantine, alone; its neighbours are delivered (F20)."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 import pytest

@@ -1,7 +1,5 @@
 """The producer dies around its COMMIT, many times: the business change and its event share one fate (F01)."""
 
-from __future__ import annotations
-
 import pytest
 from psycopg import conninfo
 

@@ -1,7 +1,5 @@
 """Two real workers apply a history with failures and kills, and the live tables end like those of a rebuild."""
 
-from __future__ import annotations
-
 import random
 import signal
 from contextlib import ExitStack

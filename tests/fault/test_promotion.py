@@ -1,7 +1,5 @@
 """A commit that its replica never got is gone after the promotion, though others have seen it (F76)."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterator
@@ -52,7 +50,7 @@ def _append_without_replica(database: TestDatabase, observer: psycopg.Connection
     waits = "pid = %s and wait_event = 'SyncRep'"
     with ThreadPoolExecutor(1) as thread:
         committing = thread.submit(producer.commit)
-        _ = eventually(lambda: backends(observer, waits, producer.info.backend_pid), what="the wait")
+        eventually(lambda: backends(observer, waits, producer.info.backend_pid), what="the wait")
         observer.execute("select pg_cancel_backend(%s)", (producer.info.backend_pid,))
         committing.result(20)
     return said

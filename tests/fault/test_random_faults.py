@@ -1,7 +1,5 @@
 """A short round of everything at once: two dispatchers and a consumer under random faults, planned by a seed."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """A rebuild that is killed again and again, anywhere, ends like one that was left alone."""
 
-from __future__ import annotations
-
 import os
 import random
 import signal
@@ -44,7 +42,7 @@ def test_a_killed_rebuild_goes_on_where_it_was(database: TestDatabase) -> None:
                 [sys.executable, "-c", PROGRAM, database.dsn, "2000"], cwd=ROOT, env={**os.environ}
             )
             least = min(EVENTS - 1, kill * EVENTS // (KILLS + 2) + choice.randrange(40))
-            _ = eventually(lambda least=least: kit.receipts(kernel, "2") >= least, what=f"progress, seed {seed}")
+            eventually(lambda least=least: kit.receipts(kernel, "2") >= least, what=f"progress, seed {seed}")
             running.send_signal(signal.SIGKILL)
             assert running.wait(10) == -signal.SIGKILL, f"seed {seed}"
         before = kit.receipts(kernel, "2")

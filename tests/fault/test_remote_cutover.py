@@ -1,7 +1,5 @@
 """A projection behind `seapost serve`, in a database of its own, keeps its order through a cutover under load."""
 
-from __future__ import annotations
-
 import random
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """A removal of old events that is killed between any two steps, or inside one, ends like one that was left alone."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess
@@ -54,7 +52,7 @@ def test_a_killed_removal_goes_on_or_never_began(database: TestDatabase, step: s
     old = old_events.delivered(kernel, clock, 10)
     if step != "extend":
         old_events.split(kernel)
-    _ = old_events.archive(kernel, old[1:])
+    old_events.archive(kernel, old[1:])
     clock.advance(old_events.OLD.total_seconds())
     killed = subprocess.run(
         [sys.executable, "-c", PROGRAM, database.dsn, step, inside], cwd=ROOT, env={**os.environ}, check=False

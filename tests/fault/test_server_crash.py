@@ -1,7 +1,5 @@
 """The database servers themselves crash: what they said was committed is there afterwards, and work goes on."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from contextlib import ExitStack

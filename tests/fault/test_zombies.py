@@ -1,7 +1,5 @@
 """A worker that is frozen past its lease, or whose clock is wrong: the fence decides, never anybody's sense of time."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 import pytest

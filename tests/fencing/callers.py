@@ -1,7 +1,5 @@
 """One caller per driver: the same call, as a program with that library would make it; each call commits by itself."""
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator, Sequence

@@ -1,7 +1,5 @@
 """The fenced verbs as typed SQL calls, and what each answers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import timedelta

@@ -4,8 +4,6 @@ Two witnesses: the answer of each call, and after each call the tables themselve
 a call has moved counts as accepted, whatever the call answered.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Sequence

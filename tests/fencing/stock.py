@@ -1,7 +1,5 @@
 """A stock of live claims, and of stale words of every kind that a worker, a bug or a restored database can make."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Sequence
 from dataclasses import replace

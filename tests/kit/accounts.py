@@ -1,14 +1,12 @@
 """A projection for tests of rebuild, proof and switch: accounts, whose view holds one balance each, fold by fold."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from hashlib import sha256
-from typing import TYPE_CHECKING, Any, Final, LiteralString
+from typing import Any, Final, LiteralString
 from uuid import UUID, uuid4
 
 from psycopg import Connection, sql
@@ -18,6 +16,7 @@ from seapost.inbox.deciding import Deciding
 from seapost.model.delivery import Claim, Fence
 from seapost.model.delivery_set import DefinitionQuad, Member, ProjectionTarget
 from seapost.model.errors import Retry
+from seapost.model.outcome import Outcome
 from seapost.projections.folded import Folded
 from seapost.projections.projection import Projection
 from seapost.projections.rebuild import Rebuild, RebuildReport, RebuildSettings
@@ -26,9 +25,6 @@ from seapost.testing.databases import TestDatabase
 from tests.kit import builders
 from tests.kit.deciding import running
 from tests.kit.kernel import Kernel
-
-if TYPE_CHECKING:
-    from seapost.model.outcome import Outcome
 
 MOVED: Final = "account.moved@1"
 CONSUMER: Final = "account_view"
@@ -95,7 +91,7 @@ def accounts(
             event = item.event
             assert isinstance(event, Moved)
             if event.word in watched.acts:
-                _ = watched.acts[event.word]()
+                watched.acts[event.word]()
             _, balance, trail = rows.get(item.key.id, (0, 0, ""))
             rows[item.key.id] = (item.revision, balance + event.amount, f"{trail}{item.revision},")
         transaction.execute(statement, (list(rows), *map(list, zip(*rows.values(), strict=True))))
@@ -143,7 +139,7 @@ def prepare_database(database: TestDatabase, *versions: str) -> None:
         for version in versions:
             connection.execute(table_statement(version))
             kernel.register(definition(version))
-            _ = accounts(version).register(connection, actor="tester")
+            accounts(version).register(connection, actor="tester")
         kernel.activate(versions[0], definition(versions[0]))
 
 

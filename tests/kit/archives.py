@@ -1,7 +1,5 @@
 """Finished events to be archived, and what a test asks about an archive."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable
@@ -101,7 +99,7 @@ def envelopes(root: Path, sealed: Sealed) -> list[bytes]:
 def expire(kernel: Kernel) -> None:
     """End every lease now, and give its delivery back."""
     kernel.run("update seapost.delivery_lease set expires_at = now() - interval '1 s'")
-    _ = kernel.recover()
+    kernel.recover()
 
 
 # Accounts: events of a projection, whose receipts only the inbox keeps -----------------------------------------

@@ -4,8 +4,6 @@ It knows nothing of tables, and moves by `kit/transitions.py` alone. The state m
 the real database.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from uuid import UUID

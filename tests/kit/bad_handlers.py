@@ -1,7 +1,5 @@
 """The mistakes that a handler of the fault matrix makes after it has written its effect."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from contextlib import suppress

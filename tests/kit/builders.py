@@ -4,8 +4,6 @@ The bytes come from `rfc8785` itself and not from the contracts of Seapost, so t
 agrees with a mistake of the library beside it. `tests/contract/test_builders.py` holds the two to one verdict.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from hashlib import sha256

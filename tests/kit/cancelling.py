@@ -4,8 +4,6 @@ Each await is cancelled twice: while it waits, and when its result is ready but 
 is where a connection or a slot has already been handed over. The awaits of tasks that the call starts count too.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import gc

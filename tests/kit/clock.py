@@ -1,7 +1,5 @@
 """A clock for test databases: `seapost.clock_now()` answers what the test says (F19)."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The three programs as their users run them: real processes, with nothing of this one's environment in the way."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal
@@ -118,7 +116,7 @@ class Running:
     ) -> None:
         if self._process.poll() is None:
             self._process.kill()
-        _ = self._process.wait()
+        self._process.wait()
         for reader in self._readers:
             reader.join()
         for stream in (self._process.stdout, self._process.stderr):

@@ -1,7 +1,5 @@
 """A small application for the console's tests, and an HTTP client that needs no socket."""
 
-from __future__ import annotations
-
 import html
 import re
 

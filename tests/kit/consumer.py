@@ -4,8 +4,6 @@ Each handler writes one row into `effect` for the event, without a unique key: a
 rows, an event half applied as a row without a receipt.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Small honest documents to start from; each test changes the one thing it is about."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Literal
 from uuid import UUID
@@ -50,7 +48,7 @@ class SearchReceipt(ProjectionReceipt, prefix="searchReceipt", outside=("applied
 def receipt_registry() -> ReceiptRegistry:
     """The kernel's receipt and one projection receipt."""
     registry = kernel_receipts()
-    _ = registry.register(SearchReceipt, ack_kind="search")
+    registry.register(SearchReceipt, ack_kind="search")
     return registry
 
 

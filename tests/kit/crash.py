@@ -4,8 +4,6 @@ They are laid around public seams by the program that is to die (`tests.kit.work
 Each point that is passed is written to the process's report file at once, which is how a test waits for it.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 from collections import Counter

@@ -1,7 +1,5 @@
 """Switches for tests: by the runner in the runtime roles, or step by step by hand."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from hashlib import sha256
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Small changes to a text, such as a careless peer or another release would make: for tests of two readers."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from hypothesis import strategies as st

@@ -8,8 +8,6 @@ A server of its own has autovacuum only during the tests of the `fault` director
 snapshots and locks, and change statistics, at random moments.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 from collections.abc import Iterator

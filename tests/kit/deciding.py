@@ -1,7 +1,5 @@
 """Deciding consumers for tests: receipts that say what was decided, and handlers that obey the payload."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
@@ -124,7 +122,7 @@ class Judge:
     def inbox(self) -> DecidingInbox:
         """The judge's inbox."""
         inbox = DecidingInbox(JUDGE, destination=SCALES, receipt=JudgedReceipt, receipts=RECEIPTS)
-        _ = inbox.consumer(Weighed, prepare=self._prepare if self.preparing else None)(self._handle)
+        inbox.consumer(Weighed, prepare=self._prepare if self.preparing else None)(self._handle)
         return inbox
 
     def _prepare(self, items: Sequence[Arrived]) -> Sequence[object]:

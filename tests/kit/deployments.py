@@ -1,7 +1,5 @@
 """A server of its own and shell commands, for tests that follow deployment instructions as they are written."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

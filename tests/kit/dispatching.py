@@ -1,7 +1,5 @@
 """A running dispatcher over a real database, with consumers whose answers a test scripts."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager

@@ -13,8 +13,6 @@
 Comments are invisible in the rendered page. `tests/contract/test_documented_usage.py` checks unmarked blocks.
 """
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import inspect

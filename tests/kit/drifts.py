@@ -5,8 +5,6 @@
 of roles concern the whole server, where other tests run: plant them in a transaction that is rolled back.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final, LiteralString
 

@@ -1,13 +1,11 @@
 """Waiting without sleeping: ask again until it is so, and fail with a message when it does not become so."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import threading
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Any, Final, LiteralString, TypeVar
+from typing import Any, Final, LiteralString
 
 from psycopg import Connection
 
@@ -15,7 +13,6 @@ DEADLINE_SECONDS: Final = 20.0
 PAUSE_SECONDS: Final = 0.005
 PAUSE_SECONDS_MAX: Final = 0.025
 
-ValueT = TypeVar("ValueT")
 Parameters = Sequence[object] | Mapping[str, object]
 
 
@@ -24,7 +21,7 @@ def _pause(started: float) -> float:
     return min(PAUSE_SECONDS_MAX, max(PAUSE_SECONDS, (time.monotonic() - started) / 20))
 
 
-def eventually(
+def eventually[ValueT](
     question: Callable[[], ValueT], *, what: str = "the condition", deadline_seconds: float = DEADLINE_SECONDS
 ) -> ValueT:
     """Return the first true answer of `question`; fail when the deadline passes first."""
@@ -37,7 +34,7 @@ def eventually(
     return answer
 
 
-async def eventually_async(
+async def eventually_async[ValueT](
     question: Callable[[], ValueT] | Callable[[], Awaitable[ValueT]],
     *,
     what: str = "the condition",

@@ -4,8 +4,6 @@ What it knows of each transaction is reported around the COMMIT: `trying <ids>` 
 server has said so. A transaction whose commit was not answered stays in doubt; it is not tried again.
 """
 
-from __future__ import annotations
-
 import random
 import signal
 import threading

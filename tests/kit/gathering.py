@@ -1,7 +1,5 @@
 """An HTTP server that proves a client's capacity: it can hold requests until a given number are in progress."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import AsyncGenerator, Awaitable, Callable

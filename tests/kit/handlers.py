@@ -5,8 +5,6 @@ was asked of a consumer stands in `call`, what it answered in `answer`, each com
 say so when the process that wrote them is gone.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from typing import Any, Final, LiteralString

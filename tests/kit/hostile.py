@@ -1,8 +1,6 @@
 # ruff: noqa: RUF001 - characters that look like others are the point
 """Text that wants to be SQL, and calls that hand it to every argument that takes text."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

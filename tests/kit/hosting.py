@@ -1,7 +1,5 @@
 """Logins without superuser rights, and logical backups."""
 
-from __future__ import annotations
-
 import subprocess
 import uuid
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """A program that is told to end in the middle of its run must leave nothing behind."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 import subprocess

@@ -4,8 +4,6 @@
 deliveries and their attempts, the consumers' side for receipts and effects, and each is held against the other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import Any, Final, LiteralString
 

@@ -1,7 +1,5 @@
 """Skips tests on machines without an IPv6 loopback address."""
 
-from __future__ import annotations
-
 import socket
 from typing import Final
 

@@ -4,8 +4,6 @@ Tests of the database call it as any program in any language would: no room of S
 function under test. Errors are psycopg's own; `sqlstate` names them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import datetime, timedelta

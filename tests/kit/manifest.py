@@ -5,8 +5,6 @@
 It uses a temporary embedded server. A test checks that other PostgreSQL versions produce the same file.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

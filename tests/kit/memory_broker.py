@@ -1,7 +1,5 @@
 """A broker in memory that can be stopped, wiped, or made to lose chosen messages."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Sequence

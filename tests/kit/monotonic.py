@@ -1,7 +1,5 @@
 """A monotonic clock that a test moves by hand, for pure pieces that measure local durations."""
 
-from __future__ import annotations
-
 
 class ManualClock:
     """Seconds that pass only when the test says so."""

@@ -1,7 +1,5 @@
 """Old events and their archives for tests: identifiers of any time, and the rows that an archive leaves."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """What a test orders from a process: one line of JSON that says which part it plays and how it shall die."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field

@@ -1,7 +1,5 @@
 """A projection for tests: parcels, whose view is the list of what was done with each."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any

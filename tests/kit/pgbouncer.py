@@ -4,8 +4,6 @@ The program comes from the system (Debian: `apt-get install pgbouncer`). It refu
 whoever may reach the server's socket. A machine without it skips.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import re

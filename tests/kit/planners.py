@@ -1,7 +1,5 @@
 """Planners that choose badly, and the pages that a call touches: what a hot function must not depend on."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any, LiteralString

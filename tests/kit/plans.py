@@ -4,12 +4,10 @@
 counters say how many index entries were read, dead ones included.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from psycopg.errors import Diagnostic
 
@@ -30,7 +28,6 @@ READ: Final = (
     " from pg_index as x where x.indrelid = %s::regclass"
 )
 
-ResultT = TypeVar("ResultT")
 Node = dict[str, Any]
 
 
@@ -60,7 +57,7 @@ class Watched:
         kernel.connection.add_notice_handler(self._note)
         kernel.run("load 'auto_explain'")
 
-    def run(self, table: str, call: Callable[[Kernel], ResultT]) -> tuple[Ran, ResultT]:
+    def run[ResultT](self, table: str, call: Callable[[Kernel], ResultT]) -> tuple[Ran, ResultT]:
         """Watch one call of a function; `table` is the one whose reads are counted."""
         name = f"seapost.{table}"
         with self.kernel.connection.transaction():

@@ -1,7 +1,5 @@
 """Starting, killing, stopping and waking real processes from a test, and waiting for what they report."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Callable
 from dataclasses import replace

@@ -5,8 +5,6 @@ then kills itself at a moment that the seed has chosen; some are killed from out
 known to be committed is reported after the server said so.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import select

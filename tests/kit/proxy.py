@@ -7,8 +7,6 @@ A held direction is silent, but the kernel still confirms what it receives. `van
 sockets drop every packet, as a peer does whose machine is gone, so that only time limits and keepalives notice (Linux).
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import socket

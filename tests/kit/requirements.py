@@ -5,8 +5,6 @@ alone; those of Orbit (`design/subscriptions.md`, the tests of its section 28 am
 `orbit:`, because both documents have, say, a `GEN-01`.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Searches and measures every table of a database, as its catalog lists them."""
 
-from __future__ import annotations
-
 from psycopg import Connection, sql
 
 _TABLES = """

@@ -3,8 +3,6 @@
 A right is `(object, privilege)`, the object named as the manifest names it: `("table event, column digest", "select")`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """A producer's database, a consumers' database, and the real processes between them, for one fault test."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Generator
 from contextlib import contextmanager, suppress

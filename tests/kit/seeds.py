@@ -1,7 +1,5 @@
 """Seeds of random tests: a fresh one for each run, printed, and given back by SEAPOST_SEED to play a run again."""
 
-from __future__ import annotations
-
 import os
 import random
 from typing import Final

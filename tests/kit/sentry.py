@@ -1,7 +1,5 @@
 """Sentry's real SDK with a transport that writes to a file. The SDK patches libraries, so it needs its own process."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """HTTP peers for tests: a real server around an application, and peers that answer with scripted bytes."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import AsyncGenerator, Awaitable, Callable

@@ -10,12 +10,10 @@
 Each session has one thread, so its steps run in order and a blocked step blocks nobody else.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
-from typing import Any, Final, Generic, LiteralString, Protocol, TypeVar
+from typing import Any, Final, LiteralString, Protocol
 
 import psycopg
 import pytest
@@ -26,11 +24,10 @@ from tests.kit.eventually import Parameters, eventually
 
 STEP_SECONDS_MAX: Final = 30.0
 
-ResultT = TypeVar("ResultT")
 Rows = list[tuple[Any, ...]]
 
 
-class Step(Generic[ResultT]):
+class Step[ResultT]:
     """A step that was started and may still wait for a lock."""
 
     def __init__(self, future: Future[ResultT]) -> None:
@@ -59,7 +56,7 @@ class Session:
         """Begin a statement without waiting for it."""
         return self.start_call(lambda connection: _rows(connection.execute(query, parameters)))
 
-    def start_call(self, call: Callable[[Connection], ResultT]) -> Step[ResultT]:
+    def start_call[ResultT](self, call: Callable[[Connection], ResultT]) -> Step[ResultT]:
         """Begin a call with this session's connection without waiting for it."""
         return Step(self._thread.submit(call, self.connection))
 
@@ -67,7 +64,7 @@ class Session:
         """Run a statement to its end."""
         return self.start(query, parameters).result()
 
-    def call(self, call: Callable[[Connection], ResultT]) -> ResultT:
+    def call[ResultT](self, call: Callable[[Connection], ResultT]) -> ResultT:
         """Run a call with this session's connection to its end."""
         return self.start_call(call).result()
 

@@ -1,7 +1,5 @@
 """A shop as a user has it: a folder with code, a producer's and a consumer's database, and the commands run there."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -105,7 +103,7 @@ class Shop:
 
     def wait(self, event_id: UUID, status: str) -> None:
         """Wait until the delivery has this status."""
-        _ = eventually_row(
+        eventually_row(
             self.connection,
             "select 1 from seapost.outbox_deliveries where event_id = %s and status = %s",
             (event_id, status),
@@ -158,6 +156,6 @@ def shop(new_shop: Shop) -> Shop:
     new_shop.env["SEAPOST_RECEIVER_PUBLIC_KEY_FILES"] = str(public)
     candidate = _shop_module(new_shop.folder)["application"].definition("1").candidate_bytes()
     for connection in (new_shop.connection, new_shop.invoices):
-        _ = Kernel(connection).register(candidate)
+        Kernel(connection).register(candidate)
     Kernel(new_shop.connection).activate("1", candidate)
     return new_shop

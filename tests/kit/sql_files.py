@@ -1,7 +1,5 @@
 """A small SQL tree that installer tests grow file by file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

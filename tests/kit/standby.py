@@ -1,7 +1,5 @@
 """Synchronous replication for tests: a standby that never answers, and a real one that can be promoted."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import threading

@@ -1,7 +1,5 @@
 """Producers and subscribers of one stream on an in-memory broker, each with its own database."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

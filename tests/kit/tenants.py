@@ -1,7 +1,5 @@
 """Events of several tenants, each in a fair lane that the test knows."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterable, Iterator

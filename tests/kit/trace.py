@@ -10,8 +10,6 @@ States of an id: *proved* (a test that carries it passed and none failed), *revi
 design keeps it and names it), *later* (its subject is not built in this release, with the reason).
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator

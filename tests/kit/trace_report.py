@@ -1,7 +1,5 @@
 """What a test run says about the requirements: the page for readers, and the list of broken claims."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

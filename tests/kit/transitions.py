@@ -5,8 +5,6 @@ and `tests/model/test_transition_table.py` holds the page on states to the same 
 copy of the table, to see who notices.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum

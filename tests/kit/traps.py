@@ -7,8 +7,6 @@ with a trigger. Whatever is touched tells by a notice, which no rollback takes b
 attacker wins when that is anybody but himself.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Final, LiteralString
 

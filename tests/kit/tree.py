@@ -1,7 +1,5 @@
 """Lists the repository's files and SQL objects for the contract tests."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A database with two versions of the accounts, for the tests that import its fixtures by name."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -3,8 +3,6 @@
 They run the product as it is, with crash points around its seams; `tests.kit.processes` forks them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import signal

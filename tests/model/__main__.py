@@ -4,8 +4,6 @@ Exit code 1 when a rule is broken or a twin goes unnoticed.
 A twin's shortest counterexample is printed by `python -m tests.model --show NAME`, or `--show all`.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

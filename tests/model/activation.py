@@ -5,8 +5,6 @@ producer in REPEATABLE READ reads an old snapshot even behind the lock; it has t
 the server refuse it (40001) when the row has changed since.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import IntEnum

@@ -4,8 +4,6 @@ Time passes only after a due renewal has been made, if the loop or the thread ca
 another reason is the world of deliveries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 

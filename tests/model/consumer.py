@@ -1,7 +1,5 @@
 """The consumer's side of the world of deliveries: one transaction for receipt and effect, and every way to answer."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from tests.model.delivery_state import (

@@ -7,8 +7,6 @@ expire.
 Not in here: batches (a batch is one such step for each of its deliveries, in one transaction), suspects, lanes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from tests.kit.transitions import (

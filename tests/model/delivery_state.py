@@ -1,7 +1,5 @@
 """The states of the world of deliveries, what must hold in each, and which of them are the same but for names."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import IntEnum

@@ -5,20 +5,16 @@ be reached by ordinary steps alone, so that whatever has happened, work that wai
 wrong any more. It is checked backwards, from the states of rest along the ordinary steps.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import Generic, NamedTuple, Protocol, TypeVar
-
-StateT = TypeVar("StateT")
+from typing import NamedTuple, Protocol
 
 NONE = -1
 STUCK = "nothing is lost: from here no ordinary step leads to the end"
 
 
-class Step(NamedTuple, Generic[StateT]):
+class Step[StateT](NamedTuple):
     """One step from a state.
 
     Attributes:
@@ -34,7 +30,7 @@ class Step(NamedTuple, Generic[StateT]):
     alarm: str | None = None
 
 
-class World(Protocol[StateT]):
+class World[StateT](Protocol):
     """What is explored."""
 
     @property
@@ -91,12 +87,12 @@ class Exploration:
     violation: Violation | None
 
 
-def explore(world: World[StateT], *, states_max: int = 5_000_000) -> Exploration:
+def explore[StateT](world: World[StateT], *, states_max: int = 5_000_000) -> Exploration:
     """Visit every state, up to a limit that raises OverflowError, and judge it."""
     return _Explorer(world, states_max).run()
 
 
-class _Explorer(Generic[StateT]):
+class _Explorer[StateT]:
     def __init__(self, world: World[StateT], states_max: int) -> None:
         self._world = world
         self._states_max = states_max

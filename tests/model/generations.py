@@ -4,8 +4,6 @@ One event has one destination from its append, and one that was added later. Lea
 explored in `delivery.py`; here a worker only outlives its lease, and with it possibly its generation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 

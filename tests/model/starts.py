@@ -3,8 +3,6 @@
 A worker's inbox and its dispatcher take their steps independently, because a stop releases a delivery at any moment.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Every state of the model, and every broken twin of it, in which harm must be found (`make model` goes further)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Names do not matter: what the exploration takes for one state behaves as one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice
 

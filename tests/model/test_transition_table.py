@@ -1,7 +1,5 @@
 """The one table of transitions: the page on states lists the same lines, and both models move by it."""
 
-from __future__ import annotations
-
 import re
 from itertools import product
 

@@ -5,8 +5,6 @@ its append begins and is seen when that commits, so one may commit below the hin
 What a claim finds is done at once here; what becomes of it is the world of deliveries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import IntEnum

@@ -1,7 +1,5 @@
 """The worlds that must be without a broken rule, and their broken twins, in which harm must be found."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final

@@ -4,8 +4,6 @@ First the same tests must pass on an unchanged copy. Exit code 0 only when every
 some of them, separated by commas.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import shutil

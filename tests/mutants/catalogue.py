@@ -4,8 +4,6 @@ The entries are data, in the TOML files beside this file. An edit replaces text 
 once in its file, so that a mutant cannot quietly stop being one when the source moves on.
 """
 
-from __future__ import annotations
-
 import tomllib
 from dataclasses import dataclass
 from pathlib import Path

@@ -4,8 +4,6 @@ A mutant counts as killed only when a test ran and its assertion or the product 
 or installed proves nothing: it is `broken`, and a broken mutant is an error of the catalogue.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

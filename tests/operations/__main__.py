@@ -1,7 +1,5 @@
 """Plays many seeds: `python -m tests.operations --seed 1 --seeds 200`. Exits with 1 if any fails."""
 
-from __future__ import annotations
-
 import argparse
 import io
 import logging

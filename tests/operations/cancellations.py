@@ -1,7 +1,5 @@
 """Actions of the application on its waiting events: cancel and replace."""
 
-from __future__ import annotations
-
 from functools import partial
 from unittest.mock import patch
 

@@ -1,7 +1,5 @@
 """The action that replaces archives with `delete_after_days`."""
 
-from __future__ import annotations
-
 from tests.kit.residue import tables_with
 from tests.operations.model import action
 from tests.operations.retention import Retention

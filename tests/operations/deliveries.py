@@ -1,7 +1,5 @@
 """Actions on deliveries: pause, retry, redeliver, replay, retire, restart and freeze."""
 
-from __future__ import annotations
-
 import re
 import time
 from datetime import timedelta

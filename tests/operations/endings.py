@@ -1,7 +1,5 @@
 """The action by which the application, or a destination's age, ends a delivery."""
 
-from __future__ import annotations
-
 from unittest.mock import patch
 
 from hypothesis import strategies as st

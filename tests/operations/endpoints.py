@@ -1,7 +1,5 @@
 """The action that sends sales to customers' own webhook endpoints, one for each key."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 

@@ -1,7 +1,5 @@
 """What a read model must hold when a command calls it complete. It imports nothing from the product."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple

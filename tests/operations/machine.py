@@ -1,7 +1,5 @@
 """All actions in one state machine, and how a seed is played."""
 
-from __future__ import annotations
-
 from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis.stateful import run_state_machine_as_test
 

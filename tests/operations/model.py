@@ -1,7 +1,5 @@
 """The state that all actions share, the traffic between actions, and the checks after each."""
 
-from __future__ import annotations
-
 import random
 import shutil
 import time

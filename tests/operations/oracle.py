@@ -3,8 +3,6 @@
 It imports nothing from the product. Each failure begins with its kind, such as `lost:`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field

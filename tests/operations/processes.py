@@ -1,7 +1,5 @@
 """A dispatcher and its consumers, run in a background thread so that commands can run beside them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager

@@ -1,7 +1,5 @@
 """Actions on a projection: reject, import, build, prove, cut over and waive."""
 
-from __future__ import annotations
-
 import json
 import os
 import time

@@ -1,7 +1,5 @@
 """Actions on backups: back up, restore and reconcile either side."""
 
-from __future__ import annotations
-
 import time
 from copy import deepcopy
 from typing import NamedTuple

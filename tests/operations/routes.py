@@ -1,7 +1,5 @@
 """Actions on routes: add and remove a consumer; rename the application, a destination or a consumer."""
 
-from __future__ import annotations
-
 from hypothesis import strategies as st
 
 from tests.operations import shop

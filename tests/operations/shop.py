@@ -1,7 +1,5 @@
 """The application under test: a producer, and three consumers that each write one row per event."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 import seapost

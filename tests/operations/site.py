@@ -1,7 +1,5 @@
 """A producer's and a consumer's database with a movable calendar, and the command line for them."""
 
-from __future__ import annotations
-
 import io
 import json
 import shlex

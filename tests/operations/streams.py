@@ -1,7 +1,5 @@
 """Actions on a stream: add, rename and share it, make its broker lose messages, replace its subscriber, and repair."""
 
-from __future__ import annotations
-
 import json
 from unittest.mock import patch
 

@@ -1,7 +1,5 @@
 """A stream's subscriber, the operator who follows its status, and the rule that it must keep."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """The action that limits a tenant's running deliveries. All later actions then run under that limit."""
 
-from __future__ import annotations
-
 from hypothesis import strategies as st
 
 from tests.operations.model import ROLES, SALES, Model, action

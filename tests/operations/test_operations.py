@@ -1,7 +1,5 @@
 """A few seeds of the model, and histories that it once failed on. `make faults` plays many more seeds."""
 
-from __future__ import annotations
-
 from uuid import uuid4
 
 import pytest

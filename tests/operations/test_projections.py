@@ -1,7 +1,5 @@
 """The model with a projection: a seed for each database that it can live in, and histories that once went wrong."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.kit.seeds import varied

@@ -1,7 +1,5 @@
 """The action of a periodic event. Its ticks are sales like any other, so every other check covers them."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, time
 from uuid import UUID

@@ -1,7 +1,5 @@
 """The read model under test, and the old outbox table that is imported into it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import seapost

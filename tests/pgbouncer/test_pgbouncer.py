@@ -1,7 +1,5 @@
 """What runs through PgBouncer in transaction mode, and what says that it does not."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """A pooler that no setting declares: everything works as on a direct connection, and leaves nothing behind."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 
 import psycopg

@@ -4,8 +4,6 @@ Everything happens in one transaction whose triggers sleep, each fault behind a 
 refuses, by a constraint, is no fault that a row can have; another one is planted instead.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from dataclasses import dataclass, field

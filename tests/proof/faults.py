@@ -1,7 +1,5 @@
 """One random fault: a row dropped, doubled with another key, or altered in one column."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The columns come from the catalogue, so one that is added later is altered as we
 reason.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, LiteralString, NamedTuple

@@ -1,7 +1,5 @@
 """One event id, two producers (F03), and batches in opposite order (F18)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

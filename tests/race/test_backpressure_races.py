@@ -1,7 +1,5 @@
 """Back-pressure under many producers: what waits stays within a tenth of the watermark, with nobody draining."""
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import ThreadPoolExecutor
 

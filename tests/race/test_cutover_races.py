@@ -1,7 +1,5 @@
 """Switches back and forth while events are appended, delivered and read: nobody sees an empty or an older view."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable
@@ -105,9 +103,9 @@ class Traffic:
             (parcel,) = pack([claim])
             [outcome] = await inboxes[target.version].receive(parcel.request)
             if isinstance(outcome, Acknowledged):
-                _ = kernel.acknowledge(claim, receipt_type="ProjectionAppliedReceipt")
+                kernel.acknowledge(claim, receipt_type="ProjectionAppliedReceipt")
             else:
-                _ = kernel.retry(claim)
+                kernel.retry(claim)
 
 
 @pytest.mark.scenario
@@ -120,9 +118,7 @@ def test_readers_never_see_an_empty_or_older_view_while_versions_change_places(d
         tables = {version: f"public.{kit.table_of(version)}" for version in ("1", "2")}
         admin.connection.execute(reading.switching_view("public.balance", kit.NAME, tables))
         traffic = stack.enter_context(Traffic(database))
-        _ = eventually(
-            lambda: admin.value("select count(*) from public.balance") > 20 or traffic.errors, what="traffic"
-        )
+        eventually(lambda: admin.value("select count(*) from public.balance") > 20 or traffic.errors, what="traffic")
         for number in range(SWITCHES):
             version = "2" if number % 2 == 0 else "1"
             _follow(database, version, traffic)
@@ -149,7 +145,7 @@ def _follow(database: TestDatabase, version: str, traffic: Traffic) -> None:
     if version == "2" and _state(database, version) == "building":
         assert kit.rebuild(database, kit.accounts(version)).state == "shadow"
     projection = kit.accounts(version)
-    _ = projection.inbox.close()
+    projection.inbox.close()
     with open_sync_pool(database.dsn, part="feed", role=kit.ROLE) as pool:
         with pool.connection() as connection:
             token = projection_feed.claim(connection, target=projection.target, actor="feeder")

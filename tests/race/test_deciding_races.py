@@ -1,7 +1,5 @@
 """Copies of one event in two transactions of a deciding inbox, and two batches over one aggregate of a projection."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 from uuid import UUID

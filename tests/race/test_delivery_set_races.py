@@ -1,7 +1,5 @@
 """Definitions under concurrency: an event never freezes a retired one, and a version never gets two meanings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

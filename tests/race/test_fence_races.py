@@ -1,7 +1,5 @@
 """Two words about one attempt at the same moment: the row lock orders them, the fence decides (CLM-05, CLM-09)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import timedelta
 from typing import Any

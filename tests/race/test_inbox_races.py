@@ -1,7 +1,5 @@
 """One event delivered twice at the same moment: one effect, one receipt (DLV-14, F32)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 from uuid import UUID

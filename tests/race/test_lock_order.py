@@ -1,7 +1,5 @@
 """Settle calls lock in one order, whatever order their arguments have: no deadlock between honest workers (F18)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The last mandatory acknowledgements of one event at the same moment: published exactly once (AMB-47, PUB-09)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Old events leave beside everybody else's work: what comes at the last moment counts, and ordinary work goes on."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event
@@ -26,7 +24,7 @@ def _examined(kernel: Kernel, clock: Clock, count: int) -> int:
     """A removal of so many archived events that has been examined and may go on."""
     old = old_events.delivered(kernel, clock, count)
     old_events.split(kernel)
-    _ = old_events.archive(kernel, old)
+    old_events.archive(kernel, old)
     clock.advance(old_events.OLD.total_seconds())
     run_id = kernel.value("select seapost.retention_begin_v1('event', 'tester')")
     assert kernel.value("select seapost.retention_examine_v1(%s::int, 1000)", run_id) == "examined"
@@ -104,7 +102,7 @@ def test_ordinary_work_goes_on_while_partitions_come_and_go(database: TestDataba
     for _ in range(3):
         old = old_events.delivered(kernel, clock, 200)
         old_events.split(kernel)
-        _ = old_events.archive(kernel, old)
+        old_events.archive(kernel, old)
         clock.advance(old_events.OLD.total_seconds())
     clock.advance(old_events.OLD.total_seconds())
     over = Event()

@@ -1,7 +1,5 @@
 """Thousands of stale words through every verb and every driver, and none believed (`make fencing` says 100,000)."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from itertools import product

@@ -1,7 +1,5 @@
 """Where only keys keep the order, a route refuses an inferred kind that may split one key in two."""
 
-from __future__ import annotations
-
 import pytest
 
 import seapost

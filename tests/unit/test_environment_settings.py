@@ -1,7 +1,5 @@
 """Settings that come from environment variables alone."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

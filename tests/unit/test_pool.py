@@ -1,7 +1,5 @@
 """Connection strings: named, limited, and never shown with a secret."""
 
-from __future__ import annotations
-
 import pytest
 from psycopg import conninfo
 

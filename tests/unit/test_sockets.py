@@ -1,7 +1,5 @@
 """Every listener takes an IPv6 address, and its URL leads to it."""
 
-from __future__ import annotations
-
 import socket
 
 import httpx

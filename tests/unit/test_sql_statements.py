@@ -1,7 +1,5 @@
 """SQL text is taken apart at the right semicolons, and each statement is printed with its lock."""
 
-from __future__ import annotations
-
 import pytest
 
 from seapost.database.installer.statements import analyse, split

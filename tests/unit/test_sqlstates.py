@@ -1,7 +1,5 @@
 """The registry of SQLSTATEs agrees with the error tree and maps what the server raises."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 import psycopg

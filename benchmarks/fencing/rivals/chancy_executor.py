@@ -4,8 +4,6 @@
 # pyright: reportUnknownArgumentType=false, reportUnknownParameterType=false, reportUntypedFunctionDecorator=false
 # The rival lives in an environment of its own, which the type checker does not see.
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Final, override
 
@@ -50,7 +48,7 @@ class Chancy(Scenario):
     @override
     async def append(self) -> None:
         declared: Any = work
-        _ = await self._app.push(declared.job.with_max_attempts(3))
+        await self._app.push(declared.job.with_max_attempts(3))
 
     @override
     async def claim(self, worker: Worker) -> None:
@@ -66,7 +64,7 @@ class Chancy(Scenario):
     async def lose(self) -> None:
         await asyncio.sleep(1.5 * HEARTBEAT_SECONDS)
         async with self._app.pool.connection() as connection, connection.cursor(row_factory=dict_row) as cursor:
-            _ = await Recovery.recover(self._workers["A"], self._app, cursor)
+            await Recovery.recover(self._workers["A"], self._app, cursor)
 
     @override
     async def succeed(self, worker: Worker) -> object:

@@ -4,8 +4,6 @@
 # pyright: reportUnknownArgumentType=false, reportUnknownParameterType=false, reportUntypedFunctionDecorator=false
 # The rival lives in an environment of its own, which the type checker does not see.
 
-from __future__ import annotations
-
 import asyncio
 from datetime import UTC, datetime
 from typing import Any, Final, override
@@ -46,7 +44,7 @@ class FaststreamOutbox(Scenario):
     async def append(self) -> None:
         broker = OutboxBroker(self._engine, outbox_table=self._table)
         async with self._engine.begin() as connection:
-            _ = await broker.publish({}, queue=QUEUE, session=connection)
+            await broker.publish({}, queue=QUEUE, session=connection)
 
     @override
     async def claim(self, worker: Worker) -> None:

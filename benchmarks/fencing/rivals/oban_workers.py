@@ -4,8 +4,6 @@
 # pyright: reportUnknownArgumentType=false, reportUnknownParameterType=false, reportUntypedClassDecorator=false
 # The rival lives in an environment of its own, which the type checker does not see.
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Final, override
 
@@ -55,7 +53,7 @@ class Oban(Scenario):
     @override
     async def append(self) -> None:
         declared: Any = Work
-        _ = await Instance(pool=self._pool, name="client").enqueue(declared.new({}))
+        await Instance(pool=self._pool, name="client").enqueue(declared.new({}))
 
     @override
     async def claim(self, worker: Worker) -> None:

@@ -4,8 +4,6 @@
 # pyright: reportUnknownArgumentType=false, reportUnknownParameterType=false, reportUntypedFunctionDecorator=false
 # The rival lives in an environment of its own, which the type checker does not see.
 
-from __future__ import annotations
-
 import asyncio
 from datetime import timedelta
 from typing import Any, Final, override
@@ -42,7 +40,7 @@ class PgQueuer(Scenario):
 
     @override
     async def append(self) -> None:
-        _ = await self._queries.enqueue(ENTRYPOINT, b"{}")
+        await self._queries.enqueue(ENTRYPOINT, b"{}")
 
     @override
     async def claim(self, worker: Worker) -> None:

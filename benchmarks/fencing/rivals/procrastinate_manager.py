@@ -4,8 +4,6 @@
 # pyright: reportUnknownArgumentType=false, reportUnknownParameterType=false, reportUntypedFunctionDecorator=false
 # The rival lives in an environment of its own, which the type checker does not see.
 
-from __future__ import annotations
-
 from typing import Any, override
 
 import procrastinate
@@ -36,7 +34,7 @@ class Procrastinate(Scenario):
         async def work() -> None:
             pass
 
-        _ = await work.defer_async()
+        await work.defer_async()
 
     @override
     async def claim(self, worker: Worker) -> None:

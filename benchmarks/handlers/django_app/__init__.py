@@ -4,4 +4,4 @@ import os
 from importlib import import_module
 
 if "BENCH_BROKER_URL" in os.environ:
-    _ = import_module(f"{__name__}.celery_app")
+    import_module(f"{__name__}.celery_app")

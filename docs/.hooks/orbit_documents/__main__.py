@@ -1,7 +1,5 @@
 """Writes Orbit's generated documents; `make generate` runs it."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path

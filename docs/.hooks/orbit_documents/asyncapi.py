@@ -4,8 +4,6 @@
 human-readable form. Tests compare both with the committed files and a running server.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable

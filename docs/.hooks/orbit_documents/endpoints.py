@@ -1,7 +1,5 @@
 """Generates the HTTP reference page from the table of operations."""
 
-from __future__ import annotations
-
 from orbit.model.codes import CODES
 from orbit.model.limits import BODY_BYTES_MAX, PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX, RESULT_BYTES_MAX, TASK_BODY_BYTES_MAX
 from orbit.server.http.operation import Operation

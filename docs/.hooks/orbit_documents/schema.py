@@ -4,8 +4,6 @@
 section 25 agree.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any, Final, cast, get_args
 

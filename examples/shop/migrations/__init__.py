@@ -1,7 +1,5 @@
 """The Alembic environment of the orders service."""
 
-from __future__ import annotations
-
 from alembic import command
 from alembic.config import Config
 

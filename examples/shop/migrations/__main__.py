@@ -1,7 +1,5 @@
 """`python -m examples.shop.migrations`: upgrades the database that `DATABASE_URL` names."""
 
-from __future__ import annotations
-
 import os
 
 from examples.shop.migrations import upgrade

@@ -1,7 +1,5 @@
 """Connects Alembic to the orders database."""
 
-from __future__ import annotations
-
 from alembic import context
 from psycopg.conninfo import conninfo_to_dict
 from sqlalchemy import NullPool, create_engine

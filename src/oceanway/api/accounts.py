@@ -1,7 +1,5 @@
 """Accounts, their funds and their cases."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC
 from typing import Final

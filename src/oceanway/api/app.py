@@ -1,7 +1,5 @@
 """The ASGI application of the API."""
 
-from __future__ import annotations
-
 import psycopg
 from fastapi import FastAPI, Request, Response
 from fastapi.exceptions import RequestValidationError

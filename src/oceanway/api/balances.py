@@ -1,7 +1,5 @@
 """The background work on balances: expires promotional credit, and raises low-balance alerts."""
 
-from __future__ import annotations
-
 import time
 from typing import Final
 

@@ -4,8 +4,6 @@ Each step is idempotent and follows from the stored run alone. After a crash the
 repeats the steps from the start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass

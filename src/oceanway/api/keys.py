@@ -1,7 +1,5 @@
 """API keys. Only their SHA-256 digests are stored; 256 random bits need no slow hash."""
 
-from __future__ import annotations
-
 import re
 import secrets
 from collections.abc import Iterable

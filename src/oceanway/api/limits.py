@@ -1,7 +1,5 @@
 """Spending limits. The SQL functions that admit calls enforce them."""
 
-from __future__ import annotations
-
 from oceanway.api.accounts import read_account
 from oceanway.api.store import Session
 from oceanway.contracts.errors import NotFound

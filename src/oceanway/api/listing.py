@@ -1,7 +1,5 @@
 """Lists a tenant's runs, and totals them by tag."""
 
-from __future__ import annotations
-
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Chargebacks, and the payments that Stripe reports."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from psycopg import Connection

@@ -1,7 +1,5 @@
 """The HTTP status and problem type of each error."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from oceanway.client.errors import LIMIT_EXCEEDED

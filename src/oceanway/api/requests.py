@@ -1,13 +1,11 @@
 """What every request goes through: authentication, size limits, idempotency and one transaction."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass, replace
 from decimal import Decimal
 from hashlib import sha256
-from typing import Annotated, Any, Final, TypeVar, get_type_hints
+from typing import Annotated, Any, Final, get_type_hints
 
 from fastapi import Depends, Header, HTTPException, Request, Response
 from fastapi.routing import APIRoute
@@ -22,8 +20,6 @@ BODY_BYTES_MAX: Final = 1_048_576
 BODY_SECONDS_MAX: Final = 30.0
 KNOWN_KEYS_MAX: Final = 10_000
 
-ResultT = TypeVar("ResultT")
-
 
 @dataclass(frozen=True, slots=True)
 class Caller:
@@ -34,7 +30,7 @@ class Caller:
     idempotency_key: str | None = None
     fingerprint: bytes = b""
 
-    def execute(self, action: Callable[[Session], ResultT]) -> ResultT:
+    def execute[ResultT](self, action: Callable[[Session], ResultT]) -> ResultT:
         """Run the action in a transaction."""
         with self.pool.connection() as connection, connection.transaction():
             return action(Session(connection, self.key.tenant, self.key.account))

@@ -1,7 +1,5 @@
 """Periods and statements: the only place where money is rounded (REF-37)."""
 
-from __future__ import annotations
-
 import csv
 import io
 import unicodedata

@@ -1,7 +1,5 @@
 """Calls the SQL functions of the `api` schema, and keeps tenants apart."""
 
-from __future__ import annotations
-
 from typing import Any, Final, LiteralString
 
 from psycopg import Connection, OperationalError

@@ -3,8 +3,6 @@
 A call is posted in the same way when its window cannot bill all of its usage.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from datetime import UTC, datetime, timedelta

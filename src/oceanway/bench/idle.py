@@ -3,8 +3,6 @@
 Several releases run side by side, so that other load on the machine affects them alike. CPU time comes from `/proc`.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections import defaultdict

@@ -24,6 +24,7 @@ from oceanway.bench.single import Calls
 from oceanway.bench.waiting import wait_for
 from oceanway.demo import store_platform, supervise
 from oceanway.demo.plan import RUNS_PER_ACCOUNT, PlannedRun, plan
+from oceanway.demo.supervise import Platform
 from oceanway.installation.layout import Database
 from seapost.errors import InvalidSetting
 from seapost.harness import DemoFailed, Supervisor
@@ -33,7 +34,6 @@ from seapost.runtime.signals import interruptible
 if TYPE_CHECKING:
     from rich.console import Console
 
-    from oceanway.demo.supervise import Platform
 
 SEED: Final = 1
 WARM_UP_RUNS: Final = 100
@@ -113,20 +113,20 @@ def run_bench(settings: BenchSettings, console: Console) -> Figures:
         processes = Supervisor(folder / supervise.PRIVATE, preload=supervise.PRELOAD)
         stack.enter_context(closing(processes))
         platform = stack.enter_context(supervise.open_platform(folder, None, _server_settings()))
-        _ = stack.callback(processes.close)
+        stack.callback(processes.close)
         supervise.start(platform, processes)
         bench = _Bench(platform, stack)
         with console.status("single-attempt runs"):
             _single(platform, settings, figures)
         with console.status("warming up"):
-            _ = bench.play(WARM_UP_RUNS, seconds=0.0)
+            bench.play(WARM_UP_RUNS, seconds=0.0)
         with console.status(f"settling {settings.runs:,} runs"):
             _throughput(bench, settings, figures)
         with console.status(f"{settings.rate} runs a second for {settings.seconds} s"):
             _latency(bench, settings, figures)
         if settings.growth:
             _growth(bench, settings, figures, console)
-        _ = supervise.stop(processes)
+        supervise.stop(processes)
     return figures
 
 

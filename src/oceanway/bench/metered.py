@@ -5,8 +5,6 @@ another source tree, for a comparison with the last release in the same run. Eve
 computed here.
 """
 
-from __future__ import annotations
-
 import csv
 import itertools
 import random

@@ -1,13 +1,15 @@
 """Plain model calls as a workload: one attempt per run, charged for input and output tokens."""
 
-from __future__ import annotations
-
 import time
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from decimal import Decimal
 from hashlib import sha256
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from psycopg import Connection
+
+from oceanway.contracts.facts.admission import RunAdmissionManifest
 from oceanway.contracts.facts.execution import ChargeDimension, ResultSucceeded
 from oceanway.contracts.subject import RunFields
 from oceanway.installation.layout import Database
@@ -18,13 +20,6 @@ from oceanway.pipeline.execution.documents import attempt_manifest, eligibility_
 from oceanway.pipeline.gateway import documents as reports
 from oceanway.pipeline.gateway import transactions as gateway
 from seapost.internal import write_timestamp
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from psycopg import Connection
-
-    from oceanway.contracts.facts.admission import RunAdmissionManifest
 
 PRICES: Final = {"input": Decimal("0.0000025"), "output": Decimal("0.00001")}
 ACCOUNTS: Final = 20
@@ -39,10 +34,10 @@ class Calls:
         self._count = 0
         books = sessions[Database.BILLING]
         for unit, price in PRICES.items():
-            _ = billing.enter_price(books, billing.PriceKey("calls", "1", unit, "USD"), price)
+            billing.enter_price(books, billing.PriceKey("calls", "1", unit, "USD"), price)
         for number in range(ACCOUNTS):
-            _ = billing.open_account(books, f"caller-{number}", "USD")
-            _ = billing.deposit(books, f"caller-{number}", f"caller-{number}", Decimal(10**6))
+            billing.open_account(books, f"caller-{number}", "USD")
+            billing.deposit(books, f"caller-{number}", f"caller-{number}", Decimal(10**6))
 
     def burst(self, runs: int) -> None:
         """Submit complete runs in batches, as fast as possible."""
@@ -79,7 +74,7 @@ class Calls:
             for number in range(first, self._count)
         ]
         admissions = [billing.ReservationAdmission(one, Decimal(1), "USD") for one in manifests]
-        _ = billing.admit_many(self._sessions[Database.BILLING], admissions)
+        billing.admit_many(self._sessions[Database.BILLING], admissions)
         return manifests
 
     def _execute(self, runs: Sequence[RunAdmissionManifest]) -> None:
@@ -127,15 +122,15 @@ class Calls:
                 usage.append(reports.Statement(attempt, binding, "provider_usage", unit, evidence))
         names = [run.run_id for run in runs]
         in_execution, in_gateway = self._sessions[Database.EXECUTION], self._sessions[Database.GATEWAY]
-        _ = core.admit_many(self._sessions[Database.CORE], [core.RunAdmission(run, "1", "USD") for run in runs])
+        core.admit_many(self._sessions[Database.CORE], [core.RunAdmission(run, "1", "USD") for run in runs])
         with in_execution.transaction():
-            _ = execution.open_runs(in_execution, runs)
-            _ = execution.register_attempts(in_execution, attempts)
-            _ = execution.start_attempts(in_execution, names)
+            execution.open_runs(in_execution, runs)
+            execution.register_attempts(in_execution, attempts)
+            execution.start_attempts(in_execution, names)
         with in_gateway.transaction():
-            _ = gateway.bind_routes(in_gateway, [(route, binding) for binding in bindings])
-            _ = gateway.advance_availability(in_gateway, usage, recorded_at=now)
+            gateway.bind_routes(in_gateway, [(route, binding) for binding in bindings])
+            gateway.advance_availability(in_gateway, usage, recorded_at=now)
         with in_execution.transaction():
             facts = [eligibility_fact(attempt, ResultSucceeded(), finalized_at=now) for attempt in attempts]
-            _ = execution.finalize_eligibility(in_execution, facts)
-            _ = execution.close_runs(in_execution, names, closed_at=now)
+            execution.finalize_eligibility(in_execution, facts)
+            execution.close_runs(in_execution, names, closed_at=now)

@@ -66,7 +66,7 @@ def count_statements(connection: Connection[Any]) -> bool:
     row = connection.execute(_HAS_STATEMENTS).fetchone()
     if row is None or not row[0]:
         return False
-    _ = connection.execute("create extension if not exists pg_stat_statements")
+    connection.execute("create extension if not exists pg_stat_statements")
     return True
 
 

@@ -1,7 +1,5 @@
 """Runs `oceanway up` for a benchmark."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

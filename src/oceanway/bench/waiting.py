@@ -1,7 +1,5 @@
 """Waits for a benchmark's pipeline."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from typing import Final

@@ -1,7 +1,5 @@
 """The exit codes of every command of `oceanway`: 0 only when everything that was asked is done (F85)."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Final
 

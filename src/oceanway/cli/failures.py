@@ -1,7 +1,5 @@
 """Maps an exception to a one-line message and an exit code (F85)."""
 
-from __future__ import annotations
-
 import psycopg
 
 from oceanway.cli.exit_codes import ExitCode

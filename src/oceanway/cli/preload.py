@@ -1,7 +1,5 @@
 """Imported by the fork server: loads once what every OceanWay process needs."""
 
-from __future__ import annotations
-
 import gc
 
 from oceanway.cli import main
@@ -22,8 +20,8 @@ def _prepare() -> None:
     """Load everything once. Create no thread, connection or random state, because forks would share it."""
     _ = (release(), receipts(), main.program())
     for contract in _below(Contract):
-        _ = contract.model_rebuild()  # otherwise each process would build the model at its first use
-    _ = gc.collect()
+        contract.model_rebuild()  # otherwise each process would build the model at its first use
+    gc.collect()
     gc.freeze()
 
 

@@ -1,7 +1,5 @@
 """The clients' methods for accounts, payments and statements."""
 
-from __future__ import annotations
-
 from datetime import date, datetime
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The errors that the client raises."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from seapost.errors import SeapostError

@@ -1,7 +1,5 @@
 """The clients' methods for spending limits."""
 
-from __future__ import annotations
-
 from typing import Final
 from uuid import uuid4
 

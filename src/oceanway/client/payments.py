@@ -1,7 +1,5 @@
 """The clients' methods for chargebacks and the payments from Stripe."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The clients' methods for price books."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 from datetime import date, datetime

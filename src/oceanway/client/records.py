@@ -1,7 +1,5 @@
 """The clients' methods for past usage and imports."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from typing import Final

@@ -4,8 +4,6 @@ The console is an operator's tool, not a service: it reads each database with th
 between them, and calls no owner read (SEC-06, SEC-08). Its only actions decide calls in review (SEC-18).
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping
 from functools import partial

@@ -1,7 +1,5 @@
 """The seller's pages: calls, statements, price books and imports. They use the API's own functions."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime

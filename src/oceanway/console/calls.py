@@ -1,7 +1,5 @@
 """What has become of a call, and which of those facts each audience may see."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

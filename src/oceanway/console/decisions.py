@@ -1,7 +1,5 @@
 """Bills or waives the calls of a preview, at its amounts and under the user's name."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from decimal import Decimal
 from typing import Final

@@ -1,7 +1,5 @@
 """The operator's pages: overview, accounts, stuck runs and cases."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 from typing import Any, Final

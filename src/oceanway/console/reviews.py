@@ -1,7 +1,5 @@
 """Lists every tenant's calls in review, and previews a decision on one of them or on all that match."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """A call's bill and a run's timeline, by exact identifier and as the audience may see them (REF-58, OPS-17)."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The console's connections: time-limited, open for one request, and read-only except in an action."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Generator
 from contextlib import AbstractContextManager, contextmanager

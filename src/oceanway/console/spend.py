@@ -1,7 +1,5 @@
 """Charts of the charges for calls and runs. Only the bars' heights and the axis use floating point."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta

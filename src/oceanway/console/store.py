@@ -1,7 +1,5 @@
 """The console's queries of billing's database. They run as the auditor, as those of `oceanway status` do."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """The events that OceanWay sends to the seller's webhook. They are routed only where one is configured."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from seapost import Event

@@ -5,19 +5,15 @@ exceed the startup time budget. A lock keeps two threads from building the same 
 and runs Seapost's strictness check on it.
 """
 
-from __future__ import annotations
-
+from collections.abc import Mapping
 from functools import cache
 from threading import RLock
-from typing import TYPE_CHECKING, Any, ClassVar, Final
+from typing import Any, ClassVar, Final
 
 from pydantic import ConfigDict
 from pydantic.alias_generators import to_camel
 
 from seapost.internal import Contract as KernelContract
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 _COMPLETING: Final = RLock()
 

@@ -1,7 +1,5 @@
 """The common fields of conflict facts, in which a service records two contradictory submissions (REF-21, REF-24)."""
 
-from __future__ import annotations
-
 from oceanway.contracts.base import Contract
 from oceanway.contracts.reasons import ConflictKind, ConflictReason
 from seapost.contracts import Algorithm, Digest, Timestamp

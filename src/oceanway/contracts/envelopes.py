@@ -1,8 +1,9 @@
 """Builds the envelope of a service's event, deriving its tenant and aggregate from the payload (annex B)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable
+from datetime import datetime
+from typing import Any, Final
+from uuid import UUID
 
 from oceanway.contracts.events import (
     AttemptEligibilityFinalized,
@@ -26,12 +27,6 @@ from oceanway.contracts.subject import TenantFields
 from seapost import Correlation, PreparedEvent, Tenant
 from seapost.errors import ContractError
 from seapost.internal import build_envelope
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from datetime import datetime
-    from typing import Any
-    from uuid import UUID
 
 
 def availability_chain_id(chain: EvidenceChain) -> str:

@@ -4,15 +4,11 @@ A class's docstring is its default message. The services' SQL functions raise th
 them to exceptions, so callers never parse the text of a database error.
 """
 
-from __future__ import annotations
-
+from collections.abc import Generator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, ClassVar, Final
+from typing import ClassVar, Final
 
 from seapost.errors import ContractError, SeapostError
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
 
 
 class OceanWayError(SeapostError):

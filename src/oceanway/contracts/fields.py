@@ -1,7 +1,5 @@
 """The field types that OceanWay adds to Seapost's: money, quantities, reasons and versions (section 0.2, REF-02)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 
 from pydantic import Field

@@ -3,19 +3,15 @@
 An amount has as many decimal places as a quantity and a price together, so no product is ever rounded.
 """
 
-from __future__ import annotations
-
 import re
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import AbstractContextManager
 from decimal import Context, Decimal, Inexact, InvalidOperation, localcontext
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from oceanway.contracts.errors import InvalidValue
 from seapost.errors import ContractError
 from seapost.internal import check_identifier
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
-    from contextlib import AbstractContextManager
 
 INTEGER_DIGITS_MAX: Final = 18
 QUANTITY_PLACES_MAX: Final = 9
@@ -84,7 +80,7 @@ def parse_identifier(value: object, field: str) -> str:
     if not isinstance(value, str):
         raise InvalidValue(field, "must be text")
     try:
-        _ = check_identifier(value)
+        check_identifier(value)
     except ContractError as error:
         raise InvalidValue(field, error.message) from None
     return value

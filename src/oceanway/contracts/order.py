@@ -1,18 +1,14 @@
 """Validators shared by many contracts: canonical order of sets, and consistent counts and values (section 0.2)."""
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from itertools import pairwise
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pydantic import AfterValidator
 from pydantic_core import PydanticCustomError
 
 from seapost.errors import ContractError
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 
 def ascending(*names: str) -> AfterValidator:

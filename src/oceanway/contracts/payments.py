@@ -1,7 +1,5 @@
 """The event that records what Stripe has reported. It is declared only where Stripe is configured, and has no route."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from seapost import Event

@@ -3,26 +3,20 @@
 Orbit's SDK imports neither Seapost nor OceanWay, so both applications have this file. A test keeps them equal.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import weakref
 from collections.abc import AsyncGenerator, Callable
 from threading import get_ident
 from types import AsyncGeneratorType
-from typing import Generic, Protocol, TypeVar, cast
+from typing import Protocol, cast
 
 
 class _Closable(Protocol):
     async def aclose(self) -> None: ...
 
 
-PoolT = TypeVar("PoolT")
-AsyncPoolT = TypeVar("AsyncPoolT", bound=_Closable)
-
-
-class PerProcess(Generic[PoolT]):
+class PerProcess[PoolT]:
     """A forked child leaves its parent's pool untouched. It goes by process ID, since uWSGI forks without hooks."""
 
     def __init__(self, make: Callable[[], PoolT]) -> None:
@@ -34,11 +28,11 @@ class PerProcess(Generic[PoolT]):
         return self._pools.get(os.getpid()) or self._pools.setdefault(os.getpid(), self._make())
 
 
-class PerLoop(Generic[AsyncPoolT]):
+class PerLoop[AsyncPoolT: _Closable]:
     """As `PerProcess`, for each event loop. A loop closes its pool when it shuts down its asynchronous generators."""
 
     def __init__(self, make: Callable[[], AsyncPoolT]) -> None:
-        _ = make()  # an invalid proxy fails here, and not at the first request
+        make()  # an invalid proxy fails here, and not at the first request
         self._make = make
         self._pools: dict[tuple[int, asyncio.AbstractEventLoop], tuple[AsyncPoolT, AsyncGeneratorType[None], int]] = {}
 

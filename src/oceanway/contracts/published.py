@@ -1,7 +1,5 @@
 """Everything OceanWay publishes: for the export of JSON Schema and TypeScript, and for the goldens (REF-03)."""
 
-from __future__ import annotations
-
 from functools import cache
 from importlib import import_module
 from typing import Final, cast

@@ -3,8 +3,6 @@
 A content-addressed class also inherits its own quad from here, so each field is defined once.
 """
 
-from __future__ import annotations
-
 from oceanway.contracts.base import Contract
 from seapost.contracts import Algorithm, Digest, Identifier, Version
 

@@ -1,7 +1,5 @@
 """The five fields of each quint, with the prefix that other objects use for it (section 0.2)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from pydantic import Field

@@ -1,20 +1,15 @@
 """Declares a read that a service offers: its name, callers, arguments and result (REF-11)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import Generic, Literal, TypeVar
+from typing import Literal
 
 from oceanway.contracts.base import Contract
 from seapost.contracts import Algorithm, Digest, EventId, EventType, Identifier, Revision, Version
 from seapost.internal import AggregateKind
 
-A = TypeVar("A", bound=Contract)
-R = TypeVar("R", bound=Contract)
-
 
 @dataclass(frozen=True, slots=True)
-class ReadOperation(Generic[A, R]):
+class ReadOperation[A: Contract, R: Contract]:
     """One query that a service answers about its own records, for one purpose.
 
     Attributes:

@@ -1,7 +1,5 @@
 """Billing's reads: decisions, resolutions, exposure chains and receipts (REF-44, RCP-57, CASE-06, CASE-29)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final, Literal, Self
 
 from pydantic import Field, model_validator

@@ -1,7 +1,5 @@
 """Execution's reads: manifests, eligibility facts and closures (REF-18, REF-19, REF-38; RCP-15, RCP-18)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final, Literal
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """The gateway's reads: the records that its events refer to, and whether a record is current (REF-25, REF-30)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final, Literal
 
 from pydantic import Field

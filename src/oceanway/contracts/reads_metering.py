@@ -1,7 +1,5 @@
 """Metering's reads: settlement inputs, whether they are current, and receipts (REF-48, RCP-57)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final, Literal
 
 from pydantic import Field

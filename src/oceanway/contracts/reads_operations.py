@@ -1,7 +1,5 @@
 """The reads of the operations service: case identities and projection receipts (REF-39, RCP-04 to RCP-09)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final, Literal
 
 from pydantic import Field

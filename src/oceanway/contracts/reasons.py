@@ -1,7 +1,5 @@
 """The reason codes of each contract: fixed enumerations without sensitive data, one per meaning (REF-34)."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 FailureReason = Literal["provider_failed", "timed_out", "cancelled", "rejected", "internal_error"]

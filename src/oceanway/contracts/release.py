@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
@@ -20,8 +21,6 @@ from seapost.errors import ContractError
 from seapost.internal import RequiredProjectionTarget
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from seapost.contracts import DeliverySetDefinition, DeliverySetMember
 
 PROJECTION: Final = ("operations", "1")

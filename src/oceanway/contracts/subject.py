@@ -1,7 +1,5 @@
 """The identity fields of a record's subject, which services always exchange in full (CASE-28)."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from oceanway.contracts.base import Contract

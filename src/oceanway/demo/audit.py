@@ -5,14 +5,14 @@ differs from the events. Unbalanced: an amount that differs from the driver's lo
 entries do not add up. Doubled: a fact that took effect twice.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
+from collections.abc import Collection, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from decimal import Decimal, localcontext
-from typing import TYPE_CHECKING, Any, Final
+from pathlib import Path
+from typing import Any, Final
 from uuid import UUID
 
 import psycopg
@@ -23,10 +23,6 @@ from oceanway.demo.fold import Fold
 from oceanway.demo.ledger import Ledger
 from oceanway.demo.plan import EXACT
 from oceanway.installation.layout import DATABASE_OF, DESTINATIONS, Database
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-    from pathlib import Path
 
 KINDS: Final = ("reserve", "settle", "release", "exposure")
 ENDED: Final = frozenset({"ended", "resolved"})

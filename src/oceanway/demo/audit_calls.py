@@ -3,8 +3,6 @@
 Every expected amount comes from the plan. Nothing is read from the API's views or functions.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Recomputes the operations view in memory from all events. It shares no code with the projector."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Any

@@ -4,20 +4,16 @@ Each line is a JSON object, written before the action, so that the log of a kill
 The auditor recomputes every amount from these lines alone; it shares no code with billing.
 """
 
-from __future__ import annotations
-
 import json
 import os
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from decimal import Decimal
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Self
+from types import TracebackType
+from typing import Any, Self
 
 from oceanway.demo.plan import CHARGES, PRICE_BOOK, PlannedRun, plan
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from types import TracebackType
 
 Place = tuple[str, str]
 """Attempt and charge dimension."""
@@ -57,7 +53,7 @@ class LedgerWriter:
 
     def _write(self, records: list[dict[str, Any]]) -> None:
         if records:
-            _ = self._file.write("".join(json.dumps(one) + "\n" for one in records))
+            self._file.write("".join(json.dumps(one) + "\n" for one in records))
             self._file.flush()
             os.fsync(self._file.fileno())
 

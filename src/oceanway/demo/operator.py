@@ -12,13 +12,14 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from psycopg import Connection
 
 from oceanway.contracts.errors import OwnerConflict, Stale
 from oceanway.contracts.facts.resolution import InvestigationEvidenceReference
 from oceanway.demo import store_day
 from oceanway.demo.plan import Statement
-from oceanway.demo.staging import now
-from oceanway.demo.waves import statement_of
+from oceanway.demo.staging import Staged, StagedRun, now
+from oceanway.demo.waves import Sessions, statement_of
 from oceanway.pipeline.billing.late_commands.command import LateCommand, apply_late_command
 from oceanway.pipeline.billing.resolution.command import ResolutionCommand, apply_resolution
 from oceanway.pipeline.execution import transactions as execution
@@ -27,11 +28,7 @@ from oceanway.pipeline.metering import conflicts as metering
 from oceanway.pipeline.operations import commands, commands_late
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from oceanway.demo.ledger import LedgerWriter
-    from oceanway.demo.staging import Staged, StagedRun
-    from oceanway.demo.waves import Sessions
 
 GATEWAY_WORKLOAD: Final = "drive.operations"
 """The admin command gateway: the workload that submits the commands, and to which every grant is bound."""
@@ -85,13 +82,13 @@ class Operator:
                 reference = InvestigationEvidenceReference(
                     reference_type="investigation", reference_schema_version="1", reference=f"ticket-{run_id}"
                 )
-                _ = commands.request_resolution(core, case_ref, actor=ASKS, references=[reference])
-                _ = commands.approve(core, case_ref, approver=APPROVES, seen=seen.decision)
-                _ = commands.prepare_candidate(core, case_ref)
-                _ = commands.decide(core, case_ref, verdict="granted")
+                commands.request_resolution(core, case_ref, actor=ASKS, references=[reference])
+                commands.approve(core, case_ref, approver=APPROVES, seen=seen.decision)
+                commands.prepare_candidate(core, case_ref)
+                commands.decide(core, case_ref, verdict="granted")
                 granted = commands.mint_grant(core, case_ref, key=self._key, bound_workload=GATEWAY_WORKLOAD)
             with billing.transaction():
-                _ = apply_resolution(
+                apply_resolution(
                     billing,
                     ResolutionCommand(granted.request, granted.candidate, granted.decision, granted.token),
                     caller=GATEWAY_WORKLOAD,
@@ -104,10 +101,10 @@ class Operator:
     def _repair(self, run_id: str, reason: str) -> None:
         if reason == "execution_conflict":
             with self.sessions.execution.transaction():
-                _ = execution.repair_finalization(self.sessions.execution, run_id)
+                execution.repair_finalization(self.sessions.execution, run_id)
         else:
             with self.sessions.metering.transaction():
-                _ = metering.repair(self.sessions.metering, self.runs[run_id].first_dimension)
+                metering.repair(self.sessions.metering, self.runs[run_id].first_dimension)
 
     def _close(self, case_ref: str) -> int:
         deed: LateDeed = ("charge", "waive", "revise", "leave")[_pick(case_ref, 4)]
@@ -124,12 +121,12 @@ class Operator:
         core, billing = self.sessions.core, self.sessions.billing
         try:
             with core.transaction():
-                _ = commands_late.request_command(core, case_ref, action=action, actor=ASKS)
-                _ = commands_late.approve(core, case_ref, approver=APPROVES)
+                commands_late.request_command(core, case_ref, action=action, actor=ASKS)
+                commands_late.approve(core, case_ref, approver=APPROVES)
                 granted = commands_late.mint_grant(core, case_ref, key=self._key, bound_workload=GATEWAY_WORKLOAD)
             self.ledger.command(case_ref, action)
             with billing.transaction():
-                _ = apply_late_command(
+                apply_late_command(
                     billing,
                     LateCommand(granted.command, granted.token),
                     caller=GATEWAY_WORKLOAD,
@@ -156,7 +153,7 @@ class Operator:
         with self.sessions.gateway.transaction():
             number = len(chain.early) + len(chain.late) + 1
             said = statement_of(attempt, chain, Statement("available", before), number)
-            _ = gateway.advance_availability(self.sessions.gateway, [said], recorded_at=now())
+            gateway.advance_availability(self.sessions.gateway, [said], recorded_at=now())
         return 1
 
 

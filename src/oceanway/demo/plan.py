@@ -6,8 +6,6 @@ closed before or after their usage is known, and some have conflicting facts in 
 dimension depends only on the last report of its usage.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, replace
 from decimal import MAX_PREC, ROUND_HALF_EVEN, Context, Decimal

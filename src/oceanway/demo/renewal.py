@@ -25,6 +25,7 @@ from oceanway.installation.release import activate_release, register_release, ve
 from oceanway.installation.settings import load_settings
 from oceanway.operations.versions import SERVER, rebuilt
 from oceanway.pipeline.operations.projector import new_projection
+from seapost import Projection
 from seapost.internal import (
     Cutover,
     CutoverSettings,
@@ -40,7 +41,6 @@ from seapost.internal import (
 
 if TYPE_CHECKING:
     from oceanway.demo.supervise import Platform
-    from seapost import Projection
     from seapost.harness import Supervisor
     from seapost.internal import RebuildReport, SyncPool
 
@@ -121,7 +121,7 @@ class Renewal:
         self._working.result()
         assert self._report is not None  # noqa: S101 - the work has ended
         with psycopg.connect(self._dsns[Database.CORE], autocommit=True) as connection:
-            _ = connection.execute("set role seapost_verifier")
+            connection.execute("set role seapost_verifier")
             versions = (PROJECTION[1], NEXT)
             incomplete = [one for one in versions if not prove(connection, new_projection(one)).is_complete]
         _, stopped, *_, switched = self._told
@@ -131,9 +131,9 @@ class Renewal:
         """Register the next version in every database, and restart the owning process to serve both versions."""
         routes = application((PROJECTION[0], NEXT))
         for dsn in self._dsns.values():
-            _ = register_release(dsn, routes, version=version_of(NEXT), actor=ACTOR)
+            register_release(dsn, routes, version=version_of(NEXT), actor=ACTOR)
         with psycopg.connect(self._dsns[Database.CORE]) as connection:
-            _ = self._new.register(connection, actor=ACTOR)
+            self._new.register(connection, actor=ACTOR)
         self._processes.restart(SERVER.workload)
 
     def _renew(self) -> None:
@@ -167,7 +167,7 @@ class Renewal:
             running = projection_cutover.under_way(connection, name=PROJECTION[0])
             assert running is not None  # noqa: S101 - it waits for the others
             for follower in FOLLOWERS:
-                _ = activate_release(self._dsns[follower], routes, version=version, actor=ACTOR)
+                activate_release(self._dsns[follower], routes, version=version, actor=ACTOR)
                 projection_cutover.activated(
                     connection, name=PROJECTION[0], token=running.token, producer=follower.value
                 )
@@ -181,4 +181,4 @@ def _follow(projection: Projection, pool: SyncPool, until: Event) -> None:
         token = projection_feed.claim(connection, target=projection.target, actor=ACTOR)
     feed = Feed(projection, pool, token)
     feed.run(until)
-    _ = feed.catch_up()
+    feed.catch_up()

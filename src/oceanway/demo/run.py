@@ -4,14 +4,12 @@ The demo ends when the driver has exited, every fault has been injected, and no 
 work item needs an operator, it ends once there has been no progress for longer than any backoff or lease.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Generator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from threading import Event
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import Any, Final, Self
 
 import psycopg
 from rich.console import Console
@@ -22,14 +20,12 @@ from oceanway.demo.audit import audit
 from oceanway.demo.chaos import Chaos, make_plan
 from oceanway.demo.renewal import Renewal, Renewed
 from oceanway.demo.report import Evidence, Standing, View, show
+from oceanway.demo.supervise import Platform
 from oceanway.installation.layout import DISPATCHED, Database
 from seapost.errors import InvalidSetting
 from seapost.harness import DemoFailed, Supervisor, free_ports
 from seapost.internal import ForkedProcess, inherited_environment, last_lines
 from seapost.runtime.signals import interruptible
-
-if TYPE_CHECKING:
-    from oceanway.demo.supervise import Platform
 
 RUNS_DEFAULT: Final = 2_000
 RUNS_MAX: Final = 100_000
@@ -98,7 +94,7 @@ def run_demo(settings: DemoSettings, console: Console) -> Evidence:
             processes = Supervisor(folder / supervise.PRIVATE, preload=supervise.PRELOAD)
             stack.enter_context(closing(processes))
             platform = stack.enter_context(supervise.open_platform(folder, settings.server_dsn, linger=LINGER))
-            _ = stack.callback(processes.close)  # before the databases are dropped
+            stack.callback(processes.close)  # before the databases are dropped
             started = time.monotonic()
             credentials = _start_api(platform, processes)
             supervise.start(platform, processes)
@@ -196,7 +192,7 @@ class _Day:
                 if still > STANDSTILL_SECONDS_MAX:
                     what = f"no progress for {STANDSTILL_SECONDS_MAX:.0f} s: {standing}"
                     raise DemoFailed(f"{what}\n{self._processes.warnings()}")
-                _ = pause.wait(PAUSE_SECONDS)
+                pause.wait(PAUSE_SECONDS)
 
     def _poll(self) -> Standing:
         """Refresh the progress counts if they are due."""
@@ -257,7 +253,7 @@ def _driving(platform: Platform, settings: DemoSettings, credentials: dict[str, 
         yield driver
     finally:
         driver.kill()
-        _ = driver.wait()
+        driver.wait()
 
 
 def _check(driver: ForkedProcess, platform: Platform) -> None:

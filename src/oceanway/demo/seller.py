@@ -1,7 +1,5 @@
 """The part of the demo that a seller would write, with the public client alone."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import Final
 

@@ -1,26 +1,19 @@
 """Builds the manifests, routes and bindings of a planned run. The same plan always gives the same documents."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from oceanway.contracts.facts.execution import ChargeDimension
-from oceanway.contracts.facts.gateway import CostDimension
+from oceanway.contracts.facts.admission import RunAdmissionManifest
+from oceanway.contracts.facts.execution import AttemptExecutionManifest, ChargeDimension
+from oceanway.contracts.facts.gateway import AttemptRouteBinding, CostDimension, GatewayRouteSnapshot
 from oceanway.contracts.facts.settlement import settlement_dimension_id
 from oceanway.contracts.subject import RunFields
-from oceanway.demo.plan import CURRENCY, PRICE_BOOK
+from oceanway.demo.plan import CURRENCY, PRICE_BOOK, PlannedAttempt, PlannedRun
 from oceanway.pipeline.core import transactions as core
 from oceanway.pipeline.execution import documents as attempts_of
 from oceanway.pipeline.gateway import documents as reports_of
 from seapost.internal import write_timestamp
-
-if TYPE_CHECKING:
-    from oceanway.contracts.facts.admission import RunAdmissionManifest
-    from oceanway.contracts.facts.execution import AttemptExecutionManifest
-    from oceanway.contracts.facts.gateway import AttemptRouteBinding, GatewayRouteSnapshot
-    from oceanway.demo.plan import PlannedAttempt, PlannedRun
 
 DEPLOYMENT: Final = "deployment-1"
 PROVIDER: Final = "provider-1"

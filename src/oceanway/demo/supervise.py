@@ -1,7 +1,5 @@
 """Sets up the demo's server, five databases and thirteen processes, and starts and stops them in order."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import subprocess
@@ -12,7 +10,7 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from threading import Event
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 import httpx
@@ -20,14 +18,11 @@ import psycopg
 from psycopg import sql
 
 from oceanway.installation.databases import named_dsn
-from oceanway.installation.layout import PROCESSES, SERVED, Database, Kind
+from oceanway.installation.layout import PROCESSES, SERVED, Database, Kind, Process
 from oceanway.pipeline.billing.finalization.gate import open_gate
 from seapost.database import EmbeddedServer
 from seapost.harness import DemoFailed, Supervisor, free_ports
 from seapost.internal import check_dsn, inherited_environment, scratch_folder
-
-if TYPE_CHECKING:
-    from oceanway.installation.layout import Process
 
 HOST: Final = "127.0.0.1"
 PRIVATE: Final = "private"
@@ -110,10 +105,10 @@ def open_platform(
         prefix = f"oceanway_demo_{secrets.token_hex(4)}"
         if server_dsn is None:
             server = stack.enter_context(EmbeddedServer(folder / "data", settings=server_settings))
-            _ = stack.callback(server.stop, immediate=True)  # the data is deleted, so no checkpoint is needed
+            stack.callback(server.stop, immediate=True)  # the data is deleted, so no checkpoint is needed
             server_dsn = server.dsn()
         else:
-            _ = stack.callback(_drop_databases, check_dsn(server_dsn), prefix)
+            stack.callback(_drop_databases, check_dsn(server_dsn), prefix)
         yield _prepare(folder / PRIVATE, server_dsn, prefix, linger)
 
 
@@ -127,7 +122,7 @@ def _prepare(folder: Path, server_dsn: str, prefix: str, linger: Linger | None) 
     databases = "".join(f"{name} = {_quoted(dsn)}\n" for name, dsn in dsns.items())
     owners = "".join(f"{owner} = {_quoted(address)}\n" for owner, address in addresses.items())
     with os.fdopen(os.open(config, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as file:
-        _ = file.write(f"[databases]\n{databases}\n[addresses]\n{owners}\n{trust}\n{settings}")
+        file.write(f"[databases]\n{databases}\n[addresses]\n{owners}\n{trust}\n{settings}")
     command = [sys.executable, *OCEANWAY, "init", "--server", server_dsn, "--prefix", prefix, "--config", str(config)]
     done = subprocess.run(  # noqa: S603 - our own program
         command, env=inherited_environment(), capture_output=True, text=True, timeout=INIT_SECONDS_MAX, check=False
@@ -163,7 +158,7 @@ def start(platform: Platform, processes: Supervisor) -> None:
             if time.monotonic() > deadline:
                 logs = "\n".join(processes.members[f"{Kind.SERVE}.{owner}"].last_lines() for owner in waiting)
                 raise DemoFailed(f"not ready after {READY_SECONDS_MAX:.0f} s: {', '.join(waiting)}\n{logs}")
-            _ = pause.wait(PAUSE_SECONDS)
+            pause.wait(PAUSE_SECONDS)
 
 
 def stop(processes: Supervisor) -> dict[str, int]:
@@ -191,11 +186,9 @@ def _drop_databases(server_dsn: str, prefix: str) -> None:
     with psycopg.connect(server_dsn, autocommit=True) as connection:
         for database in Database:
             statement = sql.SQL("drop database if exists {} with (force)")
-            _ = connection.execute(statement.format(sql.Identifier(f"{prefix}_{database}")))
+            connection.execute(statement.format(sql.Identifier(f"{prefix}_{database}")))
         for process in PROCESSES:
-            _ = connection.execute(
-                sql.SQL("drop role if exists {}").format(sql.Identifier(process.login_under(prefix)))
-            )
+            connection.execute(sql.SQL("drop role if exists {}").format(sql.Identifier(process.login_under(prefix))))
 
 
 def _quoted(text: str) -> str:

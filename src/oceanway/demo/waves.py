@@ -4,23 +4,24 @@ A wave is one transaction in each service that it uses. It is idempotent: existi
 made only if its chain does not have it yet. An interrupted driver can therefore start again from the beginning.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from hashlib import sha256
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import Any, Final
+
+from psycopg import Connection
 
 from oceanway.contracts.errors import NotFound, OwnerConflict
-from oceanway.contracts.facts.execution import FailureFact, NotDispatchedFact, ResultFailed
+from oceanway.contracts.facts.execution import ExecutionEligibilityFact, FailureFact, NotDispatchedFact, ResultFailed
 from oceanway.contracts.facts.execution import ResultSucceeded as Succeeded
 from oceanway.contracts.facts.gateway import (
     AvailabilityNotReported,
     AvailabilityPending,
     AvailabilityUnavailable,
 )
-from oceanway.demo.plan import CURRENCY, text
-from oceanway.demo.staging import DAWN, DAY_SECONDS, now
+from oceanway.demo.plan import CURRENCY, PlannedChain, Statement, text
+from oceanway.demo.staging import DAWN, DAY_SECONDS, Staged, StagedRun, now
 from oceanway.pipeline.billing import admission as billing
 from oceanway.pipeline.core import transactions as core
 from oceanway.pipeline.execution import documents as attempts_of
@@ -29,17 +30,6 @@ from oceanway.pipeline.gateway import documents as reports_of
 from oceanway.pipeline.gateway import transactions as gateway
 from oceanway.pipeline.metering import conflicts as metering
 from seapost.internal import write_timestamp
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
-
-    from psycopg import Connection
-
-    from oceanway.contracts.facts.execution import ExecutionEligibilityFact
-    from oceanway.demo.plan import PlannedChain, Statement
-    from oceanway.demo.staging import Staged, StagedRun
-
-FactT = TypeVar("FactT")
 
 
 @dataclass(slots=True)
@@ -56,15 +46,15 @@ class Sessions:
 def admit(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
     """Reserve the funds in billing, create the runs in core, and register them in execution."""
     with sessions.billing.transaction():
-        _ = billing.admit_many(
+        billing.admit_many(
             sessions.billing, [billing.ReservationAdmission(run.manifest, run.plan.reserved, CURRENCY) for run in runs]
         )
     with sessions.core.transaction():
-        _ = core.admit_many(
+        core.admit_many(
             sessions.core, [core.RunAdmission(run.manifest, text(run.plan.reserved), CURRENCY) for run in runs]
         )
     with sessions.execution.transaction():
-        _ = execution.open_runs(sessions.execution, [run.manifest for run in runs])
+        execution.open_runs(sessions.execution, [run.manifest for run in runs])
 
 
 def register(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
@@ -72,14 +62,14 @@ def register(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
     staged = [attempt for run in runs for attempt in run.attempts]
     routes = [(one.route, one.binding) for one in staged if one.route is not None and one.binding is not None]
     with sessions.gateway.transaction():
-        _ = gateway.bind_routes(sessions.gateway, routes)
+        gateway.bind_routes(sessions.gateway, routes)
         for run in runs:
             if run.plan.trouble == "binding" and (binding := run.attempts[0].binding) is not None:
                 fact = reports_of.binding_conflict(binding, candidate_digest=_digest(run.run_id), detected_at=now())
                 _declare(gateway.declare_binding_conflict, sessions.gateway, fact)
     with sessions.execution.transaction():
-        _ = execution.register_attempts(sessions.execution, [one.manifest for one in staged])
-        _ = execution.start_attempts(sessions.execution, [one.plan.id for one in staged if one.binding is not None])
+        execution.register_attempts(sessions.execution, [one.manifest for one in staged])
+        execution.start_attempts(sessions.execution, [one.plan.id for one in staged if one.binding is not None])
         for run in runs:
             if run.plan.trouble == "execution":
                 conflict = attempts_of.closure_conflict(
@@ -117,14 +107,14 @@ def repair(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
             if binding is None:
                 continue
             if run.plan.trouble == "binding":
-                _ = gateway.repair_binding(
+                gateway.repair_binding(
                     sessions.gateway,
                     execution_attempt_id=binding.execution_attempt_id,
                     gateway_deployment_id=binding.gateway_deployment_id,
                 )
             elif run.plan.trouble == "usage":
                 chain = run.attempts[0].plan.chains[0]
-                _ = gateway.repair_evidence(
+                gateway.repair_evidence(
                     sessions.gateway,
                     (binding.execution_attempt_id, binding.gateway_deployment_id, chain.kind, chain.dimension),
                 )
@@ -145,7 +135,7 @@ def dispute(sessions: Sessions, runs: Sequence[StagedRun]) -> list[StagedRun]:
     """Record a metering conflict for billed runs whose usage is about to be corrected; return those runs."""
     disputed = [run for run in runs if run.plan.is_disputed]
     for run in disputed:
-        _ = _contradict(sessions, run, "late")
+        _contradict(sessions, run, "late")
     return disputed
 
 
@@ -153,7 +143,7 @@ def concede(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
     """Resolve metering's conflicts."""
     with sessions.metering.transaction():
         for run in runs:
-            _ = metering.repair(sessions.metering, run.first_dimension)
+            metering.repair(sessions.metering, run.first_dimension)
 
 
 def _contradict(sessions: Sessions, run: StagedRun, label: str) -> bool:
@@ -161,7 +151,7 @@ def _contradict(sessions: Sessions, run: StagedRun, label: str) -> bool:
     candidate = _digest(f"{label} {run.run_id}")
     try:
         with sessions.metering.transaction():
-            _ = metering.declare_settlement_conflict(sessions.metering, run.first_dimension, candidate_digest=candidate)
+            metering.declare_settlement_conflict(sessions.metering, run.first_dimension, candidate_digest=candidate)
     except NotFound:
         return False
     except OwnerConflict:
@@ -246,14 +236,14 @@ def _report(sessions: Sessions, statements: Sequence[tuple[int, reports_of.State
             if (0 if known is None else known.state_version) == number - 1
         ]
         if due:
-            _ = gateway.advance_availability(sessions.gateway, due, recorded_at=now())
+            gateway.advance_availability(sessions.gateway, due, recorded_at=now())
 
 
 def _end(sessions: Sessions, attempts: Sequence[Staged]) -> None:
     if not attempts:
         return
     with sessions.execution.transaction():
-        _ = execution.finalize_eligibility(sessions.execution, [_eligibility(one) for one in attempts])
+        execution.finalize_eligibility(sessions.execution, [_eligibility(one) for one in attempts])
 
 
 def _eligibility(attempt: Staged) -> ExecutionEligibilityFact:
@@ -274,7 +264,7 @@ def _close(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
     if not runs:
         return
     with sessions.execution.transaction():
-        _ = execution.close_runs(sessions.execution, [run.run_id for run in runs], closed_at=now())
+        execution.close_runs(sessions.execution, [run.run_id for run in runs], closed_at=now())
 
 
 def _trouble_usage(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
@@ -291,7 +281,9 @@ def _trouble_usage(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
             _declare(gateway.declare_evidence_conflict, sessions.gateway, fact)
 
 
-def _declare(declare: Callable[[Connection[Any], FactT], None], connection: Connection[Any], fact: FactT) -> None:
+def _declare[FactT](
+    declare: Callable[[Connection[Any], FactT], None], connection: Connection[Any], fact: FactT
+) -> None:
     """Declare a conflict, unless it cannot be declared yet or has been repaired."""
     try:
         with connection.transaction():

@@ -1,7 +1,5 @@
 """Reads a line of a batch's output file as a row. Its usage, ID, time and model are in the response that it wraps."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Describes a row as the file has it, whichever columns are billed and as which units."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from decimal import Decimal
 from typing import Final, cast

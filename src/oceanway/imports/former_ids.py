@@ -5,8 +5,6 @@ former ID, and so do all versions up to it together. Besides, a column is known 
 book has its unit. If the server knows a former ID, the row is sent under it.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Recognizes a column that has no meaning yet, but seems to decide what a row costs or when."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Numbers and times as spreadsheets write them. An invalid value raises `ValueError`; nothing is guessed."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from datetime import UTC, date, datetime, time, timedelta, tzinfo

@@ -1,7 +1,5 @@
 """Turns the first visible sheet of an Excel workbook into CSV, with a line for each of its rows."""
 
-from __future__ import annotations
-
 import csv
 import io
 import re

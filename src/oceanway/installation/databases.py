@@ -1,22 +1,18 @@
 """Installs one database: Seapost's schema with strict guards, and the schemas of its services."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from psycopg import conninfo
 
 from oceanway.installation import store
 from oceanway.installation.layout import DESTINATIONS
 from oceanway.installation.release import VERSION, activate_release, active_event_types, register_projections
+from seapost import Application, ProjectionTarget
 from seapost.database import GuardLevel, migrate
 from seapost.internal import SqlTree, check_dsn, connect
-
-if TYPE_CHECKING:
-    from seapost import Application, ProjectionTarget
 
 CLOSING_SECONDS: Final = 2
 
@@ -87,7 +83,7 @@ def install(
 def drop_obsolete(dsn: str, trees: Sequence[SqlTree]) -> None:
     """Remove from an installed database what only earlier releases use, Seapost's objects last."""
     for tree in (*reversed(trees), None):
-        _ = migrate(dsn, tree=tree, post=True)
+        migrate(dsn, tree=tree, post=True)
 
 
 def is_unused(dsn: str) -> bool:
@@ -110,7 +106,7 @@ def ensure_databases(server_dsn: str, names: Sequence[str]) -> list[str]:
         new = [name for name in names if not store.database_exists(connection, name)]
         if new:
             store.create_database(connection, new[0])
-            _ = migrate(named_dsn(server_dsn, new[0]), guards=GuardLevel.STRICT, roles="separate")
+            migrate(named_dsn(server_dsn, new[0]), guards=GuardLevel.STRICT, roles="separate")
         for name in new[1:]:
             store.create_database(connection, name, like=new[0])
     return [named_dsn(server_dsn, name) for name in names]

@@ -1,7 +1,5 @@
 """Compares the schemas of one database with this release."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import replace

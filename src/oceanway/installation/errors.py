@@ -1,7 +1,5 @@
 """The errors of an installation."""
 
-from __future__ import annotations
-
 from seapost.errors import SeapostError
 
 

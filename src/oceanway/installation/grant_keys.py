@@ -1,10 +1,11 @@
 """The keys that may sign a grant, and the workloads that may present one (SEC-14)."""
 
-from __future__ import annotations
-
+from collections.abc import Iterable
 from hashlib import sha256
-from typing import TYPE_CHECKING, Final
+from pathlib import Path
+from typing import Final
 
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from oceanway.installation.keys import CALLERS, PRIVATE, PUBLIC, WorkloadVerifier
@@ -13,12 +14,6 @@ from oceanway.installation.secret import Secret, Source
 from seapost.errors import InvalidSetting
 from seapost.internal import load_public_key
 from seapost.runtime.keys import ensure_pair
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from pathlib import Path
-
-    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 GRANTS: Final = "grants"
 
@@ -36,7 +31,7 @@ def ensure_grant_keys(folder: Path, trusted: Iterable[Ed25519PublicKey] = ()) ->
         pem = key.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
         file = registry / f"{sha256(pem).hexdigest()[:16]}.pem"
         if not file.exists():
-            _ = file.write_bytes(pem)
+            file.write_bytes(pem)
             new.append(file.stem)
     return new
 

@@ -4,8 +4,6 @@ Each process gets its private key, and every service gets the public keys. A tok
 the key of the workload that it names, so no process can impersonate another (REF-11).
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from functools import lru_cache

@@ -4,15 +4,11 @@ The wire name of a workload is the name of its process: `dispatch.core`, `serve.
 Every workload that calls another has its own signing key, and every process has a login role in its database.
 """
 
-from __future__ import annotations
-
+from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Final
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
+from typing import Final
 
 LOGIN_PREFIX: Final = "oceanway"
 COMMAND_GATEWAY: Final = "drive.operations"

@@ -3,24 +3,19 @@
 Passwords are generated here, sent to the server as SCRAM verifiers, and stored in a file that only its owner can read.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 from collections.abc import Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from psycopg import conninfo
+from psycopg import Connection, conninfo
 
 from oceanway.installation import store
 from oceanway.installation.layout import LOGIN_PREFIX, PROCESSES, Database, Kind, Process
 from oceanway.installation.secret import Secret, Source
 from oceanway.installation.settings import password_file
 from seapost.internal import check_dsn, connect
-
-if TYPE_CHECKING:
-    from psycopg import Connection
 
 PASSWORD_BYTES: Final = 32
 MODE: Final = 0o600
@@ -110,8 +105,8 @@ class _Passwords:
         new = self._path.with_suffix(".new")
         new.unlink(missing_ok=True)
         with os.fdopen(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL, MODE), "w", encoding="utf-8") as file:
-            _ = file.write("".join(f"{line}\n" for line in self._lines))
-        _ = new.replace(self._path)
+            file.write("".join(f"{line}\n" for line in self._lines))
+        new.replace(self._path)
 
 
 def _start(database: str, role: str) -> str:

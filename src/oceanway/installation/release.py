@@ -16,6 +16,7 @@ from psycopg import Connection
 from oceanway.contracts.release import PROJECTION
 from oceanway.installation import store
 from oceanway.installation.errors import ReleaseIncomplete
+from seapost import Application, Event, ProjectionTarget
 from seapost.contracts import DeliverySetDefinition
 from seapost.internal import (
     RequiredProjectionTarget,
@@ -29,7 +30,6 @@ from seapost.internal import (
 from seapost.outbox import routes
 
 if TYPE_CHECKING:
-    from seapost import Application, Event, ProjectionTarget
     from seapost.contracts import DeliverySetMember
 
 VERSION: Final = "1"
@@ -131,7 +131,7 @@ def register_projections(
             members = [member for member in application if member.projection_target == wanted]
             if not members:
                 raise ReleaseIncomplete(f"The release has no route to {target.name} version {target.version}.")
-            _ = projections.register(
+            projections.register(
                 connection,
                 target=target,
                 pairs=sorted({(member.event_type, member.event_schema_version) for member in members}),

@@ -1,7 +1,5 @@
 """The SQL of each service and of the API, as trees for the installer (GEN-07, OPS-15)."""
 
-from __future__ import annotations
-
 from importlib.metadata import version
 from importlib.resources import files
 from typing import Final

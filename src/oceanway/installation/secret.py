@@ -1,7 +1,5 @@
 """Derives every key and password from `trust.secret`, for processes that share no directory."""
 
-from __future__ import annotations
-
 import hmac
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,13 +1,8 @@
 """The SQL statements of the installation. Role and database names are quoted as identifiers."""
 
-from __future__ import annotations
+from typing import Any
 
-from typing import TYPE_CHECKING, Any
-
-from psycopg import sql
-
-if TYPE_CHECKING:
-    from psycopg import Connection
+from psycopg import Connection, sql
 
 
 def active_candidate(connection: Connection[Any]) -> bytes | None:
@@ -42,7 +37,7 @@ def create_database(connection: Connection[Any], name: str, *, like: str | None 
         statement = sql.SQL("create database {} template template0 encoding 'UTF8'").format(sql.Identifier(name))
     else:
         statement = sql.SQL("create database {} template {}").format(sql.Identifier(name), sql.Identifier(like))
-    _ = connection.execute(statement)
+    connection.execute(statement)
 
 
 def login_role_exists(connection: Connection[Any], role: str) -> bool:
@@ -61,48 +56,48 @@ def databases_of(connection: Connection[Any], role: str) -> set[str]:
 def create_login_role(connection: Connection[Any], role: str, verifier: str) -> None:
     """Create a login role without privileges. `verifier` is the SCRAM verifier, never the password."""
     statement = sql.SQL("create role {} login nosuperuser nocreatedb nocreaterole password {}")
-    _ = connection.execute(statement.format(sql.Identifier(role), sql.Literal(verifier)))
+    connection.execute(statement.format(sql.Identifier(role), sql.Literal(verifier)))
 
 
 def set_password(connection: Connection[Any], role: str, verifier: str) -> None:
     """Set a login role's password from its SCRAM verifier."""
     statement = sql.SQL("alter role {} password {}")
-    _ = connection.execute(statement.format(sql.Identifier(role), sql.Literal(verifier)))
+    connection.execute(statement.format(sql.Identifier(role), sql.Literal(verifier)))
 
 
 def grant_role(connection: Connection[Any], role: str, member: str) -> None:
     """Make `member` a member of `role`. Idempotent."""
-    _ = connection.execute(sql.SQL("grant {} to {}").format(sql.Identifier(role), sql.Identifier(member)))
+    connection.execute(sql.SQL("grant {} to {}").format(sql.Identifier(role), sql.Identifier(member)))
 
 
 def grant_registry(connection: Connection[Any], member: str) -> None:
     """Let a login role read the active definition, which a producer verifies at startup (SET-37)."""
     name = sql.Identifier(member)
-    _ = connection.execute(sql.SQL("grant usage on schema seapost to {}").format(name))
-    _ = connection.execute(sql.SQL("grant select on seapost.delivery_set_versions to {}").format(name))
+    connection.execute(sql.SQL("grant usage on schema seapost to {}").format(name))
+    connection.execute(sql.SQL("grant select on seapost.delivery_set_versions to {}").format(name))
 
 
 def grant_receipt_reads(connection: Connection[Any], role: str) -> None:
     """Let a service's reader look up one receipt, and the route that it must match (RCP-04, RCP-05)."""
     name = sql.Identifier(role)
-    _ = connection.execute(sql.SQL("grant usage on schema seapost to {}").format(name))
-    _ = connection.execute(sql.SQL("grant execute on function seapost.inbox_read_v1 to {}").format(name))
-    _ = connection.execute(sql.SQL("grant select on seapost.delivery_set_members to {}").format(name))
+    connection.execute(sql.SQL("grant usage on schema seapost to {}").format(name))
+    connection.execute(sql.SQL("grant execute on function seapost.inbox_read_v1 to {}").format(name))
+    connection.execute(sql.SQL("grant select on seapost.delivery_set_members to {}").format(name))
 
 
 def require_archives(connection: Connection[Any]) -> None:
     """Make Seapost refuse to delete this database's events without archiving them."""
-    _ = connection.execute("select seapost.retention_require_archives_v1('OceanWay')")
+    connection.execute("select seapost.retention_require_archives_v1('OceanWay')")
 
 
 def name_program(connection: Connection[Any]) -> None:
     """Make the hold of a restored database name `oceanway restored`, which covers all five."""
-    _ = connection.execute("select seapost.database_set_program_v1('oceanway')")
+    connection.execute("select seapost.database_set_program_v1('oceanway')")
 
 
 def confine(connection: Connection[Any], database: str, members: list[str]) -> None:
     """Let only these login roles, and the database's owner, connect to the database."""
     name = sql.Identifier(database)
-    _ = connection.execute(sql.SQL("revoke all on database {} from public").format(name))
+    connection.execute(sql.SQL("revoke all on database {} from public").format(name))
     for member in members:
-        _ = connection.execute(sql.SQL("grant connect on database {} to {}").format(name, sql.Identifier(member)))
+        connection.execute(sql.SQL("grant connect on database {} to {}").format(name, sql.Identifier(member)))

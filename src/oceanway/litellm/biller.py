@@ -3,8 +3,6 @@
 Every step is idempotent under the call's ID, so workers that repeat each other's reports bill nothing twice.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re

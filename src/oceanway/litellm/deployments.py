@@ -1,7 +1,5 @@
 """Names a deployment's price book, and tells its model from another one."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

@@ -1,8 +1,6 @@
 # ruff: noqa: ANN401 - LiteLLM's types are not available
 """Reads every stream to its end, whoever stops listening, because the provider's count comes last."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterable, Callable
 from contextlib import aclosing, suppress

@@ -1,7 +1,5 @@
 """Reads who pays for a request to the proxy, and how large it can become."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping, Sequence
 from hashlib import sha256

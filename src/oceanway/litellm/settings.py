@@ -1,7 +1,5 @@
 """The plug-in's settings, which are `callback_settings.oceanway` in the proxy's configuration."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Keeps each call's result in a file until OceanWay has it."""
 
-from __future__ import annotations
-
 import logging
 import os
 import time

@@ -8,25 +8,20 @@
 A new version needs no new code: all versions share the same tables, keyed by version number.
 """
 
-from __future__ import annotations
-
 import re
+from collections.abc import Callable
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+from psycopg import Connection
 
 from oceanway.contracts.release import PROJECTION, application
 from oceanway.installation.layout import Kind, process_of
 from oceanway.installation.settings import load_settings
 from oceanway.pipeline.operations.answers import KeptAnswers
 from oceanway.pipeline.operations.projector import build_projection
+from seapost import Application, Projection
 from seapost.internal import connect, part_dsn
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from psycopg import Connection
-
-    from seapost import Application, Projection
 
 SERVER: Final = process_of(Kind.SERVE, PROJECTION[0])
 """The process whose login may apply events to the view, but cannot append any (F39)."""

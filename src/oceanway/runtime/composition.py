@@ -6,20 +6,18 @@ Imports are inside the functions, so that a process loads only the code of its o
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from datetime import timedelta
 from typing import TYPE_CHECKING, Final
 
 from oceanway.contracts.alerts import WEBHOOK, BalanceLow
 from oceanway.contracts.payments import PaymentReported
-from oceanway.installation.layout import DESTINATIONS, OWNERS, Database, Kind
+from oceanway.installation.layout import DESTINATIONS, OWNERS, Database, Kind, Process
 from oceanway.installation.schemas import api_tree, owner_tree
 from seapost import Destination, ProjectionTarget
 from seapost.internal import packaged_tree
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from datetime import timedelta
-
-    from oceanway.installation.layout import Process
     from oceanway.pipeline.reads.client import Reader
     from oceanway.pipeline.reads.server import Serving
     from oceanway.pipeline.works.loop import Step

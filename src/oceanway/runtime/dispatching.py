@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 
 from oceanway.contracts.alerts import WEBHOOK
 from oceanway.installation.keys import load_signer
-from oceanway.installation.layout import DESTINATIONS, Kind, process_of
+from oceanway.installation.layout import DESTINATIONS, Database, Kind, Process, process_of
 from oceanway.runtime.composition import events_of, receipts
 from oceanway.runtime.monitoring import exported
 from oceanway.runtime.starting import wait_for_release_async
@@ -22,12 +22,10 @@ from seapost.dispatcher import DestinationSettings, DispatcherSettings
 from seapost.errors import AddressRefused, InvalidSetting
 from seapost.internal import AddressPolicy, Destination, Dispatcher, WebhookTransport, assemble_dispatcher, metrics
 from seapost.runtime.signals import stop_signals
-from seapost.transport import HttpTransport
+from seapost.transport import HttpTransport, TokenSigner
 
 if TYPE_CHECKING:
-    from oceanway.installation.layout import Database, Process
     from oceanway.installation.settings import Settings, WebhookSettings
-    from seapost.transport import TokenSigner
 
 
 async def run(settings: Settings, database: Database, *, metrics_port: int | None = None) -> dict[str, object]:
@@ -48,7 +46,7 @@ async def run(settings: Settings, database: Database, *, metrics_port: int | Non
 async def _dispatch(
     settings: Settings, process: Process, port: int | None, passed_to: Callable[[Callable[[], None]], None]
 ) -> bool:
-    _ = load_signer(settings.trust.source, process.workload, issuer=settings.trust.issuer)  # fail before waiting
+    load_signer(settings.trust.source, process.workload, issuer=settings.trust.issuer)  # fail before waiting
     await wait_for_release_async(settings.process_dsn(process), process, (), wait_seconds=math.inf)
     async with dispatcher(settings, process.database) as (running, obstacles):
         with exported(settings, process, port, running.progress, obstacles):

@@ -3,8 +3,6 @@
 Each part keeps its own login role, signing key and port, so separate processes can run beside it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import socket

@@ -1,19 +1,18 @@
 """The steps of `oceanway init`, which the demo and the tests use too."""
 
-from __future__ import annotations
-
 import os
 import re
+from collections.abc import Generator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from psycopg import conninfo
 
 from oceanway.contracts.alerts import BalanceLow
 from oceanway.contracts.payments import PaymentReported
 from oceanway.contracts.release import check_definition
-from oceanway.installation.databases import drop_obsolete, ensure_databases, install, is_unused
+from oceanway.installation.databases import Installed, drop_obsolete, ensure_databases, install, is_unused
 from oceanway.installation.grant_keys import ensure_grant_keys, read_public_key
 from oceanway.installation.keys import ensure_keys
 from oceanway.installation.layout import LOGIN_PREFIX, OWNERS, Database
@@ -23,11 +22,6 @@ from oceanway.installation.settings import LOGIN_PREFIX_LENGTH_MAX, load_setting
 from oceanway.runtime.composition import projections_of, release, trees_of
 from seapost.errors import InvalidSetting
 from seapost.internal import SECRET_PARAMETERS
-
-if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping, Sequence
-
-    from oceanway.installation.databases import Installed
 
 
 def prepare(
@@ -144,7 +138,7 @@ def _write_settings(file: Path, databases: Mapping[Database, str], login_prefix:
     ]
     file.parent.mkdir(parents=True, exist_ok=True)
     with file.open("x", encoding="utf-8") as stream:
-        _ = stream.write("\n".join(lines) + "\n")
+        stream.write("\n".join(lines) + "\n")
     return "written"
 
 

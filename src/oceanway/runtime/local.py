@@ -1,7 +1,5 @@
 """Prepares the installation that `oceanway up` runs: server, databases, settings file and first API key."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import os
 import socket
+from collections.abc import Callable, Generator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from threading import Event, Thread
 from typing import TYPE_CHECKING, Final
@@ -17,8 +18,6 @@ from oceanway.runtime import relay
 from seapost.internal import metrics, monitoring
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Sequence
-
     from oceanway.installation.settings import Settings
     from seapost.internal import LoopStatus
 
@@ -56,10 +55,10 @@ def exported(
         reading = stack.enter_context(metrics.PROCESS.reading())
         if port is not None:
             served = monitoring(settings.monitor.host, port, progress, obstacles, setting="--metrics-port")
-            _ = stack.enter_context(served)
+            stack.enter_context(served)
         reader = stack.enter_context(HttpReader(settings.owners, signer=signer, limits=ReadLimits(seconds_max=2.0)))
         thread = Thread(target=report, args=(reader,), name="oceanway-metrics", daemon=True)
         thread.start()
-        _ = stack.callback(thread.join)
-        _ = stack.callback(stop.set)
+        stack.callback(thread.join)
+        stack.callback(stop.set)
         yield

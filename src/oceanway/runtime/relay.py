@@ -7,6 +7,7 @@ installation. The server keeps the newest report of each process until it expire
 from __future__ import annotations
 
 import time
+from collections.abc import Iterable, Sequence
 from threading import Lock
 from typing import TYPE_CHECKING, Annotated, Final
 
@@ -22,8 +23,6 @@ from seapost.contracts import Identifier
 from seapost.internal import metrics
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
     from oceanway.pipeline.reads.call import Caller
     from oceanway.pipeline.reads.client import Reader
 
@@ -53,7 +52,7 @@ def send(reader: Reader, database: Database, replica: str, keep_seconds: int) ->
     """Report this process's metrics; raises `OwnerUnreadable`."""
     text = metrics.exposition().decode()
     pieces = (text[start : start + PART_LENGTH] for start in range(0, len(text), PART_LENGTH))
-    _ = reader.call(
+    reader.call(
         operation(database), [MetricsPart(replica=replica, keep_seconds=keep_seconds, text=one) for one in pieces]
     )
 

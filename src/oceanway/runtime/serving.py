@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 from starlette.responses import Response
 
 from oceanway.installation.keys import load_signer, load_verifier
-from oceanway.installation.layout import Kind, process_of
+from oceanway.installation.layout import Kind, Process, process_of
 from oceanway.installation.release import projected_versions
 from oceanway.pipeline.reads.endpoint import ReadsEndpoint
 from oceanway.pipeline.reads.http import HttpReader
@@ -42,7 +42,6 @@ from seapost.runtime.signals import StopSignals, stop_signals
 if TYPE_CHECKING:
     from starlette.types import ASGIApp, Receive, Scope, Send
 
-    from oceanway.installation.layout import Process
     from oceanway.installation.settings import Settings
     from seapost import Inbox
 
@@ -87,7 +86,7 @@ async def run(settings: Settings, owner: str, *, wait_seconds: float) -> dict[st
 
 async def _serve(settings: Settings, process: Process, wait_seconds: float, orders: StopSignals) -> bool:
     dsn = settings.process_dsn(process)
-    _ = load_signer(settings.trust.source, process.workload, issuer=settings.trust.issuer)  # fail before waiting
+    load_signer(settings.trust.source, process.workload, issuer=settings.trust.issuer)  # fail before waiting
     await wait_for_release_async(dsn, process, events_of(process.database), wait_seconds=wait_seconds)
     async with application(settings, process.subject) as served:
         drain = Drain(served.receivings)

@@ -1,27 +1,21 @@
 """The startup check of every process: wait for its database and its schemas, and verify the active release."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time
+from collections.abc import Sequence
 from threading import Event
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import psycopg
 
+from oceanway.installation.layout import Process
 from oceanway.installation.release import check_release
 from oceanway.runtime.composition import release, trees_used_by
+from seapost import Application
+from seapost import Event as OutboxEvent
 from seapost.errors import SchemaMissing
-from seapost.internal import check_schema, connect, part_dsn, schema_missing, write_stderr
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from oceanway.installation.layout import Process
-    from seapost import Application
-    from seapost import Event as OutboxEvent
-    from seapost.internal import SqlTree
+from seapost.internal import SqlTree, check_schema, connect, part_dsn, schema_missing, write_stderr
 
 DELAY_SECONDS_MIN: Final = 0.05
 DELAY_SECONDS_MAX: Final = 2.0
@@ -57,7 +51,7 @@ def wait_for_release(
             if type(error) not in reported:
                 reported.add(type(error))
                 write_stderr(f"oceanway: waiting for the database: {' '.join(str(error).split())}")
-            _ = stop.wait(random.uniform(delay / 2, delay))
+            stop.wait(random.uniform(delay / 2, delay))
             delay = min(DELAY_SECONDS_MAX, delay * 2)
     return False
 
@@ -68,9 +62,7 @@ async def wait_for_release_async(
     """`wait_for_release` for a server or a dispatcher. A cancellation ends the wait."""
     stop, trees = Event(), trees_used_by(process)
     try:
-        _ = await asyncio.to_thread(
-            wait_for_release, dsn, trees, release(), written, wait_seconds=wait_seconds, stop=stop
-        )
+        await asyncio.to_thread(wait_for_release, dsn, trees, release(), written, wait_seconds=wait_seconds, stop=stop)
     finally:
         stop.set()
 

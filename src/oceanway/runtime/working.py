@@ -1,18 +1,18 @@
 """The process of one background worker."""
 
-from __future__ import annotations
-
 import gc
 import signal
 from collections.abc import Generator
 from contextlib import ExitStack, contextmanager
 from datetime import timedelta
 from threading import Event
-from typing import TYPE_CHECKING, Any, Final
+from types import FrameType
+from typing import Any, Final
 
 from oceanway.api.balances import BalanceWatch
 from oceanway.installation.keys import load_signer
 from oceanway.installation.layout import Kind, process_of
+from oceanway.installation.settings import Settings, WorkSettings
 from oceanway.pipeline.reads.http import HttpReader
 from oceanway.pipeline.works.loop import Pace, WorkLoop, run_loops
 from oceanway.runtime.composition import events_of, release, steps_of, trees_used_by
@@ -20,11 +20,6 @@ from oceanway.runtime.monitoring import exported
 from oceanway.runtime.starting import wait_for_release
 from oceanway.upkeep.unbilled import counting_unbilled
 from seapost.internal import metrics, open_sync_pool
-
-if TYPE_CHECKING:
-    from types import FrameType
-
-    from oceanway.installation.settings import Settings, WorkSettings
 
 EXPIRY: Final = "expiry"
 EXPIRY_SECONDS_MAX: Final = 30.0
@@ -38,7 +33,7 @@ def run(settings: Settings, loop: str, *, wait_seconds: float, metrics_port: int
     # Expiry acts in place of an application, so it has the applications' identity.
     process = process_of(Kind.DRIVE, "billing") if loop == EXPIRY else process_of(Kind.WORK, loop)
     dsn = settings.process_dsn(process)
-    _ = load_signer(settings.trust.source, process.workload, issuer=settings.trust.issuer)  # fail before waiting
+    load_signer(settings.trust.source, process.workload, issuer=settings.trust.issuer)  # fail before waiting
     running: list[WorkLoop] = []
     has_webhook = settings.webhook.url is not None
     routes, written = release(has_webhook=has_webhook), events_of(process.database, has_webhook=has_webhook)
@@ -109,7 +104,7 @@ def _stop_at_signals(stop: Event) -> None:
 
     def order(number: int, _frame: FrameType | None) -> Any:  # noqa: ANN401 - a signal handler's result is ignored
         stop.set()
-        _ = signal.signal(number, signal.SIG_DFL)
+        signal.signal(number, signal.SIG_DFL)
 
     for one in (signal.SIGTERM, signal.SIGINT):
-        _ = signal.signal(one, order)
+        signal.signal(one, order)

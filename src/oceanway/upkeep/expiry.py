@@ -10,6 +10,8 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from psycopg import Connection
+
 from oceanway.contracts.errors import OwnerConflict, Stale
 from oceanway.contracts.facts.admission import RunAdmissionManifest
 from oceanway.contracts.facts.execution import (
@@ -32,8 +34,6 @@ from oceanway.upkeep import store
 from seapost.internal import get_logger, write_timestamp
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from oceanway.installation.settings import Settings
 
 API_WORKSPACE: Final = "oceanway.api"
@@ -82,8 +82,8 @@ def _finish(sessions: _Sessions, run: store.Overdue) -> None:
     if manifest.workspace_id == API_WORKSPACE:
         return
     with suppress(OwnerConflict):  # the application told core another amount; billing's is the one to release
-        _ = core.admit(sessions.core, core.RunAdmission(manifest, run.amount, run.currency))
-    _ = execution.open_runs(sessions.execution, [manifest])
+        core.admit(sessions.core, core.RunAdmission(manifest, run.amount, run.currency))
+    execution.open_runs(sessions.execution, [manifest])
     [closed] = execution.close_runs(sessions.execution, [run.run_id], closed_at=now)  # first: it fixes the attempts
     if closed.is_new:
         _log.warning("run_abandoned", run=run.run_id)
@@ -92,7 +92,7 @@ def _finish(sessions: _Sessions, run: store.Overdue) -> None:
         usage = _usage(sessions.gateway, attempt) if is_started else []
         if outcome is None:
             fact = eligibility_fact(attempt, _outcome(usage, now, is_started=is_started), finalized_at=now)
-            _ = execution.finalize_eligibility(sessions.execution, [fact])
+            execution.finalize_eligibility(sessions.execution, [fact])
         _stop_waiting(sessions.gateway, attempt, [one for one in usage if one.state == "pending"], now)
 
 

@@ -4,8 +4,6 @@ Seapost's maintenance archives and purges the events of each database, and expir
 follow once all of its events have been purged, which implies that they were old enough, delivered and not on hold.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import os
@@ -53,8 +51,8 @@ async def running(settings: Settings) -> AsyncGenerator[None]:
                 await stack.enter_async_context(internal.maintaining(maintenance_settings(settings, database)))
             thread = Thread(target=loop.run, args=(stop,), name="oceanway-retention", daemon=True)
             thread.start()
-            _ = stack.push_async_callback(asyncio.to_thread, thread.join, settings.serve.drain_seconds)
-            _ = stack.callback(stop.set)
+            stack.push_async_callback(asyncio.to_thread, thread.join, settings.serve.drain_seconds)
+            stack.callback(stop.set)
         yield
 
 

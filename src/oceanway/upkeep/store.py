@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from datetime import datetime, timedelta
+from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from psycopg import Connection
 from psycopg.errors import QueryCanceled
 from psycopg.rows import dict_row
 
@@ -11,11 +14,6 @@ from oceanway.installation.layout import Database, Kind, process_of
 from seapost.internal import RoleTimeouts, SessionOptions, connect, part_dsn
 
 if TYPE_CHECKING:
-    from datetime import datetime, timedelta
-    from decimal import Decimal
-
-    from psycopg import Connection
-
     from oceanway.installation.settings import Settings
 
 _TIMEOUTS: Final = RoleTimeouts(60.0, 5.0, 60.0)

@@ -1,7 +1,5 @@
 """Calls of the services' retention functions. Each database's facts are in the schema of the same name."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 from uuid import UUID
 
@@ -55,7 +53,7 @@ def export_window(billing: Connection[Any], keep_days: int | None) -> tuple[int,
 def purge_window(billing: Connection[Any], window: int, digest: bytes) -> None:
     """Replace a window's calls by daily totals. Raise `Stale` if the calls do not have this digest."""
     with translating():
-        _ = billing.execute("select api.window_purge_v1(%s, %s)", (window, digest))
+        billing.execute("select api.window_purge_v1(%s, %s)", (window, digest))
 
 
 def expire_ids(billing: Connection[Any], days: int) -> None:
@@ -77,7 +75,7 @@ def export(connection: Connection[Any], database: Database, keys: list[str]) -> 
 
 def purge(connection: Connection[Any], database: Database, keys: list[str], digest: bytes) -> None:
     """Delete the rows of these keys. Raise `Stale` if one is in use or the rows do not have this digest."""
-    _ = _call(connection, database, "retention_purge_v1", keys, digest)
+    _call(connection, database, "retention_purge_v1", keys, digest)
 
 
 def _call(connection: Connection[Any], database: Database, function: str, *arguments: object) -> list[Any]:

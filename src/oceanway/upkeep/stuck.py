@@ -6,13 +6,13 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
+from psycopg import Connection
+
 from oceanway.contracts.money import text
 from oceanway.installation.layout import Database, Kind
 from oceanway.upkeep import store
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from oceanway.installation.settings import Settings
 
 

@@ -1,7 +1,5 @@
 """Exports the number of runs that are still unbilled after `policy.stuck_after_seconds`, or in review."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from contextlib import contextmanager
 from datetime import timedelta

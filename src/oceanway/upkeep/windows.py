@@ -3,8 +3,6 @@
 The query recomputes all amounts from quantities and prices, in one snapshot. It calls no function of the API.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final, NamedTuple
 
 from psycopg import Connection

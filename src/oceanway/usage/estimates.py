@@ -1,7 +1,5 @@
 """Turns the limits of a request into the amount to hold for it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from decimal import Decimal
 from typing import Final

@@ -1,7 +1,5 @@
 """What an operator's entry of usage leaves out, and therefore bills as zero."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection

@@ -3,8 +3,6 @@
 Every count in the object is billed, is part of another count, or is refused by name. The readers are in `providers`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress

@@ -4,8 +4,6 @@ A tiered price is an ordinary unit with a qualified name: `UNIT__SERVICE`, `UNIT
 Each request's quantities move to those units before they are stored, so nothing after that knows about tiers.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from decimal import Decimal

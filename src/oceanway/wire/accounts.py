@@ -1,7 +1,5 @@
 """Accounts, their payments and their statements."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Annotated, Final, Literal

@@ -1,7 +1,5 @@
 """The field types, limits and base classes that all bodies share."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from datetime import UTC, datetime

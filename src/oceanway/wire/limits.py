@@ -1,7 +1,5 @@
 """Spending limits."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Literal
 

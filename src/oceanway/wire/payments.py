@@ -1,7 +1,5 @@
 """Chargebacks, and the payments from Stripe."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """Price books."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Annotated, Final

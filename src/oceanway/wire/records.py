@@ -1,7 +1,5 @@
 """Past usage, and the imports that bring it."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Annotated, Final, Literal
 

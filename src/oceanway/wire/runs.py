@@ -1,7 +1,5 @@
 """Runs and their bills."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any, Literal, Self
 

@@ -1,7 +1,5 @@
 """Tokens and lease secrets. Each is shown once, and only its SHA-256 is stored (AUT-14, LSE-02)."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import secrets

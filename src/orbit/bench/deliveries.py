@@ -4,8 +4,6 @@ The server runs in a separate process. The SDK consumers run in this process, wi
 backlog is created before the measurement.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable
@@ -120,7 +118,7 @@ async def consume(dsn: str, tenant: Tenant, settings: DeliverySettings) -> Deliv
                     connections=settings.connections,
                 )
                 await stack.enter_async_context(consumers)
-            _ = await counter.complete.wait()
+            await counter.complete.wait()
     moments = counter.moments
     part = len(counter.moments) // PARTS
     return DeliveryFigures(
@@ -150,7 +148,7 @@ async def measure_latency(
             started = time.monotonic()
             await _confirm_steadily(base_url, tenant, attempts, per_second)
             made = len(attempts) / (time.monotonic() - started)
-            _ = await complete.wait()
+            await complete.wait()
     committed = await _commit_times(dsn, tenant)
     took = [handled[event_id] - committed[event_id] for event_id in handled]
     return LatencyFigures(per_second, made, Spread.of(took))
@@ -178,8 +176,8 @@ async def _consumers(
     try:
         yield
     finally:
-        _ = await asyncio.gather(*(consumer.stop() for consumer in consumers))
-        _ = await asyncio.gather(*running)
+        await asyncio.gather(*(consumer.stop() for consumer in consumers))
+        await asyncio.gather(*running)
 
 
 async def _confirm_steadily(base_url: str, tenant: Tenant, attempts: list[str], per_second: float) -> None:
@@ -190,7 +188,7 @@ async def _confirm_steadily(base_url: str, tenant: Tenant, attempts: list[str], 
             for number, attempt_id in enumerate(attempts):
                 await asyncio.sleep(max(0.0, started + number / per_second - time.monotonic()))
                 claim = TaskClaim.model_construct(attempt_id=attempt_id, lease_secret=SECRET)
-                _ = group.create_task(client.confirm(claim, outcome="succeeded", result={"order": 1}))
+                group.create_task(client.confirm(claim, outcome="succeeded", result={"order": 1}))
 
 
 async def _commit_times(dsn: str, tenant: Tenant) -> dict[str, float]:

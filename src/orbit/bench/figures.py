@@ -1,7 +1,5 @@
 """Percentiles of measured times, in milliseconds."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The benchmark's PostgreSQL server (embedded and durable, or given by a DSN) and a migrated database on it."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Generator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from types import MappingProxyType
@@ -49,7 +47,7 @@ def bench_server(dsn: str | None) -> Generator[str]:
 def bench_database(server: str) -> Generator[str]:
     """Yield a temporary migrated database; it is dropped afterwards even if sessions are still connected."""
     with scratch_database(server, "orbit_bench") as dsn:
-        _ = migrate(dsn, tree=orbit_tree())
+        migrate(dsn, tree=orbit_tree())
         yield dsn
 
 
@@ -75,6 +73,6 @@ def with_options(dsn: str, options: Mapping[str, str]) -> str:
 async def old_snapshot(dsn: str) -> AsyncGenerator[None]:
     """Hold a snapshot open, as a dump or a long-running report does."""
     async with await AsyncConnection.connect(dsn, application_name="orbit-old-snapshot") as connection:
-        _ = await connection.execute("set transaction isolation level repeatable read")
-        _ = await connection.execute("select count(*) from orbit.namespaces")
+        await connection.execute("set transaction isolation level repeatable read")
+        await connection.execute("select count(*) from orbit.namespaces")
         yield

@@ -4,8 +4,6 @@ Each writer is an asyncio task with its own connection. A confirmation is one fu
 mode, the shared WAL flush. Attempts are claimed before the measurement.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections import deque
@@ -104,12 +102,12 @@ async def measure(dsn: str, settings: StreamSettings) -> StreamFigures:
         )
         before = await _stream_pages(dsn)
         if settings.hold_snapshot:
-            _ = await stack.enter_async_context(old_snapshot(dsn))
+            await stack.enter_async_context(old_snapshot(dsn))
         samples = await stack.enter_async_context(sampled_waits(dsn))
         tally = _Tally()
         started = monotonic()
         end = started + settings.seconds
-        _ = await asyncio.gather(*(_write(work, end, tally) for work in works))
+        await asyncio.gather(*(_write(work, end, tally) for work in works))
         transactions_per_second = len(tally.times) / max(tally.ended - started, 0.001)
     items = 1 if settings.submits else settings.batch
     return StreamFigures(
@@ -158,7 +156,7 @@ def _confirmations(dsn: str, tasks: Tasks, tenants: list[Tenant], settings: Stre
         async def confirm() -> bool:
             if not attempts:
                 return False
-            _ = await tasks.confirm(
+            await tasks.confirm(
                 tenant.digest,
                 attempt_id=attempts.popleft(),
                 secret_sha256=SECRET_SHA256,
@@ -192,7 +190,7 @@ def _submissions(tasks: Tasks, tenants: list[Tenant], settings: StreamSettings) 
     def work_of(tenant: Tenant, queue: str) -> _Work:
         async def submit() -> bool:
             key = f"bench-{next(numbers)}"
-            _ = await tasks.submit(
+            await tasks.submit(
                 tenant.digest,
                 queue=queue,
                 input_json="{}",

@@ -1,7 +1,5 @@
 """Runs `orbit serve` in a separate process against the benchmark database."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys
@@ -39,10 +37,10 @@ def serving(dsn: str, commit: CommitMode) -> Generator[str]:
     finally:
         process.terminate()
         try:
-            _ = process.wait(STOP_SECONDS_MAX)
+            process.wait(STOP_SECONDS_MAX)
         except subprocess.TimeoutExpired:
             process.kill()
-            _ = process.wait()
+            process.wait()
 
 
 def _wait_until_ready(base_url: str, process: subprocess.Popen[bytes]) -> None:

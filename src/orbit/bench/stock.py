@@ -1,7 +1,5 @@
 """Benchmark data, created outside the measured time: namespaces, credentials, claimed attempts and results."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -98,7 +96,7 @@ def claim_attempts(dsn: str, tenant: Tenant, count: int) -> dict[str, list[str]]
                 "secret": SECRET_SHA256,
             },
         ).fetchall()
-        _ = connection.execute("analyze")
+        connection.execute("analyze")
     return {str(queue_id): list(attempts) for queue_id, attempts in rows}
 
 
@@ -106,15 +104,15 @@ def produce_results(dsn: str, tenant: Tenant, count: int, result_json: str) -> N
     """Write `count` results to the tenant's journal through `attempt_confirm_v3`, 1,000 per transaction."""
     attempts = [one for group in claim_attempts(dsn, tenant, count).values() for one in group]
     with psycopg.connect(dsn, autocommit=True) as connection:
-        _ = connection.execute("set synchronous_commit = off")
+        connection.execute("set synchronous_commit = off")
         for start in range(0, len(attempts), RESULTS_PER_TRANSACTION):
             _confirm(connection, tenant, attempts[start : start + RESULTS_PER_TRANSACTION], result_json)
-        _ = connection.execute("vacuum analyze")
-        _ = connection.execute("checkpoint")
+        connection.execute("vacuum analyze")
+        connection.execute("checkpoint")
 
 
 def _confirm(connection: psycopg.Connection[Any], tenant: Tenant, attempts: Sequence[str], result_json: str) -> None:
-    _ = connection.execute(
+    connection.execute(
         _CONFIRM,
         {
             "attempts": list(attempts),

@@ -1,7 +1,5 @@
 """Database size over rounds of the full task lifecycle, with or without a retention policy (P6-08)."""
 
-from __future__ import annotations
-
 import tempfile
 from dataclasses import dataclass
 from pathlib import Path

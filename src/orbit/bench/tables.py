@@ -1,7 +1,5 @@
 """Measurements as rows of text, for the command and for the report."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from typing import Final

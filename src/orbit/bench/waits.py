@@ -5,8 +5,6 @@ rows. The mean wait follows from Little's law: the average number of waiting ses
 second. The percentiles describe the time already waited when a session was sampled.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator
@@ -66,7 +64,7 @@ async def sampled_waits(dsn: str) -> AsyncGenerator[Samples]:
         try:
             yield samples
         finally:
-            _ = looking.cancel()
+            looking.cancel()
             with suppress(asyncio.CancelledError):
                 await looking
 

@@ -1,10 +1,8 @@
 """Connections for commands: one per command, named `orbit-cli`, never `orbit-server` (MIG-08)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from psycopg import AsyncConnection
 
@@ -14,7 +12,6 @@ from orbit.store.database import Database
 from seapost.internal import RoleTimeouts, SessionOptions, connect_async, part_dsn
 
 Session = AsyncConnection[Any]
-ResultT = TypeVar("ResultT")
 
 PART: Final = "cli"
 LOOK_SECONDS: Final = 3.0
@@ -45,7 +42,7 @@ def acting(dsn: str | None) -> AbstractAsyncContextManager[Session]:
     return _session(dsn, _ACTING)
 
 
-async def changed(dsn: str | None, change: Callable[[Database], Awaitable[ResultT]]) -> ResultT:
+async def changed[ResultT](dsn: str | None, change: Callable[[Database], Awaitable[ResultT]]) -> ResultT:
     """Run `change` on the database and return its result; transactions are retried after a conflict (LCK-11)."""
     async with Database(dsn_of(dsn), part=PART, size_max=1) as database:
         return await change(database)

@@ -1,7 +1,5 @@
 """Exit codes of the `orbit` commands; 0 means that all requested work was done (F85, MIG-08, MIG-20)."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Final
 

@@ -4,8 +4,6 @@ Errors that the `seapost` CLI handles get the same message here. Only the exit c
 command are specific to Orbit.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import psycopg

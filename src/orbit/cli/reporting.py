@@ -1,7 +1,5 @@
 """Runs an operator function and prints its result."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from typing import cast

@@ -1,7 +1,5 @@
 """Adds Orbit's pages to the console shell. Each request opens its own connection, so a mount needs no lifespan."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from functools import partial

@@ -1,7 +1,5 @@
 """The previews and actions of tasks and deliveries (OPS-08)."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Awaitable, Collection, Mapping
@@ -79,7 +77,7 @@ async def _answer(
 ) -> Response:
     """The notice tells what happened, and the page the present state, which a worker can change before it loads."""
     try:
-        _ = await change
+        await change
     except OrbitError as error:
         if error.code not in _OUTDATED:
             raise
@@ -136,7 +134,7 @@ async def retry(visit: Visit, database: Database) -> Response:
     for row in await _exhausted(visit, database):
         if f"{row.delivery_id}/{row.attempt_budget}" in chosen:
             try:
-                _ = await operator.retry_deliveries(
+                await operator.retry_deliveries(
                     database, visit.text("id"), row.delivery_id, reason=reason, additional_attempts=attempts
                 )
                 done += 1

@@ -1,7 +1,5 @@
 """Reads why a task failed from the result of its attempt (OPS-08)."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The overview, and the pages of queues and subscriptions."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

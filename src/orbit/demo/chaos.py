@@ -4,8 +4,6 @@ All faults are injected in the first seconds. A delivery leased to a killed proc
 30-second lease expires, so the run ends soon after the last such lease.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Mapping

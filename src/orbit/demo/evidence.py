@@ -1,7 +1,5 @@
 """Verifies a finished run by comparing the database, the inboxes and the input flights."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

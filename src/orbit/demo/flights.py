@@ -3,8 +3,6 @@
 The worker, the operator and the final check all derive the expected outcome from `fate_of`.
 """
 
-from __future__ import annotations
-
 import csv
 import json
 from collections.abc import Mapping

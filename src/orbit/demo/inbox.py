@@ -3,8 +3,6 @@
 `applied` has no unique key, so a result that is applied twice leaves two rows for the final check to find.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Credential rotation and journal cleanup during a demo run."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import psycopg

@@ -3,8 +3,6 @@
 Both use HTTP with deterministic idempotency keys, so a request that is retried after a server crash has one effect.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Sequence
@@ -78,7 +76,7 @@ async def produce(office: Office, flights: Sequence[Flight], *, seconds: float) 
 
     async with asyncio.TaskGroup() as group:
         for _ in range(SUBMITTERS):
-            _ = group.create_task(submit_in_turn())
+            group.create_task(submit_in_turn())
 
 
 async def _submit(office: Office, flight: Flight) -> None:

@@ -1,7 +1,5 @@
 """The environment of a run: a database with Orbit's schema, the queues and one credential per component."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Generator
 from contextlib import contextmanager
@@ -91,18 +89,18 @@ def open_database(folder: Path, server_dsn: str | None) -> Generator[str]:
     if server_dsn is None:
         with EmbeddedServer(folder / "data", settings=SERVER_SETTINGS) as server:
             with psycopg.connect(server.dsn(), autocommit=True) as connection:
-                _ = connection.execute(sql.SQL("create database {}").format(sql.Identifier(name)))
-            _ = migrate(server.dsn(name), tree=orbit_tree())
+                connection.execute(sql.SQL("create database {}").format(sql.Identifier(name)))
+            migrate(server.dsn(name), tree=orbit_tree())
             yield server.dsn(name)
         return
     with psycopg.connect(server_dsn, autocommit=True, application_name=OBSERVER) as connection:
-        _ = connection.execute(sql.SQL("create database {}").format(sql.Identifier(name)))
+        connection.execute(sql.SQL("create database {}").format(sql.Identifier(name)))
         try:
             dsn = conninfo.make_conninfo(server_dsn, dbname=name)
-            _ = migrate(dsn, tree=orbit_tree())
+            migrate(dsn, tree=orbit_tree())
             yield dsn
         finally:
-            _ = connection.execute(sql.SQL("drop database if exists {} with (force)").format(sql.Identifier(name)))
+            connection.execute(sql.SQL("drop database if exists {} with (force)").format(sql.Identifier(name)))
 
 
 async def set_up(folder: Path, dsn: str) -> Platform:
@@ -112,10 +110,10 @@ async def set_up(folder: Path, dsn: str) -> Platform:
             database, namespace=NAMESPACE, application=APPLICATION, queues=("spare",), credential_name="set-up"
         )
         for queue in QUEUES:
-            _ = await administration.create_queue(
+            await administration.create_queue(
                 database, namespace=NAMESPACE, name=queue, lease_seconds=ATTEMPT_LEASE_SECONDS
             )
-        _ = await administration.revoke_credential(database, credential_id=str(made["credential_id"]))
+        await administration.revoke_credential(database, credential_id=str(made["credential_id"]))
         parts: dict[str, tuple[tuple[Action, ...], tuple[str, ...]]] = {
             "operator": (tuple(action for action in Action if action.startswith("tasks:")), QUEUES),
             "worker": ((Action.TASKS_WORK,), QUEUES),

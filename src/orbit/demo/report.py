@@ -1,7 +1,5 @@
 """The report printed at the end of a run."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rich.console import Console

@@ -1,7 +1,5 @@
 """Runs the demo: a database, `orbit serve`, two workers, three subscribers, fault injection and verification."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time
@@ -105,15 +103,15 @@ def run_demo(settings: DemoSettings, console: Console) -> Outcome:
             record_deletions(dsn)
             platform = asyncio.run(set_up(folder, dsn))
             processes = Supervisor(platform.folder, preload=PRELOAD)
-            _ = stack.callback(processes.close)
+            stack.callback(processes.close)
         started = time.monotonic()
         try:
             incidents = asyncio.run(_deliver(settings, console, platform, processes, flights))
         except* DemoFailed as failed:
             raise failed.exceptions[0] from None
         seconds = time.monotonic() - started
-        _ = processes.end([*WORKERS, *(role.name for role in ROLES)])
-        _ = processes.end([SERVER])
+        processes.end([*WORKERS, *(role.name for role in ROLES)])
+        processes.end([SERVER])
         evidence = judge(platform, flights, kills=processes.kills)
         verdict = _verify(platform)
         show(console, incidents=incidents, processes=processes, evidence=evidence, verdict=verdict, seconds=seconds)
@@ -124,7 +122,7 @@ def _verify(platform: Platform) -> Verdict:
     """Check the clients' history together with an export of the database."""
     facts = platform.folder / "database.jsonl"
     with psycopg.connect(platform.dsn) as connection:
-        _ = export_history(connection, facts)
+        export_history(connection, facts)
     return check_history(read_history(facts, platform.client_history))
 
 
@@ -149,7 +147,7 @@ async def _deliver(
                 ]
                 operator = group.create_task(review(office, second_eye))
                 await _watch(console, processes, eye, chaos, busy, tasks=len(flights))
-                _ = operator.cancel()
+                operator.cancel()
     return chaos.incidents
 
 

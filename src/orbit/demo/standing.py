@@ -1,7 +1,5 @@
 """Reads the progress of a run from its database and displays it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Final
 

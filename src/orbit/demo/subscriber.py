@@ -4,8 +4,6 @@ The token is in ORBIT_TOKEN. The handler records each delivery in the history an
 consumer then acknowledges. The process may be killed at any time and relies on the inbox for deduplication.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal
@@ -43,7 +41,7 @@ class Subscriber:
         self._write_down(event)
         await asyncio.sleep(self.pause_seconds / 2)
         snapshot = event.snapshot
-        _ = self.inbox.apply(event, snapshot["task_id"], snapshot["revision"], snapshot["state"])
+        self.inbox.apply(event, snapshot["task_id"], snapshot["revision"], snapshot["state"])
         await asyncio.sleep(self.pause_seconds / 2)
 
     def _write_down(self, event: ReceivedEvent) -> None:
@@ -60,7 +58,7 @@ class Subscriber:
             proof=digest_of(event.proof.lease_secret),
             snapshot=digest_of(event.snapshot_text),
         )
-        _ = self.recorder.note(
+        self.recorder.note(
             Claim,
             begin=until - timedelta(seconds=LEASE_SECONDS),
             subscription=event.subscription_id,
@@ -89,7 +87,7 @@ async def _consume(consumer: AsyncEventConsumer) -> None:
     loop = asyncio.get_running_loop()
     loop.add_signal_handler(signal.SIGTERM, lambda: stops.add(asyncio.create_task(consumer.stop())))
     await consumer.run()
-    _ = await asyncio.gather(*stops)
+    await asyncio.gather(*stops)
 
 
 if __name__ == "__main__":

@@ -4,8 +4,6 @@ It classifies flights, reports some as failed and some as having an unknown effe
 each confirmation in the history. It may be killed at any time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal
@@ -34,7 +32,7 @@ class FlightWorker:
         claims = [claim for queue in QUEUES for claim in await self._worker.claim(queue, max=CLAIMED_MAX)]
         async with asyncio.TaskGroup() as group:
             for claim in claims:
-                _ = group.create_task(self._work(claim))
+                group.create_task(self._work(claim))
         return len(claims)
 
     async def _work(self, claim: TaskClaim) -> None:
@@ -46,7 +44,7 @@ class FlightWorker:
             receipt = await self._confirm(claim, fate)
         except OrbitApiError:
             return  # the lease was lost while this process was slow or the server was down
-        _ = self._recorder.end(
+        self._recorder.end(
             operation,
             event=receipt.event_id,
             event_type=receipt.event_type,

@@ -5,8 +5,6 @@ unfinished operation, which may or may not have taken effect. An invariant for w
 checked, and its count in `Verdict.checked` is 0.
 """
 
-from __future__ import annotations
-
 from orbit.history.journal_checks import check_journal
 from orbit.history.lease_checks import check_leases
 from orbit.history.reading import History

@@ -1,7 +1,5 @@
 """Exports the database state as a history file, so that operators can verify their own data."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Any, Final
@@ -25,6 +23,6 @@ def export_history(connection: psycopg.Connection[Any], path: Path, *, namespace
     with open(descriptor, "w", encoding="utf-8") as file:  # noqa: PTH123 - a descriptor has no path
         count = 0
         for line in history_lines(connection, namespace=namespace):
-            _ = file.write(line + "\n")
+            file.write(line + "\n")
             count += 1
     return count

@@ -1,7 +1,5 @@
 """H1, H2 and H8: the journal is complete and ordered, and all records agree with it."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """H5, H6 and H9: the leases of a delivery do not overlap, and only one ACK takes effect."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Sequence

@@ -10,8 +10,6 @@ the transaction under the lock that orders it; client lines use the client's clo
 result bodies: proofs, keys, receipts and snapshots are stored as digests (`digest_of`).
 """
 
-from __future__ import annotations
-
 import hashlib
 from datetime import datetime
 from typing import Annotated, Final, Literal

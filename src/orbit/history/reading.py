@@ -1,7 +1,5 @@
 """A history in memory: its lines by kind, each operation once."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,7 +1,5 @@
 """H7 and H13: repeated requests return the same receipt, and the audit log matches the stored state."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 
 from orbit.history.operations import DATABASE, DeliveryFact, SubscriptionFact

@@ -4,19 +4,16 @@ Each line is appended with a single write, so several processes can share a file
 complete lines. An interrupted operation has no end, which tells the checker that its outcome is unknown.
 """
 
-from __future__ import annotations
-
 import os
 import uuid
 from datetime import UTC, datetime
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 from orbit.history.operations import Operation
 
 MODE: Final = 0o600
-OperationT = TypeVar("OperationT", bound=Operation)
 
 
 class HistoryRecorder:
@@ -31,20 +28,20 @@ class HistoryRecorder:
         self.process = process
         self._file = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, MODE)
 
-    def begin(self, kind: type[OperationT], **members: Any) -> OperationT:
+    def begin[OperationT: Operation](self, kind: type[OperationT], **members: Any) -> OperationT:
         """Record the start of an operation. Pass the return value to `end`."""
         operation = kind(id=uuid.uuid4().hex, process=self.process, begin=datetime.now(UTC), **members)
         self._write(operation)
         return operation
 
-    def end(self, operation: OperationT, **members: Any) -> OperationT:
+    def end[OperationT: Operation](self, operation: OperationT, **members: Any) -> OperationT:
         """Record the completion of an operation and its response."""
         known = {name: getattr(operation, name) for name in operation.model_fields_set}
         ended = type(operation).model_validate(known | members | {"end": datetime.now(UTC)})
         self._write(ended)
         return ended
 
-    def note(self, kind: type[OperationT], *, begin: datetime, **members: Any) -> OperationT:
+    def note[OperationT: Operation](self, kind: type[OperationT], *, begin: datetime, **members: Any) -> OperationT:
         """Record an operation that has just completed, in a single line.
 
         Args:
@@ -69,4 +66,4 @@ class HistoryRecorder:
     def _write(self, operation: Operation) -> None:
         # `op` identifies the kind of line, so it must be written even though it has a default.
         line = operation.model_dump_json(exclude_none=True) + "\n"
-        _ = os.write(self._file, line.encode("utf-8", "surrogatepass"))
+        os.write(self._file, line.encode("utf-8", "surrogatepass"))

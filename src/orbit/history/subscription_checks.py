@@ -1,7 +1,5 @@
 """H3, H4 and H12: a subscription receives the right results, respects its window, and is idle while paused."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from datetime import datetime

@@ -1,7 +1,5 @@
 """H14: a task starts no more often than its limit and its spare attempts allow (TSK-24)."""
 
-from __future__ import annotations
-
 from orbit.history.reading import History
 from orbit.history.verdict import Invariant, Verdict
 from orbit.model.limits import SPARE_ATTEMPTS_MAX, TASK_ATTEMPTS_MAX

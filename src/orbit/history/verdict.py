@@ -1,7 +1,5 @@
 """The invariants and the result of checking them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final

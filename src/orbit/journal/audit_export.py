@@ -1,7 +1,5 @@
 """Writes audit rows to disk before retention deletes them (P6-08)."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """Journal cleanup and the retention policy. Both work in batches and can be interrupted at any point."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator

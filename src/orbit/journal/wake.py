@@ -5,8 +5,6 @@ wake-up costs at most one polling interval. The hub starts no task and stores on
 event loop: call `wake_queue` and `wake_subscription` from that loop, after the commit.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Generator, Iterable
 from contextlib import contextmanager

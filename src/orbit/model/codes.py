@@ -4,15 +4,11 @@ Codes are stable and never renamed. SQL functions raise them as SQLSTATEs of the
 Clients should match on `code` only.
 """
 
-from __future__ import annotations
-
+from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Final
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
+from typing import Final
 
 
 class ErrorCode(StrEnum):

@@ -1,13 +1,8 @@
 """The exception of Orbit's server, with an error code, a message and machine-readable details."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
 
 from orbit.model.codes import CODES, CodeFacts, ErrorCode
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 
 class OrbitError(Exception):

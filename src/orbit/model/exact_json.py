@@ -7,8 +7,6 @@ separators. All functions take linear time.
 Errors are `ValueError`s whose messages quote no content, because a body may contain secrets.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import secrets

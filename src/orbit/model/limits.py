@@ -1,7 +1,5 @@
 """Limits of the specification, section 29. Sizes are bytes, times are seconds unless the name says otherwise."""
 
-from __future__ import annotations
-
 from typing import Final
 
 SUBSCRIPTION_NAME_PATTERN: Final = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$"

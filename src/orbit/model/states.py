@@ -1,7 +1,5 @@
 """States, types and actions, spelled as the specification spells them."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final, Literal
 

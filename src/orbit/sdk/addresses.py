@@ -1,7 +1,5 @@
 """The validated base URL and the token, which never appears in a repr or message (SDK-08, WSS-02)."""
 
-from __future__ import annotations
-
 import ipaddress
 import os
 import re

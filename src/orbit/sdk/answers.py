@@ -1,18 +1,14 @@
 """Converts a response to a value or an error, for HTTP requests and rejected WebSocket handshakes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from http import HTTPStatus
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from pydantic import BaseModel, ValidationError
 
 from orbit.model.exact_json import raw_members, value_of
 from orbit.sdk.errors import OrbitApiError, api_error
 from orbit.sdk.values import Page
-
-ModelT = TypeVar("ModelT", bound=BaseModel)
 
 REQUEST_ID_HEADER: Final = "Orbit-Request-Id"
 _MEMBERS_OF_A_PROBLEM: Final = frozenset({"type", "title", "status", "detail", "instance", "code", "request_id"})
@@ -25,12 +21,12 @@ class RawAnswer(NamedTuple):
     headers: Mapping[str, str]
 
 
-def reading(model: type[ModelT]) -> Callable[[Any], ModelT]:
+def reading[ModelT: BaseModel](model: type[ModelT]) -> Callable[[Any], ModelT]:
     """Return a parser for a response with one object."""
     return model.model_validate
 
 
-def reading_page(model: type[ModelT]) -> Callable[[Any], Page[ModelT]]:
+def reading_page[ModelT: BaseModel](model: type[ModelT]) -> Callable[[Any], Page[ModelT]]:
     """Return a parser for one page of a list."""
 
     def read(body: Any) -> Page[ModelT]:  # noqa: ANN401
@@ -39,10 +35,7 @@ def reading_page(model: type[ModelT]) -> Callable[[Any], Page[ModelT]]:
     return read
 
 
-ValueT = TypeVar("ValueT")
-
-
-def value_in(
+def value_in[ValueT](
     status: int, headers: Mapping[str, str], body: bytes, read: Callable[[Any], ValueT], *, raw: bool = False
 ) -> ValueT:
     """Parse a successful response, or raise the error of an unsuccessful one."""

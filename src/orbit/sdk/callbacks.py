@@ -4,8 +4,6 @@ A call that returns has not always done its work: it may have made a coroutine, 
 this from inspection, so the returned value decides. Awaitables and futures are waited for; generators are refused.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import logging

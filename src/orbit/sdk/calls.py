@@ -4,8 +4,6 @@ The synchronous and asynchronous connections differ only in their type of future
 events are returned by the next pull.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Protocol
 

@@ -5,8 +5,6 @@ continue, and their proofs remain valid on another connection (WSS-13, LSE-30). 
 whether by leaving the context manager or by garbage collection (F58).
 """
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import threading

@@ -5,8 +5,6 @@ inbox first. Delivery is at least once, and the handler deduplicates with its in
 `Consumption` holds the protocol logic; this module has the asyncio I/O around it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

@@ -1,7 +1,5 @@
 """The base of the asynchronous and threaded consumers: arguments, statistics and handling of callback errors."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import logging

@@ -1,7 +1,5 @@
 """Gives a process that a handler forks the default signal handlers, so that a pool can terminate it."""
 
-from __future__ import annotations
-
 import os
 import signal
 from contextvars import ContextVar

@@ -6,8 +6,6 @@ the snapshot. It is parsed only when the handler accesses it, so forwarding the 
 and no result can break a connection.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from decimal import Decimal

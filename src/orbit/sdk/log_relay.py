@@ -1,7 +1,5 @@
 """Calls the application's log handlers and Sentry in a thread, so that a slow one delays no heartbeat or task."""
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 The requests are defined in `subscriptions.py` and `task_management.py`; this module adds them to both clients.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterable, Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Throttles the warnings that every retry would repeat during an outage."""
 
-from __future__ import annotations
-
 import logging
 import math
 from time import monotonic

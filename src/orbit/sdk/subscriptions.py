@@ -1,7 +1,5 @@
 """The requests of the subscription management interface (section 15)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The requests that list, inspect, cancel, resolve and rerun tasks."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Prepares runners and consumers for the end of their process: by SIGTERM, which waits for them, or by a kill."""
 
-from __future__ import annotations
-
 import signal
 import sys
 import threading

@@ -1,7 +1,5 @@
 """The automatic consumer for synchronous handlers: threads and a blocking socket around `Consumption`."""
 
-from __future__ import annotations
-
 import contextlib
 import queue
 import signal

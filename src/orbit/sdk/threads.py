@@ -1,7 +1,5 @@
 """Threads for synchronous task handlers."""
 
-from __future__ import annotations
-
 import asyncio
 import queue
 import threading

@@ -5,8 +5,6 @@ oldest event first, so bad events would take every probe and hold up good ones. 
 *sweep* therefore follows the probe, and tries each once. That costs each an attempt, so an outage has only a few.
 """
 
-from __future__ import annotations
-
 import logging
 from time import monotonic
 from typing import Final

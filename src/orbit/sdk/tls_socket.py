@@ -4,8 +4,6 @@ The synchronous `websockets` client reads in a background thread, but OpenSSL fo
 With TLS 1.3, a request that is written while the reader processes a session ticket can be lost.
 """
 
-from __future__ import annotations
-
 import selectors
 import socket
 import ssl
@@ -14,9 +12,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Final, TypeVar
-
-ResultT = TypeVar("ResultT")
+from typing import Final
 
 WAIT_SECONDS_MAX: Final = 1.0
 """Bounds a wait on a descriptor that another thread has just closed."""
@@ -60,7 +56,7 @@ class SharedTlsSocket:
                 self.shutdown(socket.SHUT_RDWR)
             self._tls.close()
 
-    def _call(self, operation: Callable[[], ResultT], started: float) -> ResultT:
+    def _call[ResultT](self, operation: Callable[[], ResultT], started: float) -> ResultT:
         timeout = self._timeout
         while True:
             with _Selector() as selector:

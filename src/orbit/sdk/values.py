@@ -4,13 +4,11 @@ A lease secret is held in memory only (SDK-08): `repr` omits it, and objects tha
 pickles are usually stored. To persist a proof deliberately, read its three fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from types import MappingProxyType
-from typing import Any, Final, Generic, NoReturn, TypeVar
+from typing import Any, Final, NoReturn
 
 from orbit.model.exact_json import raw_members, value_of
 from orbit.model.states import ResultType
@@ -29,8 +27,6 @@ __all__ = [
     "Task",
     "TaskClaim",
 ]
-
-ItemT = TypeVar("ItemT")
 
 
 class Category(StrEnum):
@@ -90,7 +86,7 @@ class AckResult:
 
 
 @dataclass(frozen=True, slots=True)
-class Page(Generic[ItemT]):
+class Page[ItemT]:
     """A page of items and the cursor of the next page, which is None on the last page."""
 
     items: Sequence[ItemT]

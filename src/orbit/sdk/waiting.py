@@ -4,8 +4,6 @@ Jitter applies at every step, including the first and the cap, so that clients t
 reconnect together (F59, SDK-14). An HTTP call has few retries, so it waits at least half of each bound (SDK-04).
 """
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Clients for task producers and workers (section 17)."""
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """The names of the server's log events. They are public, because log processing depends on them."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

@@ -3,8 +3,6 @@
 The check makes several round trips. With thousands of connections, each can wait a second for the server's loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from concurrent.futures import Future
@@ -42,7 +40,7 @@ async def check_thread(
 
     thread = asyncio.create_task(asyncio.to_thread(asyncio.run, keep_open()))
     try:
-        _ = await asyncio.wait({thread, asyncio.wrap_future(opened)}, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait({thread, asyncio.wrap_future(opened)}, return_when=asyncio.FIRST_COMPLETED)
         if thread.done():
             thread.result()
         yield check

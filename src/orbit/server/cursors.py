@@ -1,7 +1,5 @@
 """Moves cursors past the results that their subscriptions do not receive, with or without a consumer (MAT-13)."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

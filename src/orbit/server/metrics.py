@@ -1,7 +1,5 @@
 """Orbit's Prometheus metrics (P6-06). Gauges come from the database, so every server reports the same values."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from time import monotonic

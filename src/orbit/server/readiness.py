@@ -4,8 +4,6 @@ A result is used for 1 s. For the next second, requests still use it while a new
 s, requests wait for the check. An unreachable database and a check that times out both count as not ready.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from time import monotonic
@@ -49,7 +47,7 @@ class Readiness:
         if age >= READINESS_KEPT_SECONDS:
             return None
         if age >= FRESH_SECONDS:
-            _ = self._start()
+            self._start()
         return self._reasons
 
     async def reasons(self) -> tuple[str, ...]:
@@ -67,8 +65,8 @@ class Readiness:
     async def close(self) -> None:
         """Cancel a running check."""
         if self._running is not None:
-            _ = self._running.cancel()
-            _ = await asyncio.gather(self._running, return_exceptions=True)
+            self._running.cancel()
+            await asyncio.gather(self._running, return_exceptions=True)
 
     def _start(self) -> asyncio.Task[None]:
         if self._running is None or self._running.done():

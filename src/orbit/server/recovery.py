@@ -1,7 +1,5 @@
 """Recovers lost attempts every 10 s, even in queues from which no worker claims (TSK-12)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final
@@ -23,7 +21,7 @@ class Recovery:
     async def run(self) -> None:
         """Run until cancelled. A failed round is logged, and the next one tries again."""
         while True:
-            _ = await self.run_once()
+            await self.run_once()
             await asyncio.sleep(self._every_seconds)
 
     async def run_once(self) -> int:

@@ -1,7 +1,5 @@
 """Applies the retention policy in the background of a server (P6-08)."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Final

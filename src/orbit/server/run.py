@@ -5,8 +5,6 @@ It closes the remaining connections after 10 s, or at once on a second stop requ
 change is one transaction, and the client retries with its key or proof.
 """
 
-from __future__ import annotations
-
 import asyncio
 import resource
 import socket

@@ -1,7 +1,5 @@
 """The services of a server process, which are opened and closed together."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field

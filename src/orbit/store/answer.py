@@ -1,7 +1,5 @@
 """The response to a write request, with the status and body that the database produced."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -4,19 +4,15 @@ Queries are `LiteralString`: no caller can build one from data. Results come in 
 are in autocommit mode, so one call is one transaction (LCK-14).
 """
 
-from __future__ import annotations
-
 import json
-from typing import TYPE_CHECKING, Any, LiteralString, cast
+from collections.abc import Sequence
+from typing import Any, LiteralString, cast
 
 import psycopg
 from psycopg.rows import tuple_row
 
 from orbit.model.codes import CODE_OF_SQLSTATE
 from orbit.model.errors import OrbitError
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 Row = tuple[Any, ...]
 
@@ -32,7 +28,7 @@ async def call(
     """
     cursor = connection.cursor(row_factory=tuple_row)
     try:
-        _ = await cursor.execute(query, arguments, binary=True)
+        await cursor.execute(query, arguments, binary=True)
         return await cursor.fetchall()
     except psycopg.Error as error:
         refused = orbit_error(error)

@@ -1,12 +1,13 @@
 """The connection pool of an Orbit component, with timeouts and transaction retries after conflicts (LCK-11)."""
 
-from __future__ import annotations
-
 import asyncio
 import random
-from typing import TYPE_CHECKING, Any, Final, LiteralString, Self, TypeVar
+from collections.abc import Awaitable, Callable
+from types import TracebackType
+from typing import Any, Final, LiteralString, Self
 
 import psycopg
+from psycopg import AsyncConnection
 from psycopg_pool import PoolTimeout
 
 from orbit.model.codes import ErrorCode
@@ -14,14 +15,6 @@ from orbit.model.errors import OrbitError
 from orbit.model.limits import IDLE_IN_TRANSACTION_SECONDS, LOCK_SECONDS, STATEMENT_SECONDS, TRANSACTION_TRIES
 from orbit.store.calls import Row, call
 from seapost.internal import AsyncPool, RoleTimeouts, is_unavailable, open_pool
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-    from types import TracebackType
-
-    from psycopg import AsyncConnection
-
-ResultT = TypeVar("ResultT")
 
 REPEATED_SQLSTATES: Final = frozenset({"40001", "40P01", "55P03"})
 """Serialization failure, deadlock, lock timeout: nothing was written, so the whole transaction may run again."""
@@ -84,7 +77,7 @@ class Database:
         """Whether there is no connection and the last attempt to open one failed."""
         return self._pool is not None and self._pool.unreachable
 
-    async def run(self, work: Callable[[AsyncConnection[Any]], Awaitable[ResultT]]) -> ResultT:
+    async def run[ResultT](self, work: Callable[[AsyncConnection[Any]], Awaitable[ResultT]]) -> ResultT:
         """Run `work` on a connection, retrying after a conflict, with three tries in all (LCK-11).
 
         `work` makes one function call, or several inside `connection.transaction()`. It must have no effect outside the

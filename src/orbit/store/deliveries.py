@@ -1,18 +1,14 @@
 """Calls of the delivery functions: claim, acknowledge, poll and read (section 27, TX-11, TX-12, TX-15)."""
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
+
+from psycopg import AsyncConnection
 
 from orbit.model.states import PullReason
 from orbit.store.calls import call
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from psycopg import AsyncConnection
 
 EARLIEST: Final = datetime.min.replace(tzinfo=UTC)
 """Earlier than every deadline; as a floor, it means no bound."""

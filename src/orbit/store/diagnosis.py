@@ -1,7 +1,5 @@
 """Explains why a subscription, queue or task is not moving, for `orbit events status` and the console (OPS-06)."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from orbit.model.states import RERUN_STATES

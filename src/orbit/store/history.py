@@ -1,7 +1,5 @@
 """Reads the stored facts of a database as history lines, all from one snapshot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final, LiteralString
 
@@ -31,6 +29,6 @@ def history_lines(connection: psycopg.Connection[Any], *, namespace: str | None)
         for part in _PARTS:
             with connection.cursor("orbit_history", row_factory=tuple_row) as cursor:
                 cursor.itersize = FETCHED_ROWS
-                _ = cursor.execute(part, (namespace,))
+                cursor.execute(part, (namespace,))
                 for row in cursor:
                     yield row[0]

@@ -1,22 +1,15 @@
 """Paged reads across namespaces (OPS-06, OPS-08). They need the `orbit_auditor` role and return no input or result."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final, LiteralString, TypeVar
+from typing import Any, Final, LiteralString
 
 from pydantic import TypeAdapter
 
 from orbit.store.calls import call
 from orbit.store.database import Database
-from orbit.store.status import ROWS_MAX, SubscriptionRecord
-
-if TYPE_CHECKING:
-    from orbit.store.status import Connection
-
-RecordT = TypeVar("RecordT")
+from orbit.store.status import ROWS_MAX, Connection, SubscriptionRecord
 
 COUNT_MAX: Final = 10_000
 
@@ -183,7 +176,9 @@ async def deliveries(database: Database, subscription_id: str, *, limit: int, af
     )
 
 
-async def _read(database: Database, record: type[RecordT], query: LiteralString, *arguments: object) -> list[RecordT]:
+async def _read[RecordT](
+    database: Database, record: type[RecordT], query: LiteralString, *arguments: object
+) -> list[RecordT]:
     return [_adapter(record).validate_json(body) for (body,) in await database.call(query, *arguments)]
 
 

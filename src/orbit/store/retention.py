@@ -1,7 +1,5 @@
 """Calls of the retention functions. Each is one short transaction (P6-04, P6-08)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,15 +1,11 @@
 """Orbit's SQL tree for the installer: the schema `orbit`, stepwise migrations and own roles (MIG-19, MIG-20)."""
 
-from __future__ import annotations
-
 from importlib.metadata import version
 from importlib.resources import files
-from typing import TYPE_CHECKING, Final
+from importlib.resources.abc import Traversable
+from typing import Final
 
 from seapost.internal import SqlTree
-
-if TYPE_CHECKING:
-    from importlib.resources.abc import Traversable
 
 SCHEMA: Final = "orbit"
 OWNER: Final = "orbit_owner"

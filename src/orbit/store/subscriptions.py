@@ -1,18 +1,14 @@
 """Calls of the subscription functions: one function, one transaction, one round trip (LCK-14)."""
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, LiteralString
+from datetime import datetime
+from typing import Any, LiteralString
+
+from psycopg import AsyncConnection
 
 from orbit.store.answer import Answer
 from orbit.store.calls import call
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from datetime import datetime
-
-    from psycopg import AsyncConnection
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,5 @@
 """Reads of tasks on behalf of a credential (TSK-16)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

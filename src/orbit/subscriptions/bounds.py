@@ -15,22 +15,15 @@ most once per second. Only the unbounded claim guarantees delivery.
 Everything here belongs to one event loop; the clock is that of the process.
 """
 
-from __future__ import annotations
-
 import time
+from collections.abc import Callable, Generator, Iterable
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from datetime import datetime
 
 from orbit.model.limits import UNBOUNDED_CLAIM_SECONDS, UNBOUNDED_CLAIM_SECONDS_MIN
 from orbit.model.states import PullReason
-from orbit.store.deliveries import EARLIEST, LATEST, UNBOUNDED, ClaimBounds
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterable
-    from datetime import datetime
-
-    from orbit.store.deliveries import Claim
+from orbit.store.deliveries import EARLIEST, LATEST, UNBOUNDED, Claim, ClaimBounds
 
 
 @dataclass(slots=True)

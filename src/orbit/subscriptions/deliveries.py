@@ -6,14 +6,13 @@ caller generates and hashes the secrets and passes only their digests (LSE-34).
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from orbit.store import deliveries as store
 from orbit.store.deliveries import UNBOUNDED, Ack, AckAnswer, Claim, ClaimBounds, ClaimOrder, Leased, WaitingPull
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from orbit.access.token import TokenDigest
     from orbit.store.database import Database
 

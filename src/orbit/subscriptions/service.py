@@ -6,23 +6,22 @@ subscription are woken (WSS-17). Response bodies are passed on as the database w
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
+
+from psycopg import AsyncConnection
 
 from orbit.store import deliveries as delivery_store
 from orbit.store import subscriptions as store
+from orbit.store.answer import Answer
+from orbit.store.subscriptions import Greeting, Managed
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Sequence
-    from datetime import datetime
-
-    from psycopg import AsyncConnection
-
     from orbit.access.token import TokenDigest
     from orbit.journal.wake import WakeHub
-    from orbit.store.answer import Answer
     from orbit.store.database import Database
-    from orbit.store.subscriptions import Greeting, Managed
 
 
 @dataclass(frozen=True, slots=True)

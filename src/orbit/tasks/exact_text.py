@@ -1,7 +1,5 @@
 """Validates the text of a task input or result before it is sent to the database (SRC-19, SRC-20)."""
 
-from __future__ import annotations
-
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.model.exact_json import is_deeper, raw_members

@@ -6,18 +6,14 @@ task whose submission committed late may lie before it. An unbounded claim runs 
 immediately (at most once per second) after a bounded one finds nothing.
 """
 
-from __future__ import annotations
-
 import time
 from collections import OrderedDict
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from datetime import datetime
+from typing import Final
 
 from orbit.model.limits import UNBOUNDED_CLAIM_SECONDS, UNBOUNDED_CLAIM_SECONDS_MIN
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from datetime import datetime
 
 QUEUES_MAX: Final = 1024
 """Size of the LRU cache of bounds; an eviction costs one unbounded claim."""

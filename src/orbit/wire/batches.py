@@ -1,8 +1,6 @@
 """Request and response bodies of batch submission, confirmation and rerun over HTTP (TSK-11)."""
 
-from __future__ import annotations
-
-from typing import Annotated, ClassVar, TypeVar, cast
+from typing import Annotated, ClassVar, cast
 
 from pydantic import Field, StringConstraints
 
@@ -16,7 +14,6 @@ from orbit.wire.frames import Id
 from orbit.wire.problems import Problem
 from orbit.wire.strict_body import Given, invalid, invalid_member, read_members, read_request
 
-ItemT = TypeVar("ItemT", bound=RequestBody)
 Key = Annotated[str, StringConstraints(pattern=rf"^[\x21-\x7e]{{1,{IDEMPOTENCY_KEY_LENGTH_MAX}}}$")]
 
 
@@ -91,7 +88,7 @@ class ConfirmOutcomes(AnswerBody):
     items: list[ConfirmOutcome]
 
 
-def read_batch(model: type[ItemT], data: bytes) -> list[Given[ItemT]]:
+def read_batch[ItemT: RequestBody](model: type[ItemT], data: bytes) -> list[Given[ItemT]]:
     """Read each item as the body of a single request. Raises OrbitError, naming the first malformed item."""
     members = read_members(data, around=DEPTH_AROUND_INPUT)
     if list(members) != ["items"]:
@@ -105,7 +102,7 @@ def read_batch(model: type[ItemT], data: bytes) -> list[Given[ItemT]]:
     return [_read_item(model, text, f"/items/{index}") for index, text in enumerate(texts)]
 
 
-def _read_item(model: type[ItemT], text: str, pointer: str) -> Given[ItemT]:
+def _read_item[ItemT: RequestBody](model: type[ItemT], text: str, pointer: str) -> Given[ItemT]:
     try:
         return read_request(model, text.encode())
     except OrbitError as error:

@@ -5,8 +5,6 @@ generated from these models (`schema.py`). The server parses `pull` and `ack` on
 these models accept (`orbit.server.ws.reading`).
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Final, Literal
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, StringConstraints, TypeAdapter, WithJsonSchema

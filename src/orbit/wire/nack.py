@@ -3,8 +3,6 @@
 A client offers `NACK_PROTOCOL` beside `orbit.events.v1`. The frames exist only if the server selects it.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Final, Literal
 
 from pydantic import Field

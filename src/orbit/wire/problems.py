@@ -1,7 +1,5 @@
 """HTTP errors as problem details (RFC 9457, API-05). Clients should match on `code` only."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Final, Literal, get_args
 
 from pydantic import BaseModel, ConfigDict, Field

@@ -5,14 +5,12 @@ small, and are decoded individually and validated by the model. The precise reas
 only after splitting has failed.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections import Counter
 from dataclasses import dataclass, field
 from decimal import Decimal
-from typing import Any, Final, Generic, Never, TypeVar, cast
+from typing import Any, Final, Never, cast
 
 from pydantic import ValidationError
 
@@ -23,14 +21,13 @@ from orbit.model.limits import JSON_DEPTH_MAX, RESULT_BYTES_MAX
 from orbit.wire.bodies import RAW_MEMBERS, RequestBody
 from orbit.wire.problems import ERRORS_MAX
 
-BodyT_co = TypeVar("BodyT_co", bound=RequestBody, covariant=True)
 _INTEGER_DIGITS_MAX: Final = 4300
 _POINTER_LENGTH_MAX: Final = 100
 _CANONICAL: Final = json.JSONEncoder(sort_keys=True, separators=(",", ":"))
 
 
 @dataclass(frozen=True, slots=True)
-class Given(Generic[BodyT_co]):
+class Given[BodyT: RequestBody]:
     """A request body that was read.
 
     Attributes:
@@ -38,7 +35,7 @@ class Given(Generic[BodyT_co]):
         sent: the members as they were sent, before defaults.
     """
 
-    body: BodyT_co
+    body: BodyT
     sent: dict[str, Any] = field(repr=False)
 
     @property
@@ -62,7 +59,7 @@ class Given(Generic[BodyT_co]):
         return Given(self.body, sent).fingerprint
 
 
-def read_request(model: type[BodyT_co], data: bytes) -> Given[BodyT_co]:
+def read_request[BodyT: RequestBody](model: type[BodyT], data: bytes) -> Given[BodyT]:
     """Parse a request body.
 
     Raises:

@@ -1,7 +1,5 @@
 """Times on the wire: RFC 3339, UTC, six digits after the second (GEN-08)."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 

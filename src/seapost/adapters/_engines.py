@@ -1,7 +1,5 @@
 """What the engines behind a SQLAlchemy session say about themselves, without connecting."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager, nullcontext
 
 from sqlalchemy.orm import Session, scoped_session

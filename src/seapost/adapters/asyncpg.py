@@ -4,8 +4,6 @@ Arguments, results and errors match `seapost.append_async`. Driver errors, such 
 propagate unchanged.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Iterable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
@@ -45,7 +43,7 @@ async def append_async(
     """
     with appending_one(event):
         prepared = prepare(event, key=key, revision=revision, **options)
-        _ = await append_many_async(connection, (prepared,))
+        await append_many_async(connection, (prepared,))
     return prepared.event_id
 
 

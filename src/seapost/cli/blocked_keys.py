@@ -1,7 +1,5 @@
 """How `status` and `destination blocked` print blocked keys."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from seapost.runtime.cli.output import Table

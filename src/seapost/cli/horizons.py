@@ -1,7 +1,5 @@
 """The horizons in `seapost retention plan`."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from typing import Any, Final, NamedTuple
 
@@ -38,7 +36,7 @@ def horizon_report(connection: psycopg.Connection[Any], settings: Settings, sect
             options = SessionOptions(database.timeouts, database.role, database.behind_pooler)
             try:
                 other = stack.enter_context(connect(part_dsn(dsn_of(database), "retention"), options, autocommit=True))
-                _ = store.horizons(other, None)
+                store.horizons(other, None)
                 connections[name] = other
             except (SeapostError, psycopg.Error) as error:
                 unread.append(f"cannot read {name}, so horizons or their causes may be missing: {error}")

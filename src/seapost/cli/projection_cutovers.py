@@ -1,7 +1,5 @@
 """`seapost projection cutover`, `rollback` and `abandon`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
@@ -164,7 +162,7 @@ def _settle_missed(projection: Projection, settings: Settings, actor: str | None
         if types := {one.event_type for one in missed if (one.event_type, one.schema_version) in projection.pairs}:
             nothing = Selection(destination=destination, event_types=list(types), since=datetime.now(UTC), missed=True)
             preview = await operator.redelivery.preview("replay", nothing)
-            _ = await operator.redelivery.run(preview, key=str(uuid4()), case=SKIP_CASE)
+            await operator.redelivery.run(preview, key=str(uuid4()), case=SKIP_CASE)
 
     try:
         asyncio.run(settle())

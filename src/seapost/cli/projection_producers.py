@@ -1,7 +1,5 @@
 """Finds a projection's database and its producers in the settings, and retires their deliveries to it."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -65,7 +63,7 @@ async def retire_deliveries(operator: Operator, found: Mapping[str, Sequence[UUI
         for batch in reversed(list(batched(event_ids, RETIRE_BATCH, strict=False))):  # no later one may become first
             selection = Selection(destination=destination, event_ids=batch, last_attempt=True)
             preview = await operator.redelivery.preview("retire", selection)
-            _ = await operator.redelivery.run(preview, key=str(uuid4()), case=case)
+            await operator.redelivery.run(preview, key=str(uuid4()), case=case)
             count += preview.total
     return count
 

@@ -1,13 +1,11 @@
 """`seapost projection prove`, `status` and `waive`."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import asdict
 from enum import StrEnum
 from functools import partial
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 from uuid import UUID
 
 import psycopg
@@ -22,23 +20,21 @@ from seapost.cli.projection_producers import (
     producers_of,
     retire_deliveries,
 )
+from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import InvalidArgument, SeapostError
 from seapost.projections import completeness
 from seapost.projections.changes import describe
+from seapost.projections.completeness import Proof
 from seapost.projections.problems import doubts
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, ConsumerOption, DsnOption, JsonOption, actor_name
 from seapost.runtime.cli.output import Block, Fields, Output, Table
 from seapost.runtime.operator.client import Operator
+from seapost.runtime.settings import DatabaseSettings
 from seapost.runtime.user_code import load_projection
 from seapost.store import completeness as store
 from seapost.store import projection_changes, projection_routes, projections
 from seapost.upkeep.origins import LISTED_MAX
-
-if TYPE_CHECKING:
-    from seapost.model.delivery_set import ProjectionTarget
-    from seapost.projections.completeness import Proof
-    from seapost.runtime.settings import DatabaseSettings
 
 
 class Lost(StrEnum):
@@ -228,5 +224,5 @@ def _end_deliveries(
         found = projection_routes.unfinished(outbox, target, events)
         envelopes = store.envelopes(outbox, event_ids=[one for part in found.values() for one in part])
     with connected(own) as connection, suppress(psycopg.errors.InsufficientPrivilege):
-        _ = projections.accept(connection, events=envelopes)
+        projections.accept(connection, events=envelopes)
     return asyncio.run(retire_deliveries(operator, found, case=case))

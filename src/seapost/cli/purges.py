@@ -1,7 +1,5 @@
 """Shows the state of partitions and purges, for `seapost retention`."""
 
-from __future__ import annotations
-
 from seapost.runtime.cli.output import Block, Table
 from seapost.store.retention import SourceStatus
 from seapost.upkeep.retention import Removal

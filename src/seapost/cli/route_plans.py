@@ -1,7 +1,5 @@
 """Carries out and prints route plans, for `seapost routes` and `seapost migrate --app`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """Describes a destination's limit per tenant for `seapost status`."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from seapost.model.turns import DEFAULT_TENANT, SHARED_LIMIT

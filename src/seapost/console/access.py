@@ -1,7 +1,5 @@
 """Authentication, permissions, and the Host and CSRF checks."""
 
-from __future__ import annotations
-
 import hmac
 import inspect
 import os

@@ -1,7 +1,5 @@
 """The shell: an ASGI application that applies the same checks to the pages of every section."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The geometry of the SVG charts, on a canvas of 100 by 100 units."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass

@@ -1,7 +1,5 @@
 """Options of the commands that serve a console. Importable without the `console` extra."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 
 import typer

@@ -1,7 +1,5 @@
 """Template filters. Each returns plain text, which the template escapes."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

@@ -1,7 +1,5 @@
 """What only the console reads: the features in use, projections' backlogs and schedules' last runs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, LiteralString
 from uuid import UUID

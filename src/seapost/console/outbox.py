@@ -1,7 +1,5 @@
 """The sections and the console of a Seapost outbox."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 

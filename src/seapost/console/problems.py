@@ -1,7 +1,5 @@
 """Turns exceptions into error pages."""
 
-from __future__ import annotations
-
 import psycopg
 
 from seapost.database.sqlstates import is_unavailable

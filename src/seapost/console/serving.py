@@ -1,7 +1,5 @@
 """Serves a console from a command."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Generator

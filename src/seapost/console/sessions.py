@@ -5,8 +5,6 @@ processes through the database. It is stored as the answer to a form whose ID is
 a day, which is longer than a session lasts.
 """
 
-from __future__ import annotations
-
 import hmac
 import time
 from http import HTTPStatus
@@ -67,8 +65,8 @@ class Sessions:
         self._note(session, "ended")
         try:
             if answers is not None:
-                _ = await answers(session.session_id, None)  # only a form that has begun can get an answer
-                _ = await answers(session.session_id, _ENDED)
+                await answers(session.session_id, None)  # only a form that has begun can get an answer
+                await answers(session.session_id, _ENDED)
         except Exception as error:
             if problem_of(error) is None:
                 raise

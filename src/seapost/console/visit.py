@@ -1,7 +1,5 @@
 """One request, as a view sees it."""
 
-from __future__ import annotations
-
 import secrets
 from datetime import UTC, datetime
 from typing import Final, Literal

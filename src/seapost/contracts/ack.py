@@ -15,10 +15,10 @@ from pydantic import Field, create_model
 from seapost.contracts.canonical import encode
 from seapost.contracts.content_addressed import Quad
 from seapost.contracts.contract import Contract
+from seapost.contracts.examination import JSONValue
 from seapost.contracts.fields import Algorithm, Digest, EventId, Identifier, Name
 
 if TYPE_CHECKING:
-    from seapost.contracts.examination import JSONValue
     from seapost.contracts.receipt_registry import ReceiptRegistry, ReceiptType
     from seapost.contracts.receipts import Receipt
 

@@ -4,8 +4,6 @@ An archive is a directory of compressed JSON Lines files. Each line is `{"envelo
 envelope, byte for byte, and one of the `…Facts` models below. An archive is valid only once it has a manifest.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, ClassVar, Final, Literal, Self
 
 from pydantic import Field

@@ -15,12 +15,11 @@ bytes. The fast path applies only where orjson's output is known to be canonical
 names above U+FFFF); property tests compare it with `rfc8785` and with the slow path.
 """
 
-from __future__ import annotations
-
 import json
 import re
+from collections.abc import Iterable
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, NoReturn, cast
+from typing import Any, Final, NoReturn, cast
 
 import orjson
 import rfc8785
@@ -35,9 +34,6 @@ from seapost.contracts.examination import (
     examine_value,
 )
 from seapost.model.errors import CanonicalError, LimitExceeded
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 __all__ = [
     "DEFAULT_LIMITS",
@@ -248,7 +244,7 @@ def _needs_validation(document: str, limits: Limits) -> bool:
 
 def _is_unicode(document: str) -> bool:
     try:
-        _ = document.encode()
+        document.encode()
     except UnicodeEncodeError:
         return False
     return True

@@ -5,21 +5,16 @@ The *quad* of such an object is its reference, schema version, digest algorithm 
 that a repository assigns, because these are known only after the content.
 """
 
-from __future__ import annotations
-
 import hmac
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, ClassVar, Self
+from typing import Any, ClassVar, Self
 
 from seapost.contracts.canonical import canonicalise, check_canonical, encode
 from seapost.contracts.contract import Contract
 from seapost.contracts.digest import ALGORITHM, sha256_hex
+from seapost.contracts.examination import JSONValue
 from seapost.model.errors import ContractError, DigestMismatch, UnknownContract
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
-    from seapost.contracts.examination import JSONValue
 
 _NO_DIGEST = "0" * 64
 

@@ -3,22 +3,18 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, ClassVar, Self, cast
 
 from pydantic import BaseModel, ConfigDict, GetCoreSchemaHandler, ValidationError
 from pydantic.alias_generators import to_camel
-from pydantic_core import to_jsonable_python
+from pydantic_core import CoreSchema, ErrorDetails, to_jsonable_python
 
 from seapost.contracts import strictness
 from seapost.contracts.canonical import canonicalise, encode
 from seapost.contracts.examination import JSONValue, escape, printable
 from seapost.model.errors import ContractError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-    from pydantic_core import CoreSchema, ErrorDetails
 
 _RULES = {
     "extra_forbidden": "unknown_field",
@@ -78,7 +74,7 @@ class StrictModel(_Base):
     @classmethod
     def ensure_strict(cls) -> None:
         """Complete the class's schema, and raise `TypeError` if it contains a structure that is not strict."""
-        _ = cls.model_rebuild()
+        cls.model_rebuild()
         for name in strictness.foreign_structures(cls.__pydantic_core_schema__, cls._nested_base()):
             message = f"{cls.__name__} contains {name}; nested structures must derive from EventPart or Contract"
             raise TypeError(message)

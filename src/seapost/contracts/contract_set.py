@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from seapost.contracts.ack import ack_contract
 from seapost.contracts.archive import ArchiveManifest, RestoreDrillEvidence
+from seapost.contracts.contract import StrictModel
 from seapost.contracts.delivery_set import DeliverySetDefinition
 from seapost.contracts.envelope_contract import CanonicalEventEnvelope
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, ReceiptRegistry
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from seapost.contracts.contract import StrictModel
     from seapost.contracts.events import Event
 
 

@@ -4,15 +4,15 @@ Lists are sorted by Unicode code point, like PostgreSQL's `collate "C"` (AMB-15)
 (status, timestamps, source release) is not part of the definition (SET-13).
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterable, Sequence
 from itertools import pairwise
-from typing import TYPE_CHECKING, Annotated, Final, Literal, Self
+from typing import Annotated, Final, Literal, Self
 
 from pydantic import Field, model_validator
 
 from seapost.contracts.content_addressed import ContentAddressed
 from seapost.contracts.contract import Contract
+from seapost.contracts.examination import JSONValue
 from seapost.contracts.fields import (
     Algorithm,
     Count,
@@ -26,11 +26,6 @@ from seapost.contracts.fields import (
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, ReceiptRegistry
 from seapost.model.delivery_set import DefinitionQuad
 from seapost.model.errors import ContractError, DeliverySetConflict, UnknownContract
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from seapost.contracts.examination import JSONValue
 
 EVENTS_MAX: Final = 1_000
 MEMBERS_MAX: Final = 5_000

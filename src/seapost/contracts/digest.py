@@ -1,7 +1,5 @@
 """Seapost's digest algorithm, `jcs-sha256-v1`: SHA-256 over canonical JSON (REF-02)."""
 
-from __future__ import annotations
-
 from hashlib import sha256
 
 from seapost.contracts.canonical import encode

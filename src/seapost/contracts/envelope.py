@@ -6,12 +6,11 @@ directions use plain dicts, and identifiers are validated once, on input.
 that the two accept the same documents.
 """
 
-from __future__ import annotations
-
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from hashlib import sha256
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from uuid import UUID
 
 import uuid_utils.compat
@@ -36,9 +35,6 @@ from seapost.contracts.identifiers import (
 from seapost.contracts.prepared import GENERATED_TIME, PreparedEvent, marked, write_header
 from seapost.contracts.wire_form import lossless
 from seapost.model.errors import ContractError
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 TENANT_KINDS: Final = frozenset({"organization", "user"})
 
@@ -72,8 +68,8 @@ class Aggregate:
 
     def __post_init__(self) -> None:
         """Validate the kind, ID and revision."""
-        _ = check_name(self.kind, "/aggregate/kind", AGGREGATE_KIND_LENGTH_MAX)
-        _ = check_identifier(self.id, "/aggregate/id")
+        check_name(self.kind, "/aggregate/kind", AGGREGATE_KIND_LENGTH_MAX)
+        check_identifier(self.id, "/aggregate/id")
         if type(self.revision) is not int or not 1 <= self.revision <= INTEGER_MAX:
             message = "The revision must be an integer from 1 to 2^53-1"
             raise ContractError(message, pointer="/aggregate/revision", rule="revision")
@@ -97,10 +93,10 @@ class Tenant:
         if self.kind not in TENANT_KINDS:
             message = "The tenant kind must be 'organization' or 'user'"
             raise ContractError(message, pointer="/tenant/tenantKind", rule="not_in_enumeration")
-        _ = check_identifier(self.id, "/tenant/tenantId")
-        _ = check_identifier(self.workspace_id, "/tenant/workspaceId")
+        check_identifier(self.id, "/tenant/tenantId")
+        check_identifier(self.workspace_id, "/tenant/workspaceId")
         if self.project_id is not None:
-            _ = check_identifier(self.project_id, "/tenant/projectId")
+            check_identifier(self.project_id, "/tenant/projectId")
 
     @property
     def document(self) -> Mapping[str, JSONValue]:
@@ -127,13 +123,13 @@ class Correlation:
 
     def __post_init__(self) -> None:
         """Validate the IDs and the trace context."""
-        _ = check_identifier(self.correlation_id, "/correlation/correlationId")
+        check_identifier(self.correlation_id, "/correlation/correlationId")
         if self.causation_id is not None:
-            _ = check_identifier(self.causation_id, "/correlation/causationId")
+            check_identifier(self.causation_id, "/correlation/causationId")
         if self.operation_id is not None:
-            _ = check_identifier(self.operation_id, "/correlation/operationId")
+            check_identifier(self.operation_id, "/correlation/operationId")
         if self.traceparent is not None:
-            _ = check_traceparent(self.traceparent)
+            check_traceparent(self.traceparent)
 
     @property
     def document(self) -> Mapping[str, JSONValue]:

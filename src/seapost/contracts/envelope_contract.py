@@ -1,7 +1,5 @@
 """The canonical event envelope as a published contract, for schemas and other languages (REF-01)."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from pydantic import JsonValue

@@ -1,7 +1,5 @@
 """Reads an event's identity and trace context from its envelope without parsing the payload."""
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

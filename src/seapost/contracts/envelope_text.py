@@ -8,8 +8,6 @@ Nothing is rejected here. Any other text (an identifier outside printable ASCII,
 sixteen digits, an error) falls back to `envelope.read_exactly`; a property test checks that the two agree.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from datetime import date, datetime
@@ -156,7 +154,7 @@ def _read_tail(text: bytes) -> re.Match[bytes] | None:
 def _is_date(text: bytes) -> bool:
     """Whether the digits are a valid date."""
     try:
-        _ = date.fromisoformat(text.decode())
+        date.fromisoformat(text.decode())
     except ValueError:
         return False
     return True

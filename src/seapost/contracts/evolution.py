@@ -4,8 +4,6 @@ Producers and consumers are deployed in either order, so a change must be compat
 breaks old consumers, and narrowing it breaks stored events.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any, Final, TypeAlias, cast, override

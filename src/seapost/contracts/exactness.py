@@ -3,8 +3,6 @@
 Only fields whose annotation allows such a difference are visited, so most events cost nothing.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime

@@ -4,8 +4,6 @@
 duplicate names and number literals, and then traversed in document order.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from math import isfinite
@@ -167,7 +165,7 @@ class _Examination:
             message = "The string must not contain U+0000, which PostgreSQL cannot store"
             raise CanonicalError(message, pointer=printable(pointer), rule="nul_character")
         try:
-            _ = text.encode()  # fails only for lone surrogates
+            text.encode()  # fails only for lone surrogates
         except UnicodeEncodeError:
             message = "The string must not contain an unpaired surrogate"
             raise CanonicalError(message, pointer=printable(pointer), rule="lone_surrogate") from None

@@ -1,7 +1,5 @@
 """Field types for contracts, with the same validation rules in Python, JSON Schema and TypeScript."""
 
-from __future__ import annotations
-
 import re
 from typing import Annotated, Final, Literal
 
@@ -28,7 +26,7 @@ def _identifier(value: str) -> str:
 
 def _timestamp(value: str) -> str:
     try:
-        _ = identifiers.read_timestamp(value)
+        identifiers.read_timestamp(value)
     except ContractError as error:
         raise PydanticCustomError("timestamp", "{problem}", {"problem": error.message}) from None
     return value

@@ -12,24 +12,19 @@ The type `CanonicalJson` is any document. Under `CanonicalJsonRefused` a file ha
 runs them through an independent implementation in JavaScript.
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterator
 from dataclasses import dataclass
 from importlib.resources import files
-from typing import TYPE_CHECKING, cast
+from importlib.resources.abc import Traversable
+from typing import cast
 
 from seapost.contracts.canonical import check_canonical, encode, parse
 from seapost.contracts.content_addressed import ContentAddressed
+from seapost.contracts.contract import StrictModel
 from seapost.contracts.contract_set import ContractSet, kernel_contracts
 from seapost.contracts.delivery_set import DeliverySetDefinition
 from seapost.contracts.digest import sha256_hex
 from seapost.model.errors import ContractError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from importlib.resources.abc import Traversable
-
-    from seapost.contracts.contract import StrictModel
 
 CANONICAL_JSON = "CanonicalJson@1"
 REFUSED_JSON = "CanonicalJsonRefused@1"
@@ -90,7 +85,7 @@ def _problem(golden: Golden, contracts: ContractSet) -> str | None:
 def _refusal_problem(golden: Golden) -> str | None:
     expected = (golden.fields["rule"], golden.fields["pointer"])
     try:
-        _ = parse(golden.fields["raw"])
+        parse(golden.fields["raw"])
     except ContractError as error:
         found = (error.rule, error.pointer)
         return None if found == expected else f"refused by {found}, not by {expected}"

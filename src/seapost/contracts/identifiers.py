@@ -6,18 +6,14 @@ in Unicode normalization form C, without surrounding white space and without con
 Each identifier therefore has only one valid encoding.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
+from collections.abc import Callable
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from uuid import UUID, SafeUUID
 
 from seapost.model.errors import ContractError
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 IDENTIFIER_LENGTH_MAX: Final = 200
 EVENT_TYPE_LENGTH_MAX: Final = 200

@@ -1,7 +1,5 @@
 """A serialized event, and a private mark that says which of its fields the library generated."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -17,8 +18,6 @@ from seapost.contracts.receipts import (
 from seapost.model.errors import ContractError, UnknownContract
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-
     from seapost.contracts.envelope import Envelope
 
 
@@ -139,8 +138,8 @@ class ReceiptRegistry:
 def kernel_receipts() -> ReceiptRegistry:
     """Return a new, open registry with the built-in `ConsumerReceipt@1` and `ProjectionAppliedReceipt@1`."""
     registry = ReceiptRegistry()
-    _ = registry.register(ConsumerReceipt, ack_kind="consumer_receipt")
-    _ = registry.register(ProjectionAppliedReceipt, ack_kind="projection_applied_receipt")
+    registry.register(ConsumerReceipt, ack_kind="consumer_receipt")
+    registry.register(ProjectionAppliedReceipt, ack_kind="projection_applied_receipt")
     return registry
 
 
@@ -155,5 +154,5 @@ def merged_receipts(registries: Sequence[ReceiptRegistry]) -> ReceiptRegistry:
     merged = ReceiptRegistry()
     for registry in registries:
         for one in registry:
-            _ = merged.register(one.model, ack_kind=one.ack_kind, compare=one.compare)
+            merged.register(one.model, ack_kind=one.ack_kind, compare=one.compare)
     return merged.close()

@@ -6,8 +6,6 @@ delivery set member and the stored event, and compares the bytes (`verification`
 matches the contracts `ConsumerReceipt` and `ActiveConsumerAck` byte for byte.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from datetime import datetime
@@ -179,7 +177,7 @@ def _is_timestamp(text: bytes) -> bool:
     if _TIMESTAMP.fullmatch(text) is None:
         return False
     try:
-        _ = datetime.fromisoformat(text.decode())
+        datetime.fromisoformat(text.decode())
     except ValueError:
         return False
     return True

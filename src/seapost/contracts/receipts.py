@@ -1,7 +1,5 @@
 """The built-in receipt types. A receipt is a consumer's durable proof that it applied one event (AMB-38)."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from seapost.contracts.content_addressed import ContentAddressed

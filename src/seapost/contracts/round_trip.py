@@ -151,7 +151,7 @@ def _unwritable_field(model: BaseModel) -> str:
 
 def _is_writable(model: BaseModel, names: set[str]) -> bool:
     try:
-        _ = model.model_dump(mode="json", include=names, warnings=False)
+        model.model_dump(mode="json", include=names, warnings=False)
     except Exception:  # noqa: BLE001 - runs the application's serializers
         return False
     return True

@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 import json
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast, override
 
 from pydantic.json_schema import GenerateJsonSchema
 
+from seapost.contracts.contract import StrictModel
 from seapost.contracts.contract_set import ContractSet, kernel_contracts
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from pydantic_core.core_schema import ModelFieldsSchema
-
-    from seapost.contracts.contract import StrictModel
 
 
 class _WithComputedFields(GenerateJsonSchema):
@@ -51,7 +49,7 @@ def export_json_schema(directory: Path, contracts: ContractSet | None = None) ->
     written: list[Path] = []
     for title, schema in json_schemas(contracts).items():
         path = directory / f"{title.replace('/', '_')}.schema.json"
-        _ = path.write_text(json.dumps(schema, indent=2, ensure_ascii=False) + "\n", encoding="utf-8")
+        path.write_text(json.dumps(schema, indent=2, ensure_ascii=False) + "\n", encoding="utf-8")
         written.append(path)
     return written
 
@@ -66,7 +64,7 @@ def _tidy(node: object) -> None:
     schema = cast("dict[str, Any]", node)
     fields: dict[str, dict[str, Any]] = schema.get("properties", {})
     for name, field in fields.items():
-        _ = field.pop("title", None)  # made from the field's name
+        field.pop("title", None)  # made from the field's name
         if "default" not in field:
             continue
         if "const" in field:

@@ -11,19 +11,14 @@ for a class, so they also cover nested types, such as a list of optional datetim
   own, laxer rules, so only events may contain one.
 """
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast
+from collections.abc import Callable, Iterator
+from typing import Any, Final, TypeAlias, cast
 
+from pydantic import BaseModel, GetJsonSchemaHandler
 from pydantic_core import CoreSchema, PydanticCustomError, core_schema
 
 from seapost.contracts.wire_form import adjusted
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
-    from pydantic import BaseModel, GetJsonSchemaHandler
 
 _Node: TypeAlias = "dict[str, Any]"
 

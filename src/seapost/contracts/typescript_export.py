@@ -4,18 +4,14 @@ Unions are discriminated, constants become literal types, and a field is optiona
 contract allows omitting it. Patterns and length limits appear only in the JSON Schema.
 """
 
-from __future__ import annotations
-
 import json
 import re
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any, Final
 
 from seapost.contracts.contract_set import ContractSet, kernel_contracts
 from seapost.contracts.schema_export import json_schemas
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from pathlib import Path
 
 _JSON_VALUE: Final = "JsonValue"
 _HEADER: Final = """\
@@ -50,7 +46,7 @@ def export_typescript(directory: Path, contracts: ContractSet | None = None) -> 
     known = kernel_contracts() if contracts is None else contracts
     directory.mkdir(parents=True, exist_ok=True)
     path = directory / f"{known.name}.d.ts"
-    _ = path.write_text(typescript_module(known), encoding="utf-8")
+    path.write_text(typescript_module(known), encoding="utf-8")
     return path
 
 
@@ -68,7 +64,7 @@ class _Writer:
         for part, body in parts.items():
             if part != _JSON_VALUE:
                 names[part] = self._place(part, name, body, names)
-        _ = self._place(name, "", schema, names)
+        self._place(name, "", schema, names)
 
     def _place(self, name: str, owner: str, schema: dict[str, Any], names: dict[str, str]) -> str:
         """Declare a structure under its own name, prefixed with its owner's if that name is taken."""

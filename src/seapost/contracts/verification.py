@@ -18,12 +18,11 @@ from seapost.contracts.ack import ack_bytes, decode_ack
 from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.envelope import read_envelope
 from seapost.contracts.receipt_text import ConsumerReceiptTexts, LocalReceipt, consumer_receipt_texts, is_event_id
-from seapost.contracts.receipts import ConsumerReceipt, ProjectionAppliedReceipt, ProjectionReceipt
+from seapost.contracts.receipts import ConsumerReceipt, ProjectionAppliedReceipt, ProjectionReceipt, Receipt
 from seapost.model.errors import ContractError, SeapostError
 
 if TYPE_CHECKING:
     from seapost.contracts.receipt_registry import ReceiptRegistry, ReceiptType
-    from seapost.contracts.receipts import Receipt
     from seapost.model.delivery import Claim
     from seapost.model.delivery_set import Member
     from seapost.model.outcome import Acknowledged

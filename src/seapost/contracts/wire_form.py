@@ -1,7 +1,5 @@
 """Adjusts pydantic's core schema for the field types that do not survive a serialization round trip."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Generator, Iterable, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Reads connection parameters and the search path from another library's connection."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

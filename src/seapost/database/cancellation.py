@@ -4,19 +4,15 @@ When a caller is cancelled, psycopg sends a cancel request and waits several sec
 would delay a shutdown, so the socket is shut down instead.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Callable, Coroutine
 from contextlib import closing, suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import psycopg
 from psycopg import AsyncConnection, BaseConnection
-
-ResultT = TypeVar("ResultT")
 
 
 def abort_connection(connection: BaseConnection[Any]) -> None:
@@ -28,19 +24,23 @@ def abort_connection(connection: BaseConnection[Any]) -> None:
         duplicate.shutdown(socket.SHUT_RDWR)
 
 
-async def shielded(work: asyncio.Future[ResultT]) -> ResultT:
+async def shielded[ResultT](work: asyncio.Future[ResultT]) -> ResultT:
     """Await work without passing a cancellation on. `asyncio.shield` would log its later exception, secrets and all."""
     work.add_done_callback(lambda _: work.cancelled() or work.exception())
-    _ = await asyncio.wait([work])
+    await asyncio.wait([work])
     return work.result()
 
 
-async def abort_on_cancel(connection: AsyncConnection[Any], statements: Coroutine[Any, Any, ResultT]) -> ResultT:
+async def abort_on_cancel[ResultT](
+    connection: AsyncConnection[Any], statements: Coroutine[Any, Any, ResultT]
+) -> ResultT:
     """Run statements on an unshared connection, and shut its socket down if the caller is cancelled."""
     return await to_completion(statements, partial(abort_connection, connection))
 
 
-async def to_completion(work: Coroutine[Any, Any, ResultT], hurry: Callable[[], None] = lambda: None) -> ResultT:
+async def to_completion[ResultT](
+    work: Coroutine[Any, Any, ResultT], hurry: Callable[[], None] = lambda: None
+) -> ResultT:
     """Run work that must not be interrupted. A cancellation calls `hurry`, and is raised when the work has ended."""
     running = asyncio.ensure_future(work)
     try:
@@ -50,5 +50,5 @@ async def to_completion(work: Coroutine[Any, Any, ResultT], hurry: Callable[[], 
             hurry()
         while not running.done():
             with suppress(asyncio.CancelledError):
-                _ = await asyncio.wait([running])
+                await asyncio.wait([running])
         raise

@@ -10,19 +10,17 @@ transaction.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Generator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from psycopg import AsyncConnection, BaseConnection, Connection
 from psycopg.errors import Diagnostic, TransactionResolutionUnknown
 from psycopg.rows import TupleRow
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
-
     from psycopg.abc import PQGen
 
-ResultT = TypeVar("ResultT")
 
 _WAIT_FUNCTION: Final = "SyncRepWaitForLSN"
 """The warning has no SQLSTATE of its own and its text is translated, so it is identified by its source function."""
@@ -66,7 +64,7 @@ class DurableConnection(Connection[TupleRow]):
         self._standby_wait = _StandbyWait()
         self.add_notice_handler(self._standby_wait.on_psycopg_notice)
 
-    def wait(self, gen: PQGen[ResultT], *args: Any, **kwargs: Any) -> ResultT:
+    def wait[ResultT](self, gen: PQGen[ResultT], *args: Any, **kwargs: Any) -> ResultT:
         """Complete one exchange with the server; every statement, commit and pipeline passes through here."""
         try:
             result = super().wait(gen, *args, **kwargs)
@@ -85,7 +83,7 @@ class AsyncDurableConnection(AsyncConnection[TupleRow]):
         self._standby_wait = _StandbyWait()
         self.add_notice_handler(self._standby_wait.on_psycopg_notice)
 
-    async def wait(self, gen: PQGen[ResultT], *args: Any, **kwargs: Any) -> ResultT:
+    async def wait[ResultT](self, gen: PQGen[ResultT], *args: Any, **kwargs: Any) -> ResultT:
         """See `DurableConnection.wait`."""
         try:
             result = await super().wait(gen, *args, **kwargs)

@@ -6,8 +6,6 @@ socket, with `trust` authentication; only the user who started it, and root, can
 PostgreSQL refuses to run as root, so root starts it as the wheel's system user.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import shutil

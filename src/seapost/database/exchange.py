@@ -4,8 +4,6 @@ psycopg's own pipeline costs as much CPU as the round trips that it saves, and a
 Only the statements that run for every event come this way, and only on our own direct connections.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cache
 from typing import Any, Final

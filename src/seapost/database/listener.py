@@ -11,8 +11,6 @@ notifications as they arrive. A query has exclusive use of the socket, and notif
 to the same callback. The connection is always in autocommit mode, because a transaction would delay notifications.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import random
@@ -21,7 +19,7 @@ import time
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final
 
 import psycopg
 from psycopg import AsyncConnection, Notify, sql
@@ -41,7 +39,6 @@ from seapost.model.errors import InvalidSetting
 
 CHANNEL: Final = "seapost"
 
-ResultT = TypeVar("ResultT")
 Declaration = Callable[[AsyncConnection, str], Awaitable[bool]]
 """A store function that registers or unregisters a destination's sleeping dispatcher on the given connection."""
 
@@ -201,7 +198,7 @@ class Listener:
         try:
             return await connect_async(part_dsn(self._dsn, self._part), options, autocommit=True)
         except psycopg.OperationalError as error:
-            _ = Slots(self._dsn).refused(error)  # at a connection limit, a pool frees a slot for the next attempt
+            Slots(self._dsn).refused(error)  # at a connection limit, a pool frees a slot for the next attempt
             raise
 
     async def _open(self, connection: AsyncConnection) -> None:
@@ -256,7 +253,7 @@ class _Session:
         self.unwatch()
         self.lost.set()
 
-    async def execute(self, query: Callable[[AsyncConnection], Awaitable[ResultT]]) -> ResultT:
+    async def execute[ResultT](self, query: Callable[[AsyncConnection], Awaitable[ResultT]]) -> ResultT:
         """Run a query with exclusive use of the socket. A timeout ends the session."""
         async with self._lock:
             if self.lost.is_set():

@@ -1,7 +1,5 @@
 """Lets Seapost's own connections log in with the user name and password that another library would use now."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from typing import Final

@@ -6,8 +6,6 @@ process that has seen an outage itself first gives the others time to renew. The
 really died around an outage wait that much longer.
 """
 
-from __future__ import annotations
-
 import math
 from functools import cache
 from time import monotonic

@@ -5,8 +5,6 @@ the application and then forks never shares a connection between processes (F79)
 than the one that opened it raises an error.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from contextlib import suppress

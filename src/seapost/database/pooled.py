@@ -3,19 +3,13 @@
 A pooler may hand the server connection to another client after any transaction, so nothing is set for the session.
 """
 
-from __future__ import annotations
-
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import Any, Final
 
 from psycopg import AsyncCursor, BaseConnection, Cursor, sql
 from psycopg.errors import ActiveSqlTransaction
 from psycopg.pq import TransactionStatus
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Mapping
-
-ResultT = TypeVar("ResultT")
 
 _RESTRICTING: Final = ("role", "transaction_read_only")
 
@@ -71,13 +65,13 @@ class PooledCursor(Cursor[Any]):
         """See `psycopg.Cursor.executemany`."""
         self._configured(lambda: Cursor.executemany(self, *args, **kwargs))
 
-    def _configured(self, run: Callable[[], ResultT]) -> ResultT:
+    def _configured[ResultT](self, run: Callable[[], ResultT]) -> ResultT:
         connection = self.connection
         if (setup := _pending(connection)) is None:
             return run()
         if not connection.autocommit:
             for script in setup.scripts(connection):
-                _ = Cursor(connection).execute(script)
+                Cursor(connection).execute(script)
             return run()
         try:
             with connection.transaction():
@@ -101,13 +95,13 @@ class AsyncPooledCursor(AsyncCursor[Any]):
         """See `psycopg.AsyncCursor.executemany`."""
         await self._configured(lambda: AsyncCursor.executemany(self, *args, **kwargs))
 
-    async def _configured(self, run: Callable[[], Awaitable[ResultT]]) -> ResultT:
+    async def _configured[ResultT](self, run: Callable[[], Awaitable[ResultT]]) -> ResultT:
         connection = self.connection
         if (setup := _pending(connection)) is None:
             return await run()
         if not connection.autocommit:
             for script in setup.scripts(connection):
-                _ = await AsyncCursor(connection).execute(script)
+                await AsyncCursor(connection).execute(script)
             return await run()
         try:
             async with connection.transaction():

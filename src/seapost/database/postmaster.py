@@ -4,8 +4,6 @@
 a copied directory it names the original's server. So the process itself is inspected.
 """
 
-from __future__ import annotations
-
 import subprocess
 from contextlib import suppress
 from pathlib import Path

@@ -3,13 +3,11 @@
 psycopg adds and removes a reader and a timer for every statement, which costs more than a short statement itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import select
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from psycopg import AsyncConnection
 from psycopg.abc import PQGen
@@ -21,8 +19,6 @@ from psycopg.waiting import Ready, Wait
 _ACTIVE: Final = int(TransactionStatus.ACTIVE)
 _WAIT_READ: Final = int(Wait.R)
 _READY_READ: Final = Ready.R
-
-ResultT = TypeVar("ResultT")
 
 
 class _Reader:
@@ -39,7 +35,7 @@ class _Reader:
     def close(self) -> None:
         if self.is_open:
             self.is_open = False
-            _ = self.loop.remove_reader(self._descriptor)
+            self.loop.remove_reader(self._descriptor)
             os.close(self._descriptor)
         if self.waiter is not None and not self.waiter.done():
             self.waiter.set_result(None)
@@ -61,7 +57,7 @@ class QuickReplies(AsyncConnection[TupleRow]):
     keeps_reader = False
     _reader: _Reader | None = None
 
-    async def wait(self, gen: PQGen[ResultT], *args: Any, **kwargs: Any) -> ResultT:
+    async def wait[ResultT](self, gen: PQGen[ResultT], *args: Any, **kwargs: Any) -> ResultT:
         """Complete one exchange with the server."""
         is_plain = not (args or kwargs or self.pgconn.transaction_status == _ACTIVE)  # no COPY or pipeline
         if not is_plain or (reader := self._open_reader()) is None or reader.loop is not asyncio.get_running_loop():
@@ -99,7 +95,7 @@ class QuickReplies(AsyncConnection[TupleRow]):
         return self._reader
 
 
-def _resumed(gen: PQGen[ResultT], state: Wait) -> PQGen[ResultT]:
+def _resumed[ResultT](gen: PQGen[ResultT], state: Wait) -> PQGen[ResultT]:
     """The rest of an exchange that last yielded `state`."""
     try:
         while True:

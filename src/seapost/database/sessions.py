@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import AsyncGenerator, Callable, Generator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
@@ -22,8 +23,6 @@ from seapost.database.quick_replies import QuickReplies
 from seapost.model.errors import InvalidSetting
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Callable, Generator
-
     from seapost.database.slots import Slots
 
 PREPARE_THRESHOLD: Final = 5
@@ -103,7 +102,7 @@ class Session(DurableConnection, SessionState):
         with super().transaction(savepoint_name, force_rollback) as block:
             if is_outermost and self.transaction_setup is not None:
                 for script in self.transaction_setup.scripts(self):
-                    _ = self.execute(script)
+                    self.execute(script)
             yield block
 
     def close(self) -> None:
@@ -127,7 +126,7 @@ class AsyncSession(AsyncDurableConnection, QuickReplies, SessionState):
         async with super().transaction(savepoint_name, force_rollback) as block:
             if is_outermost and self.transaction_setup is not None:
                 for script in self.transaction_setup.scripts(self):
-                    _ = await self.execute(script)
+                    await self.execute(script)
             yield block
 
     async def close(self) -> None:
@@ -190,10 +189,10 @@ def _open(dsn: str, options: SessionOptions, *, autocommit: bool) -> Session:
             with session.transaction():
                 defaults = dict(session.execute(parameters.READ_DEFAULTS).fetchall())
             for script in _pooled_setup(session, options, defaults):
-                _ = session.execute(script)
+                session.execute(script)
             session.cursor_factory = PooledCursor
         else:
-            _ = session.execute(_direct_setup(session, options), prepare=False)
+            session.execute(_direct_setup(session, options), prepare=False)
         session.autocommit = autocommit
     except BaseException:
         session.close()
@@ -211,10 +210,10 @@ async def _open_async(dsn: str, options: SessionOptions, *, autocommit: bool) ->
             async with session.transaction():
                 defaults = dict(await (await session.execute(parameters.READ_DEFAULTS)).fetchall())
             for script in _pooled_setup(session, options, defaults):
-                _ = await session.execute(script)
+                await session.execute(script)
             session.cursor_factory = AsyncPooledCursor
         else:
-            _ = await session.execute(_direct_setup(session, options), prepare=False)
+            await session.execute(_direct_setup(session, options), prepare=False)
         await session.set_autocommit(autocommit)
 
     try:

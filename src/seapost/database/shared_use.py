@@ -5,8 +5,6 @@ holds an exclusive lock on the parent directory while it starts or stops using t
 started twice or stopped just after another process found it running. No lock files are written.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Generator

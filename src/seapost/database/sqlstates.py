@@ -4,8 +4,6 @@ Errors are identified by SQLSTATE, never by message text. The SQL standard leave
 psycopg raises such a code as a plain `DatabaseError` with `.sqlstate`, so one dictionary maps it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import contextmanager
 from types import MappingProxyType, TracebackType

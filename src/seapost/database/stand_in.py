@@ -4,8 +4,6 @@ The thread asks the loop for a sign of life at each tick. While none comes, it m
 connection that it opens only for them, because a pool works only in its own loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Generator, Sequence
 from contextlib import contextmanager
@@ -42,7 +40,7 @@ def standing_in(
         while not ended.wait(tick_seconds):
             asked_at, answered = monotonic(), Event()
             try:
-                _ = loop.call_soon_threadsafe(answered.set)
+                loop.call_soon_threadsafe(answered.set)
             except RuntimeError:  # the loop was closed
                 return
             while not (answered.wait(tick_seconds) or ended.is_set() or loop.is_closed()):
@@ -50,7 +48,7 @@ def standing_in(
                     if renewals := due(monotonic() - asked_at):
                         asyncio.run(_renew(pool, renewals, on_error))
                 except Exception as error:  # noqa: BLE001 - tried again at the next tick
-                    _ = on_error(error)
+                    on_error(error)
 
     Thread(target=watch, name="seapost-leases", daemon=True).start()
     try:
@@ -69,4 +67,4 @@ async def _renew(
                 async with with_parameters(connection):
                     await renewal(connection)
             except Exception as error:  # noqa: BLE001 - the blocked loop may hold the locks of this one alone
-                _ = on_error(error)
+                on_error(error)

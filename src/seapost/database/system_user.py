@@ -1,7 +1,5 @@
 """The system user that runs the embedded server under root, because PostgreSQL refuses to run as root."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import pwd

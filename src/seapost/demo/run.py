@@ -1,7 +1,5 @@
 """Runs the demo's processes under a kill schedule, then compares the two databases' own tables."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """The demo's application. Each process runs this module with its role as the first argument."""
 
-from __future__ import annotations
-
 import sys
 import time
 from typing import Any, Final

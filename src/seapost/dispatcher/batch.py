@@ -4,8 +4,6 @@ The database decides who holds a lease. The estimate only keeps this process fro
 a long pause it has expired, and the fencing token rejects any late write.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field

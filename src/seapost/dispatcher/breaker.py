@@ -6,8 +6,6 @@ again. Results of calls that started before the last change of state are ignored
 Failing events can look like an outage. Early probes, with a delivery that has not failed, tell the two apart.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """The state that all loops of one dispatcher share."""
 
-from __future__ import annotations
-
 import random
 import secrets
 import time

@@ -1,7 +1,5 @@
 """A destination as a program gives it to the dispatcher: its settings and its transport."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial

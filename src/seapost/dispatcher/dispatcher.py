@@ -6,8 +6,6 @@ they are cancelled and their leases released (F16). If the process is killed, an
 they expire.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Sequence

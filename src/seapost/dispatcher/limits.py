@@ -4,8 +4,6 @@ A claim goes by the limit key that each job was enqueued with, and by the number
 block a job without reading it. A deployment may have changed both since, which `limit_confirm_v1` then corrects.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from functools import partial
@@ -44,7 +42,7 @@ class LimitCheck:
         """These are settled."""
         if self._limits.late_checks:
             for claim in claims:
-                _ = self._limits.late_checks.pop(claim.fence.event_id, None)
+                self._limits.late_checks.pop(claim.fence.event_id, None)
 
     def _needs_check(self, claim: Claim, key: str) -> bool:
         return bool(key) or self._queue_has_keys or has_stored_key(claim.envelope)

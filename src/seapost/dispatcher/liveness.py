@@ -3,8 +3,6 @@
 Each loop states when its next heartbeat is due, on the monotonic clock. A loop that hangs or has died becomes overdue.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import dataclass

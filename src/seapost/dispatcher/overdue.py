@@ -1,7 +1,5 @@
 """Passes on to `status` that a consumer reports a running function as overdue (DLV-23)."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 

@@ -4,8 +4,6 @@ The query reads only. One idle destination in turn therefore also makes a real c
 and one in turn checks its consumer's receipts.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from itertools import count, cycle

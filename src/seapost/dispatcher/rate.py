@@ -1,7 +1,5 @@
 """The rate limit of one destination in this process: a token bucket with bursts of at most one second."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 

@@ -1,7 +1,5 @@
 """Tells from a dispatcher's own database calls whether it is ready."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from typing import Final

@@ -6,8 +6,6 @@ with the receipt of the previous one. An ordered destination is checked before a
 unordered one is checked after it; its acknowledgements, which replace the latest receipts, wait only briefly.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from dataclasses import replace

@@ -7,8 +7,6 @@ After an outage, a dispatcher recovers nothing for one lease period, so that the
 therefore begins with a statement that changes nothing: an outage may hold a statement back, and then let it run.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from typing import Final

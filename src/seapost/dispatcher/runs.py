@@ -5,8 +5,6 @@ the next event of every run whose last one has a valid receipt. A transport that
 `keeps_order`, and gets all such events of a run in one round. What a run does not reach is `SKIPPED`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import takewhile

@@ -4,8 +4,6 @@ At shutdown, connections to an unresponsive server are closed before their tasks
 send a cancel request for each statement and wait ten seconds for it (F16).
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import AsyncGenerator

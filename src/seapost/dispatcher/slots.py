@@ -3,8 +3,6 @@
 A call whose events wait for the consumer's capacity keeps its slot, unless another limit bounds such calls.
 """
 
-from __future__ import annotations
-
 import asyncio
 from itertools import count
 from typing import Final

@@ -1,7 +1,5 @@
 """The stages of a dispatcher's graceful stop."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 A consumer that does not ask gets neither, except for a projection that applies one event at a time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final

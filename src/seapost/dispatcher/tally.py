@@ -1,7 +1,5 @@
 """Counts the attempts that a dispatcher reports with its heartbeat."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 from uuid import UUID

@@ -10,8 +10,6 @@ The lock is refused while an append tests it, in which case the dispatcher claim
 dispatcher holds it, in which case both get the notifications.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

@@ -5,13 +5,11 @@ If the first try had committed, the second is reported as stale and changes noth
 halved until the offending item is found. After any other error the items are abandoned, and their leases expire.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final
 
 import psycopg
 
@@ -30,8 +28,7 @@ STALE: Final = "stale"
 
 _LOG: Final = get_logger("seapost.dispatcher")
 
-ItemT = TypeVar("ItemT", Settlement, RetryRequest, QuarantineRequest)
-Call = Callable[[Connection, Sequence[ItemT]], Awaitable[list[Refusal]]]
+type Call[ItemT] = Callable[[Connection, Sequence[ItemT]], Awaitable[list[Refusal]]]
 
 
 @dataclass(slots=True)
@@ -58,7 +55,9 @@ class Writer:
         self._operation = f"settle {heartbeat.status().name}"
         self.settled = Settled()
 
-    async def write(self, items: list[ItemT], call: Call[ItemT]) -> tuple[list[ItemT], list[Refusal]]:
+    async def write[ItemT: (Settlement, RetryRequest, QuarantineRequest)](
+        self, items: list[ItemT], call: Call[ItemT]
+    ) -> tuple[list[ItemT], list[Refusal]]:
         """Call until it commits, fails permanently, or the lease is probably lost.
 
         Return the items that were written, and those still leased whose acknowledgements do not match.
@@ -82,7 +81,9 @@ class Writer:
             _LOG.warning(LogEvent.SETTLE_STALE, destination=self._settings.name, deliveries=stale)
         return [item for item in items if item.fence.event_id not in refused], invalid
 
-    async def _persist(self, items: Sequence[ItemT], call: Call[ItemT]) -> list[Refusal]:
+    async def _persist[ItemT: (Settlement, RetryRequest, QuarantineRequest)](
+        self, items: Sequence[ItemT], call: Call[ItemT]
+    ) -> list[Refusal]:
         failures = 0
         while True:
             self._heartbeat.expect(self._context.settings.database_seconds_max + BACKOFF_MAX_SECONDS)
@@ -99,7 +100,9 @@ class Writer:
                     raise
             await asyncio.sleep(pause)
 
-    def _abandon(self, items: Sequence[ItemT], error: BaseException) -> None:
+    def _abandon[ItemT: (Settlement, RetryRequest, QuarantineRequest)](
+        self, items: Sequence[ItemT], error: BaseException
+    ) -> None:
         _LOG.error(
             LogEvent.SETTLE_FAILED,
             destination=self._settings.name,

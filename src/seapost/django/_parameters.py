@@ -2,8 +2,6 @@
 # pyright: basic
 # Celery and Django have no types of their own.
 
-from __future__ import annotations
-
 from contextlib import suppress
 from inspect import Parameter, signature
 from pkgutil import resolve_name

@@ -1,7 +1,5 @@
 """The module that pickled results of 0.8.0 name."""
 
-from __future__ import annotations
-
 from seapost.django._tasks import packages
 
 Missing, Result = packages.Missing, packages.Result

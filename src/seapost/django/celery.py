@@ -1,7 +1,5 @@
 """Stores Celery's tasks with the transaction. `Relay` keeps the broker and its workers; `Transport` replaces both."""
 
-from __future__ import annotations
-
 from seapost.django._celery.relay import Relay
 from seapost.django._celery.transport import Transport
 

@@ -1,7 +1,5 @@
 """Injects faults from a schedule that is fixed before the run. Each demo supplies the targets and the faults."""
 
-from __future__ import annotations
-
 import random
 import time
 from abc import ABC, abstractmethod

@@ -1,7 +1,5 @@
 """Starts Python programs from the standard library's fork server, so that their imports happen once."""
 
-from __future__ import annotations
-
 import atexit
 import multiprocessing
 import os
@@ -90,7 +88,7 @@ class ForkedProcess:
 
     def wait(self, timeout: float | None = None) -> int:
         """Wait for the exit code, or raise `subprocess.TimeoutExpired`."""
-        _ = wait([self._process.sentinel], timeout)
+        wait([self._process.sentinel], timeout)
         code = self.poll()
         if code is None:
             raise subprocess.TimeoutExpired(self.args, timeout or 0)
@@ -116,7 +114,7 @@ def _kill_children() -> None:
 
 
 def _die_with_parent() -> None:
-    _ = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+    signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
     if parent := multiprocessing.parent_process():
         parent.join()
         os.kill(os.getpid(), signal.SIGKILL)
@@ -126,7 +124,7 @@ def _run(arguments: list[str], environment: dict[str, str], streams: Sequence[Co
     os.setsid()
     for number, stream in enumerate(streams):
         with stream:
-            _ = os.dup2(stream.fileno(), number)
+            os.dup2(stream.fileno(), number)
     sys.stdin = os.fdopen(0, closefd=False)
     sys.stdout = os.fdopen(1, "w", buffering=1, closefd=False)
     os.chdir(folder)
@@ -139,17 +137,17 @@ def _run(arguments: list[str], environment: dict[str, str], streams: Sequence[Co
     try:
         _execute(arguments)
     finally:
-        _ = SINK.flush()  # exit handlers do not run in a forked process
+        SINK.flush()  # exit handlers do not run in a forked process
 
 
 def _execute(arguments: list[str]) -> None:
     match arguments:
         case ["-m", module, *rest]:
             sys.argv = [module, *rest]
-            _ = runpy.run_module(module, run_name="__main__", alter_sys=True)
+            runpy.run_module(module, run_name="__main__", alter_sys=True)
         case ["-c", code, *rest]:
             sys.argv = ["-c", *rest]
             exec(compile(code, "<string>", "exec", dont_inherit=True), {"__name__": "__main__"})  # noqa: S102
         case _:
             sys.argv = arguments
-            _ = runpy.run_path(arguments[0], run_name="__main__")
+            runpy.run_path(arguments[0], run_name="__main__")

@@ -1,7 +1,5 @@
 """A temporary NATS server or cluster on loopback, whose nodes can be killed and wiped."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import socket

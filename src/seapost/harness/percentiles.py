@@ -1,7 +1,5 @@
 """The percentile definition of all benchmarks."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Live progress: bars on a terminal, and a line every few seconds in a log."""
 
-from __future__ import annotations
-
 import time
 from typing import Final, Self
 

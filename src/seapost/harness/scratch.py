@@ -1,7 +1,5 @@
 """Ports, directories, servers and databases that last for one run."""
 
-from __future__ import annotations
-
 import random
 import shutil
 import socket
@@ -76,9 +74,9 @@ def scratch_database(server_dsn: str, prefix: str) -> Generator[str]:
     """Yield the DSN of an empty database, and drop it afterwards even if sessions remain."""
     name = f"{prefix}_{uuid4().hex[:12]}"
     with psycopg.connect(server_dsn, autocommit=True) as admin:
-        _ = admin.execute(sql.SQL("create database {} template template0").format(sql.Identifier(name)))
+        admin.execute(sql.SQL("create database {} template template0").format(sql.Identifier(name)))
     try:
         yield conninfo.make_conninfo(server_dsn, dbname=name)
     finally:
         with psycopg.connect(server_dsn, autocommit=True) as admin:
-            _ = admin.execute(sql.SQL("drop database if exists {} with (force)").format(sql.Identifier(name)))
+            admin.execute(sql.SQL("drop database if exists {} with (force)").format(sql.Identifier(name)))

@@ -1,7 +1,5 @@
 """Starts named processes, restarts those that exit, and counts the kills that the operating system confirms."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess
@@ -112,7 +110,7 @@ class Supervisor:
 
     def restart(self, name: str) -> None:
         """Shut a process down gracefully and start it again."""
-        _ = self.end([name])
+        self.end([name])
         _launch(self.members[name])
 
     def tend(self) -> None:
@@ -161,7 +159,7 @@ class Supervisor:
 
     def close(self) -> None:
         """Kill all processes and wait for them."""
-        _ = self.end(list(self.members), grace_seconds=0)
+        self.end(list(self.members), grace_seconds=0)
 
 
 def inherited_environment() -> dict[str, str]:

@@ -1,7 +1,5 @@
 """What a batch handler gets beside its events."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cached_property
 from typing import Protocol

@@ -1,7 +1,5 @@
 """Checks that a consumer's database can take receipts. Inboxes that share one check need no connection while idle."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from time import monotonic

@@ -25,33 +25,29 @@ Slow work that needs no lock, such as reading another service, belongs in `prepa
 (AMB-35). It gets the events of a batch together, and its results reach the handlers as `context.prepared`.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, Final, NoReturn, Protocol, Self
+from typing import Any, Final, NoReturn, Protocol, Self
 from uuid import UUID
 
+from psycopg import Connection
+
+from seapost.contracts.content_addressed import Quad
 from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.events import Event
+from seapost.contracts.receipt_registry import ReceiptRegistry
 from seapost.contracts.receipts import Receipt
 from seapost.inbox.deciding_receipts import DecidedReceipts
 from seapost.inbox.handler import ARGUMENTS_MAX, Handler, count_arguments, is_async
-from seapost.inbox.inbox import EventT, Function, Inbox, ResultT, TakesSecond
+from seapost.inbox.inbox import Inbox, TakesSecond
+from seapost.inbox.metadata import Received
 from seapost.inbox.signatures import require_event_class
+from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import InvalidSetting, Reject, Retry
 from seapost.model.outcome import ErrorCode
 from seapost.store import inbox as store
-
-if TYPE_CHECKING:
-    from psycopg import Connection
-
-    from seapost.contracts.content_addressed import Quad
-    from seapost.contracts.receipt_registry import ReceiptRegistry
-    from seapost.inbox.metadata import Received
-    from seapost.model.delivery_set import ProjectionTarget
 
 TRANSACTION_EVENTS_MAX: Final = 128
 """Maximum events per transaction; each takes an entry of the server's lock table."""
@@ -195,7 +191,7 @@ class DecidingInbox(Inbox):
         self._prepares: dict[type[Event], Prepare] = {}
         self._prepared = MappingProxyType(self._prepares)
 
-    def consumer(  # pyright: ignore[reportIncompatibleMethodOverride] - its `prepare` takes a list
+    def consumer[EventT: Event, ResultT](  # pyright: ignore[reportIncompatibleMethodOverride] - its `prepare` takes a list
         self, event: type[EventT], *, prepare: Prepare | None = None
     ) -> Callable[[TakesSecond[EventT, ResultT]], Callable[..., ResultT]]:
         """Register the decorated function as the handler of one event type and schema version (SET-39).
@@ -210,7 +206,7 @@ class DecidingInbox(Inbox):
         """
         require_event_class(event)
 
-        def register(function: Function) -> Function:
+        def register[Function: Callable[..., Any]](function: Function) -> Function:
             if is_async(function) or count_arguments(function) != ARGUMENTS_MAX:
                 raise InvalidSetting(
                     "A DecidingInbox handler must be a synchronous function of (transaction, event, context)."

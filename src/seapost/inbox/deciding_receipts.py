@@ -6,12 +6,15 @@ these three, so that each redelivery gets the same bytes (DLV-14, DLV-20).
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import datetime
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from seapost.contracts.ack import ack_bytes
 from seapost.contracts.canonical import check_canonical, encode
 from seapost.contracts.digest import ALGORITHM, sha256_hex
+from seapost.contracts.envelope import Envelope
+from seapost.contracts.examination import JSONValue
 from seapost.contracts.identifiers import write_timestamp
 from seapost.contracts.receipts import ProjectionAppliedReceipt, Receipt
 from seapost.contracts.verification import LocalProjectionReceipt
@@ -19,10 +22,6 @@ from seapost.model.errors import ContractError, InvalidSetting
 from seapost.model.outcome import Acknowledged
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from seapost.contracts.envelope import Envelope
-    from seapost.contracts.examination import JSONValue
     from seapost.contracts.receipt_registry import ReceiptType
     from seapost.inbox.receipts import ReceiptSubject
     from seapost.model.delivery_set import ProjectionTarget

@@ -5,8 +5,6 @@ the directory read again, and at most once in `REFRESH_SECONDS_MIN`, whatever a 
 it, the inbox asks the dispatcher, and stores what it gets if that has the digest that the delivery names.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Iterator
 from hashlib import sha256

@@ -3,8 +3,6 @@
 The library's transaction carries both, the receipts and what the handlers do, so that one commit decides over both.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext

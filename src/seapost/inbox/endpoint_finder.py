@@ -1,7 +1,5 @@
 """The transactions that run an application's functions for webhook endpoints (WHK-02)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import AsyncExitStack, nullcontext, suppress

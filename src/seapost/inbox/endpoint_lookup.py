@@ -45,13 +45,13 @@ class EndpointLookup:
     def __post_init__(self) -> None:
         """Check the functions now, not at the first delivery."""
         try:
-            _ = count_arguments(self.find)
+            count_arguments(self.find)
         except InvalidSetting, TypeError:
             rule = "must be a function of (transaction, event) or (transaction, event, received)"
             raise InvalidSetting(f"find: {rule}.") from None
         if self.on_gone is not None:
             try:
-                _ = signature_of(self.on_gone).bind(None, None)
+                signature_of(self.on_gone).bind(None, None)
             except TypeError:
                 raise InvalidSetting("on_gone: must be a function of (transaction, endpoint).") from None
             if is_async(self.on_gone) != is_async(self.find):

@@ -5,13 +5,11 @@ a handler changed are restored. The statement monitor sees most changes as they 
 trigger is found by comparing values at the end.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Coroutine, Iterable, Sequence
 from datetime import datetime
 from time import monotonic
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from uuid import UUID
 
 from seapost.database.statement_monitor import StatementMonitor
@@ -27,8 +25,6 @@ PARAMETERS_MAX: Final = 200
 _LOCK_TIMEOUT: Final = f"{LOCK_TIMEOUT_MILLISECONDS}ms"
 _NEEDED_BY_RECEIPT: Final = ("role", "client_encoding", "synchronous_commit", "statement_timeout", "lock_timeout")
 _BUILT_IN: Final = (*_NEEDED_BY_RECEIPT, "search_path", "timezone", "datestyle", "session_replication_role")
-
-ResultT = TypeVar("ResultT")
 
 
 class DatabaseTraits:
@@ -143,7 +139,7 @@ class Guard:
             self._traits.hides_changes = self._monitor.discard = self.found_change = True
 
 
-def run_blocking(coroutine: Coroutine[Any, Any, ResultT]) -> ResultT:
+def run_blocking[ResultT](coroutine: Coroutine[Any, Any, ResultT]) -> ResultT:
     """Run a coroutine that works on a blocking connection and therefore never suspends."""
     try:
         coroutine.send(None)

@@ -1,7 +1,5 @@
 """The driver connection under a handler's transaction, and the transactions of the inbox's own pools."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator

@@ -1,7 +1,5 @@
 """Stores what a projection was offered and did not apply: failed events, and revisions that are not routed to it."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 
@@ -53,7 +51,7 @@ class Offers:
             async with asyncio.timeout(request.timeout_seconds), self._pool.connection() as connection:
                 await projections.note_revisions_async(connection, revisions=revisions)
         except Exception as error:  # noqa: BLE001 - logged; the events go on waiting, and ask again
-            _ = self._answers.unavailable(error)
+            self._answers.unavailable(error)
 
 
 def is_genuine(found: Accepted | Refused) -> bool:

@@ -1,7 +1,5 @@
 """Limits how many effects hold one of an adapter's connections. The others wait, and their timeouts with them."""
 
-from __future__ import annotations
-
 from threading import Condition
 from typing import Final
 

@@ -4,8 +4,6 @@ The caller gives the complete quad and the expected subject, taken from its own 
 Receipts cannot be listed or searched.
 """
 
-from __future__ import annotations
-
 import hmac
 from typing import Annotated, Final, Literal
 from uuid import UUID

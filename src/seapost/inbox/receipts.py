@@ -5,8 +5,6 @@ follow from them alone, so every redelivery gets the same bytes for ever (DLV-14
 into templates (`contracts.receipt_text`).
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import NamedTuple, Protocol
 from uuid import UUID

@@ -1,7 +1,5 @@
 """The health and revision gaps of a running inbox (MET-04, MET-05)."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from seapost.database.pool import AsyncPool

@@ -1,7 +1,5 @@
 """A quicker way to perform an inbox's effect, for several waiting events in one call (DJG-05)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Any

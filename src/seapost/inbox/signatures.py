@@ -1,7 +1,5 @@
 """Checks a handler's declaration where it is defined."""
 
-from __future__ import annotations
-
 import inspect
 import warnings
 from annotationlib import Format

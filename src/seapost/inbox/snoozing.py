@@ -1,7 +1,5 @@
 """What a `Snooze` asks of the dispatcher. Each start is stored, and each claim reads them, hence the bound (TSK-32)."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from seapost.inbox.failures import stored_message

@@ -1,7 +1,5 @@
 """Awaits a coroutine one step at a time, so that the caller can surround each step."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Generator, Iterable
 from types import coroutine
 from typing import Any

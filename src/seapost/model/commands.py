@@ -1,7 +1,5 @@
 """Words advice for the framework of this process: a Django project runs every command through `manage.py`."""
 
-from __future__ import annotations
-
 import re
 import sys
 from typing import Final

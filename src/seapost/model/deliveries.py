@@ -1,7 +1,5 @@
 """The list of unfinished deliveries."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime

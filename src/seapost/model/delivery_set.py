@@ -1,7 +1,5 @@
 """Value types for delivery sets, which route events to destinations and name the expected receipts."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from seapost.model.errors import InvalidSetting

@@ -1,7 +1,5 @@
 """Histograms of durations. The bucket k counts those of about 2^(k/4) ms, so a quantile errs by a tenth at most."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Mapping

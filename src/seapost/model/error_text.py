@@ -1,7 +1,5 @@
 """Bounds the text that explains a failed attempt, so that JSON and PostgreSQL accept it whatever it held."""
 
-from __future__ import annotations
-
 from typing import Final
 
 MESSAGE_LENGTH_MAX: Final = 500

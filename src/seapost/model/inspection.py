@@ -1,7 +1,5 @@
 """What the operator client reports about events, quarantine, routes, projections and the audit log."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime

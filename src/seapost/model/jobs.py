@@ -1,7 +1,5 @@
 """What every layer needs to know about the threads that run application code."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextvars import ContextVar
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """A recently acknowledged receipt, which the consumer has unless it was restored from a backup."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID

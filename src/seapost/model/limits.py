@@ -1,7 +1,5 @@
 """What a dispatcher knows about the limits of a queue's tasks (TSK-31)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 from uuid import UUID

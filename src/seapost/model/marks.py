@@ -4,8 +4,6 @@ An archive stores only the reference, so Seapost writes the marks that decide wh
 A custom transport or a consumer in another language may send only a reference.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 OTHER_VERSION: Final = "other_version"

@@ -1,7 +1,5 @@
 """A difference between running code and the active routes, worded alike for logs, commands and the console."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

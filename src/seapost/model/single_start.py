@@ -4,8 +4,6 @@ Before the function starts, its lease gets a *mark*: the attempt is counted as f
 ends, a later claim finds the attempt used, and only looks for the receipt. A redelivery counts from zero again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 
@@ -27,7 +25,7 @@ class SingleStart:
     async def postpone(self) -> None:
         """The function must wait for a place. A kill in that time must not fail it."""
         if self._is_alone:
-            _ = await self._write(None)
+            await self._write(None)
 
     async def mark(self) -> bool:
         """Commit the mark, and return whether the function may start."""

@@ -1,7 +1,5 @@
 """What a subscriber reports about a stream."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Times in the addresses of the console and of Django's admin."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from seapost.model.errors import InvalidSetting

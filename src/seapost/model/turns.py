@@ -1,19 +1,15 @@
 """A queue in which tenants take turns (F23)."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Hashable, Iterator
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 DEFAULT_TENANT: Final = "organization/default"
 """The tenant of events that were appended without one, as claims and `status` name it."""
 SHARED_LIMIT: Final = "events without a tenant share one limit; pass `tenant=` to `append` to give each its own"
 
-ItemT = TypeVar("ItemT")
 
-
-class Turns(Generic[ItemT]):
+class Turns[ItemT]:
     """First in, first out for each tenant, and round robin among tenants."""
 
     def __init__(self) -> None:

@@ -1,23 +1,19 @@
 """Cancels or replaces a waiting event in the caller's transaction (DLY-02)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, Unpack
+from typing import Any, Unpack
 from uuid import UUID
 
+import psycopg
+
+from seapost.contracts.events import Event
 from seapost.contracts.identifiers import check_identifier
 from seapost.model.errors import ContractError
 from seapost.outbox import route_check
 from seapost.outbox.append import EventOptions, Key, Revision, batch_of, prepare, require_transaction
 from seapost.outbox.spans import appending_one
 from seapost.store import outbox
-
-if TYPE_CHECKING:
-    import psycopg
-
-    from seapost.contracts.events import Event
 
 
 class Cancellation(StrEnum):

@@ -1,7 +1,5 @@
 """The ticks of a cron expression in a time zone. All times here are in UTC, where none is ambiguous."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -37,7 +35,7 @@ class Cron:
     def __post_init__(self) -> None:
         """Raise ContractError for what is not."""
         try:
-            _ = ZoneInfo(self.timezone)
+            ZoneInfo(self.timezone)
         except ZoneInfoNotFoundError, ValueError, TypeError, OSError:
             message = (
                 f"timezone must be an IANA name such as 'Europe/Berlin', not {self.timezone!r:.100}; "
@@ -54,7 +52,7 @@ class Cron:
             message = f"cron must have {rule}, or be one of {', '.join(NICKNAMES)}; not {text!r:.100}"
             raise ContractError(message, pointer="/cron", rule="cron")
         try:
-            _ = self.after(datetime.now(UTC))
+            self.after(datetime.now(UTC))
         except CronSimError as error:
             raise ContractError(f"cron {text!r} is invalid: {error}", pointer="/cron", rule="cron") from None
 

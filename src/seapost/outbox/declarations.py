@@ -1,7 +1,5 @@
 """The routes and payload schemas that each application last applied."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

@@ -1,11 +1,12 @@
 """Appends the event of a message from another sender once, in the caller's transaction (STR-06)."""
 
-from __future__ import annotations
-
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, Unpack
+from typing import Any, Final, NamedTuple, TypeAlias, Unpack
 from uuid import UUID
 
+import psycopg
+
+from seapost.contracts.events import Event
 from seapost.contracts.identifiers import check_identifier
 from seapost.model.errors import ContractError
 from seapost.outbox import route_check
@@ -13,11 +14,6 @@ from seapost.outbox.append import EventOptions, Key, Revision, batch_of, prepare
 from seapost.outbox.repeats import fields_of
 from seapost.outbox.spans import appending_one
 from seapost.store import outbox
-
-if TYPE_CHECKING:
-    import psycopg
-
-    from seapost.contracts.events import Event
 
 MessageId: TypeAlias = str | bytes | int | UUID
 

@@ -1,7 +1,5 @@
 """The rule of `migrate`: the event types in the code get exactly the code's routes, and other types are left alone."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 

@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING
 
-from seapost.contracts.delivery_set import projection_versions
+from seapost.contracts.delivery_set import DeliverySetDefinition, projection_versions
+from seapost.model.delivery_set import ProjectionTarget
 from seapost.store import delivery_set, destination, projection_routes
+from seapost.store.delivery_set import Connection
 
 if TYPE_CHECKING:
-    from seapost.contracts.delivery_set import DeliverySetDefinition
-    from seapost.model.delivery_set import ProjectionTarget
     from seapost.outbox.application import Application
-    from seapost.store.delivery_set import Connection
 
 
 async def ordered_changes(connection: Connection, application: Application) -> dict[str, bool]:
@@ -37,6 +36,6 @@ async def apply(
 ) -> None:
     """Store these changes."""
     for name, value in ordered.items():
-        _ = await destination.set_ordered(connection, destination=name, ordered=value, actor=actor)
+        await destination.set_ordered(connection, destination=name, ordered=value, actor=actor)
     for target in targets:
         await projection_routes.set_concurrent_async(connection, target, actor=actor)

@@ -4,8 +4,6 @@ Revision counters are stored by producer name, receipts by consumer name and the
 like a new application or destination, so it is always reported, but refused only if the database has such data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import pairwise, product

@@ -1,7 +1,5 @@
 """Describes an event's fields to `seapost.outbox_ingest_v2`, which compares it with one of another release."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
@@ -63,7 +61,7 @@ def _telling_names(value: BaseModel, annotation: object) -> set[str]:
         document = value.model_dump(mode="json", by_alias=True)
         names = {field.serialization_alias or name for name, field in rival.model_fields.items()}
         with suppress(ValueError):
-            _ = rival.model_validate_json(orjson.dumps({name: document[name] for name in names & document.keys()}))
+            rival.model_validate_json(orjson.dumps({name: document[name] for name in names & document.keys()}))
             telling |= document.keys() - names
     return telling
 

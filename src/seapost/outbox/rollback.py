@@ -1,7 +1,5 @@
 """`deploy(refuse_rollback=True)`. No command uses it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from operator import attrgetter
 

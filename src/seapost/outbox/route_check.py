@@ -13,13 +13,13 @@ from collections.abc import Awaitable, Callable, Hashable, Mapping
 from contextlib import closing
 from typing import TYPE_CHECKING, Any, Final, LiteralString, TypeAlias
 
+import psycopg
+
 from seapost.model.route_difference import RouteDifference
 from seapost.store.calls import call, call_async
 from seapost.store.route_differences import EXPECT
 
 if TYPE_CHECKING:
-    import psycopg
-
     from seapost.contracts.delivery_set import DeliverySetMember
 
 EVERY_SECONDS: Final = 20.0

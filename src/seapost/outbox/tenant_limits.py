@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
+
+import psycopg
 
 from seapost.model.route_difference import RouteDifference
 from seapost.store import destination as store
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    import psycopg
-
     from seapost.contracts.delivery_set import DeliverySetMember
     from seapost.outbox.application import Application
 

@@ -15,10 +15,10 @@ from seapost.contracts.delivery_set import DeliverySetMember, projection_version
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import ContractError
 from seapost.store import projection_changes, projection_routes
+from seapost.store.delivery_set import Connection
 
 if TYPE_CHECKING:
     from seapost.model.route_difference import RouteDifference
-    from seapost.store.delivery_set import Connection
 
 Readers = Callable[[Collection[str]], Awaitable[Mapping[str, str]]]
 """The version that readers see of these projections, for those that another database is known to hold."""

@@ -1,7 +1,5 @@
 """Lets a rebuild apply the events that wait for their delivery, which then become duplicates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from hashlib import sha256

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+from psycopg import Connection
+
+from seapost.store.projection_changes import Changes, Pairs
 from seapost.store.projection_changes import changes as changes_of
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from seapost.model.delivery_set import ProjectionTarget
-    from seapost.store.projection_changes import Changes, Pairs
 
 _NEW: Final = "a new version with its own tables"
 _RESTORE: Final = f"Define {_NEW}, or restore the rows from a current backup and run `{{command}}`."

@@ -19,7 +19,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from psycopg import IsolationLevel
+from psycopg import Connection, IsolationLevel
 
 from seapost.contracts.canonical import check_canonical
 from seapost.model.errors import ContractError, InvalidSetting, ProjectionChanged
@@ -33,8 +33,6 @@ from seapost.telemetry.error_details import place_of
 from seapost.telemetry.logging import get_logger
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from seapost.projections.projection import Projection
 
 Coverage = Mapping[str, Any]

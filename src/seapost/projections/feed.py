@@ -7,19 +7,18 @@ with an old ID (AMB-48). Neither guarantees completeness; only a proof does.
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
+from threading import Event
 from typing import TYPE_CHECKING, Final
 from uuid import UUID
 
+from seapost.database.pool import SyncPool
 from seapost.model.errors import SwitchUnderWay
 from seapost.projections.batch_reader import TRANSIENT, Feeder, OnPoison
 from seapost.store import projection_feed as store
 from seapost.store.projection_feed import FIRST
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from threading import Event
-
-    from seapost.database.pool import SyncPool
     from seapost.projections.projection import Projection
 
 IDLE_SECONDS: Final = 0.2
@@ -61,7 +60,7 @@ class Feed:
             ClaimFenced: the claim was taken over or paused.
             Poisoned: an event cannot be applied, and the policy is to stop.
         """
-        _ = self._projection.inbox.close()
+        self._projection.inbox.close()
         failures = 0
         while not stop.is_set():
             try:
@@ -71,10 +70,10 @@ class Feed:
                 failures = 0
             except (SwitchUnderWay, *TRANSIENT):
                 failures += 1
-                _ = stop.wait(min(BACKOFF_SECONDS_MAX, IDLE_SECONDS * 2**failures))
+                stop.wait(min(BACKOFF_SECONDS_MAX, IDLE_SECONDS * 2**failures))
                 continue
             if not applied:
-                _ = stop.wait(IDLE_SECONDS)
+                stop.wait(IDLE_SECONDS)
 
     def once(self) -> int:
         """Run one pass and return the number of events applied."""
@@ -103,7 +102,7 @@ class Feed:
             after, applied = step.cursor, applied + step.applied
         if applied:
             with self._pool.connection() as connection:
-                _ = store.progress(
+                store.progress(
                     connection, target=self._projection.target, token=self._token, cursor=None, applied=applied
                 )
         return applied

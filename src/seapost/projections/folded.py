@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
+from uuid import UUID
 
 from seapost.contracts.envelope import Envelope, open_envelope, to_envelope
 from seapost.contracts.envelope_text import EnvelopeText
+from seapost.contracts.events import Event
 from seapost.inbox.deciding import Arrived, Deciding, LazyArrived
+from seapost.inbox.handler import Handler
 from seapost.inbox.metadata import Received
 from seapost.inbox.receipts import ReceiptSubject
 from seapost.model.delivery import UnroutedRevision
@@ -15,11 +19,6 @@ from seapost.model.errors import ContractError
 from seapost.store.projections import AggregateKey
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from uuid import UUID
-
-    from seapost.contracts.events import Event
-    from seapost.inbox.handler import Handler
     from seapost.store.projection_feed import SourceEvent
 
 FEEDING_ATTEMPT = 1

@@ -4,8 +4,6 @@ An event is delivered to the one version that its route names; the others get it
 a time do that for each version. It only saves work: receipts keep an event from being applied twice.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter
@@ -13,23 +11,20 @@ from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from datetime import timedelta
 from threading import Event, Thread
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from uuid import UUID, uuid4
 
 import psycopg
 
+from seapost.database.pool import SyncPool
+from seapost.inbox.inbox import Inbox
 from seapost.model.errors import ClaimFenced, SeapostError, SwitchUnderWay
 from seapost.projections.batch_reader import OnPoison, Poisoned
 from seapost.projections.feed import BACKOFF_SECONDS_MAX, FULL_PASS_SECONDS, IDLE_SECONDS, Feed
-from seapost.projections.projection import ProjectionInbox
+from seapost.projections.projection import Projection, ProjectionInbox
 from seapost.store import projection_feed as store
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
-
-if TYPE_CHECKING:
-    from seapost.database.pool import SyncPool
-    from seapost.inbox.inbox import Inbox
-    from seapost.projections.projection import Projection
 
 LEASE: Final = timedelta(seconds=10)
 RENEW_SECONDS: Final = 1.0
@@ -62,7 +57,7 @@ async def following(inboxes: Sequence[Inbox], open_pool: Callable[[], SyncPool])
 def _run(followers: Sequence[Follower], stop: Event) -> None:
     while not stop.is_set():
         if not sum(one.step() for one in followers):
-            _ = stop.wait(IDLE_SECONDS)
+            stop.wait(IDLE_SECONDS)
     for one in followers:
         one.release()
 
@@ -106,7 +101,7 @@ class Follower:
     def release(self) -> None:
         """Let another process follow at once."""
         with suppress(psycopg.Error, SeapostError):
-            _ = self._lease(timedelta(0))
+            self._lease(timedelta(0))
 
     def _once(self) -> int:
         if self._feed is None or self._token is None or self._is_stalled:

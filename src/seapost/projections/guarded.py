@@ -1,7 +1,5 @@
 """The transaction in which a rebuild or a feed of observations runs mutations, guarded like an inbox transaction."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from typing import Any

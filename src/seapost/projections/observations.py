@@ -11,14 +11,14 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 from uuid import UUID
 
+from psycopg import Connection
+
 from seapost.inbox.guard import DatabaseTraits
 from seapost.inbox.handler import raise_refusal
 from seapost.projections.guarded import guarded_transaction
 from seapost.store import observations as store
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from seapost.projections.projection import Projection
 
 BATCH: Final = 500

@@ -4,20 +4,15 @@ The database decides which they are (`projection_awaited_v1`), and is asked only
 An aggregate passes over a revision when it applies a later one, so its stored revision is always an applied event's.
 """
 
-from __future__ import annotations
+from collections.abc import Iterable, Mapping
+from typing import Any
+from uuid import UUID
 
-from typing import TYPE_CHECKING, Any
+from psycopg import Connection
 
+from seapost.model.delivery_set import ProjectionTarget
 from seapost.store import projections as store
 from seapost.store.projections import Advance, AggregateKey, Awaited, Gap
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-    from uuid import UUID
-
-    from psycopg import Connection
-
-    from seapost.model.delivery_set import ProjectionTarget
 
 
 class Successors:

@@ -1,7 +1,5 @@
 """Says why a proof is not complete, and what to do about each cause."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 

@@ -25,10 +25,12 @@ from dataclasses import dataclass, field
 from functools import partial
 from itertools import chain, groupby, islice
 from threading import Event, Lock
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, TypeVar, runtime_checkable
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, runtime_checkable
 from uuid import UUID
 
-from seapost.database.pool import open_sync_pool
+from psycopg import Connection
+
+from seapost.database.pool import SyncPool, open_sync_pool
 from seapost.model.errors import InvalidSetting, ProjectionChanged
 from seapost.projections.batch_reader import (
     BATCH_DEFAULT,
@@ -44,9 +46,6 @@ from seapost.store import projection_feed as store
 from seapost.store.projection_feed import FIRST, Slot, SourceEvent
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
-    from seapost.database.pool import SyncPool
     from seapost.projections.projection import Projection
 
 WORKERS_MAX: Final = 16
@@ -55,8 +54,6 @@ ATTEMPTS_MAX: Final = 6
 BACKOFF_SECONDS: Final = 0.2
 RATE_SLICE_SECONDS: Final = 0.25
 DELIVERY_SECONDS: Final = 1.0
-
-ResultT = TypeVar("ResultT")
 
 
 class Source(Protocol):
@@ -220,7 +217,7 @@ class Rebuild:
             psycopg.Error: the database stayed unreachable.
         """
         self._started = time.monotonic()
-        _ = self._projection.inbox.close()
+        self._projection.inbox.close()
         settings = self._settings
         with open_sync_pool(
             self._dsn,
@@ -356,7 +353,7 @@ class Rebuild:
             self._throttle()
         return _Pass(applied, waiting)
 
-    def _with_retries(self, action: Callable[[], ResultT]) -> ResultT:
+    def _with_retries[ResultT](self, action: Callable[[], ResultT]) -> ResultT:
         """Retry a few times after a transient error."""
         for attempt in range(ATTEMPTS_MAX):
             try:
@@ -364,7 +361,7 @@ class Rebuild:
             except TRANSIENT:
                 if attempt == ATTEMPTS_MAX - 1:
                     raise
-                _ = self._stop.wait(BACKOFF_SECONDS * 2**attempt)
+                self._stop.wait(BACKOFF_SECONDS * 2**attempt)
         raise AssertionError  # the last attempt returns or raises
 
     def _throttle(self) -> None:
@@ -375,7 +372,7 @@ class Rebuild:
             ahead = self._counts.applied / self._settings.rate - (time.monotonic() - self._started)
             if ahead <= 0:
                 return
-            _ = self._stop.wait(min(ahead, RATE_SLICE_SECONDS))
+            self._stop.wait(min(ahead, RATE_SLICE_SECONDS))
 
     def _wait(self, running: Sequence[Future[_Pass]], on_progress: Callable[[], None]) -> _Pass:
         """Wait for all workers; the first error of one ends the others."""

@@ -9,6 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from psycopg import Connection
+
 from seapost.contracts.delivery_set import (
     DeliverySetDefinition,
     DeliverySetMember,
@@ -21,8 +23,6 @@ from seapost.model.errors import NotReady
 from seapost.store import projection_routes as store
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from seapost.projections.projection import Projection
 
 

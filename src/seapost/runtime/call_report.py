@@ -20,6 +20,7 @@ from seapost.runtime.masking import shown_value
 from seapost.store import call_facts
 from seapost.store.call_facts import CallState, Facts, Retirement
 from seapost.store.inspection import summaries
+from seapost.store.status import AttemptRecord, EventRecord
 from seapost.tasks import groups
 from seapost.tasks.packing import unpacked
 
@@ -27,7 +28,6 @@ if TYPE_CHECKING:
     from seapost.runtime import Operator
     from seapost.runtime.databases import Session
     from seapost.runtime.operator.results import DeliveryDetails
-    from seapost.store.status import AttemptRecord, EventRecord
 
 FAILED_MEMBERS_MAX: Final = 10
 _SINGLE_START: Final = Failure(Blame.EVENT, may_have_applied=True)  # an earlier attempt has left its mark

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import lru_cache
 from time import monotonic
-from typing import TYPE_CHECKING, Final, Generic, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Final, TypeAlias
 from uuid import UUID
 
 from seapost.model.deliveries import DeliveryFilter, DeliverySummary
@@ -27,8 +27,7 @@ if TYPE_CHECKING:
     from seapost.runtime import Operator
 
 InThread: TypeAlias = Callable[[Callable[[], dict[UUID, Call]]], Awaitable[dict[UUID, Call]]]
-ItemT = TypeVar("ItemT", bound=DeliverySummary | EventSummary, default=DeliverySummary)
-_Page: TypeAlias = tuple[Sequence[ItemT], dict[UUID, Call], str | None]
+type _Page[ItemT] = tuple[Sequence[ItemT], dict[UUID, Call], str | None]
 
 PAGE_SIZE: Final = 100
 EVENTS_PAGE_SIZE: Final = 50
@@ -38,7 +37,7 @@ _ARGUMENT: Final = re.compile(r"(\w*)=([^\[{].*?),?")  # a list or an object has
 
 
 @dataclass(frozen=True, slots=True)
-class Found(Generic[ItemT]):
+class Found[ItemT: DeliverySummary | EventSummary = DeliverySummary]:
     """The matches, their calls, where to go on, and how many other tasks have arguments that cannot be shown here.
 
     Attributes:
@@ -114,7 +113,7 @@ async def _unscheduled(operator: Operator, text: str) -> str:
     return ("/" in text and await scheduled_by(operator.readers, text.strip())) or text
 
 
-async def _scan(
+async def _scan[ItemT: DeliverySummary | EventSummary = DeliverySummary](
     page_at: Callable[[str | None, int, float, str | None], Awaitable[_Page[ItemT]]],
     text: str,
     cursor: str | None,

@@ -1,7 +1,5 @@
 """Receives deliveries from a broker, in an application's process or in its own."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncGenerator, Sequence
@@ -103,7 +101,7 @@ class Consumer:
         """
         settings = self._resolved()
         for name in self._names:
-            _ = _Destination(name, self._url, settings)  # a wrong setting is refused in an outage too
+            _Destination(name, self._url, settings)  # a wrong setting is refused in an outage too
         async with despite_outage(self._running, {"consumer": settings.consumer}):
             yield
 

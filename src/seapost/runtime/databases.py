@@ -4,8 +4,6 @@ Connections per process (F79): an operator command uses one, `dispatch` its pool
 Processes share an embedded server, and the last one to exit stops it.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress

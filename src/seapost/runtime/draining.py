@@ -1,7 +1,5 @@
 """The graceful stop of the inboxes behind a receiver or broker consumer (F16)."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Sequence

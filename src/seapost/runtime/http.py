@@ -1,7 +1,5 @@
 """Hosts an ASGI application on uvicorn. Needs the `server` extra."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import AsyncGenerator, Generator, Iterable

@@ -1,7 +1,5 @@
 """The default actor of audit records."""
 
-from __future__ import annotations
-
 import getpass
 import os
 

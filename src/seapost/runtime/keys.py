@@ -1,13 +1,10 @@
 """The workload key pair. The private key signs the dispatcher's tokens; consumers verify them with the public key."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TypeVar
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
@@ -15,8 +12,6 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.settings import WorkloadSettings
 from seapost.transport.token import load_private_key, load_public_key
-
-KeyT = TypeVar("KeyT")
 
 
 def signing_key(workload: WorkloadSettings) -> Ed25519PrivateKey:
@@ -48,21 +43,21 @@ def new_pair() -> tuple[str, str]:
     return private.decode().splitlines()[1], public.decode().splitlines()[1]
 
 
-def _from_file(setting: str, path: Path, load: Callable[[bytes], KeyT]) -> KeyT:
+def _from_file[KeyT](setting: str, path: Path, load: Callable[[bytes], KeyT]) -> KeyT:
     try:
         return _loaded(setting, path.read_bytes(), load)
     except OSError as error:
         raise InvalidSetting(f"{setting}: {path} cannot be read: {error.strerror}") from None
 
 
-def _from_text(setting: str, text: str, kind: str, load: Callable[[bytes], KeyT]) -> list[KeyT]:
+def _from_text[KeyT](setting: str, text: str, kind: str, load: Callable[[bytes], KeyT]) -> list[KeyT]:
     """Every key in the text. Platforms turn the line breaks of a PEM into spaces or a literal backslash and n."""
     lines = re.sub(r"-----[A-Z ]+-----|\\[rn]", " ", text).split() or [""]
     pems = (f"-----BEGIN {kind} KEY-----\n{line}\n-----END {kind} KEY-----\n" for line in lines)
     return [_loaded(setting, pem.encode(errors="replace"), load) for pem in pems]
 
 
-def _loaded(setting: str, pem: bytes, load: Callable[[bytes], KeyT]) -> KeyT:
+def _loaded[KeyT](setting: str, pem: bytes, load: Callable[[bytes], KeyT]) -> KeyT:
     try:
         return load(pem)
     except InvalidSetting as error:
@@ -98,4 +93,4 @@ def ensure_pair(private: Path, public: Path) -> list[Path]:
 def _write_new(path: Path, content: bytes, mode: int) -> None:
     """Write a new file, which has `mode` from its creation."""
     with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
-        _ = file.write(content)
+        file.write(content)

@@ -1,7 +1,5 @@
 """Log setup for worker processes."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import suppress
 from io import TextIOWrapper

@@ -6,8 +6,6 @@ the event loop, so a blocked event loop fails the probe instead of hanging it.
 `/metrics` returns the Prometheus text format. There are no other routes, and request bodies are not read.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import socket
@@ -125,5 +123,5 @@ def _respond(start_response: StartResponse, status: str, content_type: str, body
         ("Cache-Control", "no-store"),
         ("X-Content-Type-Options", "nosniff"),
     ]
-    _ = start_response(status, headers)
+    start_response(status, headers)
     return [body]

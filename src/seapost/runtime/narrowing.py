@@ -6,8 +6,6 @@ payload, so a job without it cannot match. The jobs that remain are masked and m
 lets one through is never revealed.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Sequence

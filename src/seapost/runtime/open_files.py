@@ -1,7 +1,5 @@
 """Keeps a server's clients from using up the open files of its process."""
 
-from __future__ import annotations
-
 import math
 import os
 import resource

@@ -1,7 +1,5 @@
 """Checks that a login can do a process's work, and says how to grant what it lacks."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 

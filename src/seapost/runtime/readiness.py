@@ -1,7 +1,5 @@
 """The checks behind both `/readyz` and `problems()` of a dispatcher or a broker's consumer."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager
@@ -45,15 +43,15 @@ class Readiness:
         async def repeat() -> None:
             while True:
                 await asyncio.sleep(REFRESH_SECONDS)
-                _ = await self._check()
+                await self._check()
 
-        _ = await self._check()
+        await self._check()
         task = asyncio.create_task(repeat(), name="seapost-readiness")
         try:
             yield
         finally:
-            _ = task.cancel()
-            _ = await asyncio.wait({task})
+            task.cancel()
+            await asyncio.wait({task})
 
     async def _check(self) -> list[str]:
         error = await self._probe.failure()

@@ -3,14 +3,11 @@
 A difference is normal during a rollout, so it never stops a process or makes it unready.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
-from seapost.contracts.delivery_set import DeliverySetDefinition
+from seapost.contracts.delivery_set import DeliverySetDefinition, DeliverySetMember
 from seapost.database.pool import AsyncPool
 from seapost.dispatcher.session import Connection, session
 from seapost.inbox.inbox import Inbox
@@ -24,9 +21,6 @@ from seapost.telemetry import catalog
 from seapost.telemetry.gauges import Gauges
 from seapost.telemetry.logging import get_logger
 from seapost.telemetry.sampler import READ_SECONDS_MAX, Sampler
-
-if TYPE_CHECKING:
-    from seapost.contracts.delivery_set import DeliverySetMember
 
 Route = tuple[str, str, str]
 """Event type, schema version and destination."""

@@ -4,8 +4,6 @@ The first SIGTERM or SIGINT starts a graceful shutdown, the second releases all 
 and leaves the leases to expire. During startup, when no leases are held, the first signal ends the process.
 """
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections.abc import Callable, Generator
@@ -43,7 +41,7 @@ class StopSignals:
         self.count += 1
         if self._stop is None or self.count > URGENT_ORDERS:
             self.gave_up = self._stop is not None
-            _ = self._task.cancel()
+            self._task.cancel()
         else:
             self._stop()
 
@@ -69,7 +67,7 @@ def stop_signals() -> Generator[StopSignals]:
     finally:
         SIGNAL_OWNERS.discard(orders)
         for number in STOP_SIGNALS:
-            _ = loop.remove_signal_handler(number)
+            loop.remove_signal_handler(number)
 
 
 @contextmanager
@@ -87,7 +85,7 @@ def stopping() -> Generator[Event]:
         yield stop
     finally:
         for number, handler in previous.items():
-            _ = signal.signal(number, handler)  # pyright: ignore[reportArgumentType]
+            signal.signal(number, handler)  # pyright: ignore[reportArgumentType]
 
 
 @contextmanager
@@ -106,9 +104,9 @@ def interruptible() -> Generator[None]:
     previous = {number: signal.getsignal(number) for number in ENDING_SIGNALS}
     handled = {number: handler for number, handler in previous.items() if handler is not signal.SIG_IGN}
     for number in handled:
-        _ = signal.signal(number, interrupt)
+        signal.signal(number, interrupt)
     try:
         yield
     finally:
         for number, handler in handled.items():
-            _ = signal.signal(number, handler)
+            signal.signal(number, handler)

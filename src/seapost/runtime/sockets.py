@@ -1,7 +1,5 @@
 """Listening sockets and their URLs, for IPv4 and IPv6."""
 
-from __future__ import annotations
-
 import os
 import socket
 from typing import Final

@@ -1,7 +1,5 @@
 """Makes all submissions of one form a single action with a single answer, whichever web processes receive them."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Awaitable, Callable
@@ -34,7 +32,7 @@ async def once(answers: Answers, form: object, act: Callable[[], Awaitable[Any]]
     try:
         return await shielded(task)
     except asyncio.CancelledError:  # the second click aborts the first request, and Django under ASGI cancels its view
-        _ = await asyncio.gather(shielded(task), return_exceptions=True)
+        await asyncio.gather(shielded(task), return_exceptions=True)
         raise
 
 
@@ -50,7 +48,7 @@ async def _once(answers: Answers, form: object, act: Callable[[], Awaitable[Any]
             answer = json.dumps(await act())
         finally:
             with suppress(Exception):  # the user needs the action's own outcome more
-                _ = await answers(key, answer)
+                await answers(key, answer)
     return json.loads(answer)
 
 

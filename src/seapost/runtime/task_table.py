@@ -1,7 +1,5 @@
 """The figures of each task, which the console, Django's admin and the metrics all show (TSK-39, MET-08)."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

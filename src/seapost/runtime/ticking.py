@@ -40,7 +40,7 @@ async def ticking(pool: Pool, applications: Sequence[Application]) -> AsyncGener
         for one in tickers.values():
             one.is_closed = True  # a driver may turn the cancellation into an error of its own
         while running := [task for task in tasks if task.cancel()]:
-            _ = await asyncio.wait(running, timeout=CANCEL_SECONDS)
+            await asyncio.wait(running, timeout=CANCEL_SECONDS)
 
 
 class _Ticker:

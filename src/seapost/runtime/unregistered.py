@@ -1,7 +1,5 @@
 """What `migrate` says about projections, which it never registers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor

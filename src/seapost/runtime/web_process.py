@@ -1,7 +1,5 @@
 """Rules for running in the background of a web server's processes."""
 
-from __future__ import annotations
-
 import errno
 import sys
 import threading
@@ -58,6 +56,6 @@ def shared_monitoring(
             _LOG.warning(LogEvent.MONITOR_PORT_IN_USE, address=base_url(host, port), retry_seconds=RETRY_SECONDS)
             thread = threading.Thread(target=retry, name="seapost-monitor-retry", daemon=True)
             thread.start()
-            _ = waiting.callback(thread.join)
-            _ = waiting.callback(stopped.set)
+            waiting.callback(thread.join)
+            waiting.callback(stopped.set)
         yield

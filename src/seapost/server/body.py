@@ -1,7 +1,5 @@
 """Reads a request body, enforcing its content type and limits on size and time."""
 
-from __future__ import annotations
-
 import asyncio
 from http import HTTPStatus
 from typing import Final

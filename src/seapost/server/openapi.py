@@ -1,7 +1,5 @@
 """The OpenAPI description of the receiver, written from the same contracts that read the requests."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from fastapi import FastAPI

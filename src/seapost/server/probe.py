@@ -1,7 +1,5 @@
 """A readiness check of inboxes that returns promptly even if a database hangs."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterable
@@ -37,12 +35,12 @@ class Probe:
                 return next((result for result in checks.result() if result is not None), None)
             return TimeoutError()
         finally:
-            _ = checks.cancel()
-            _ = await asyncio.gather(checks, return_exceptions=True)
+            checks.cancel()
+            await asyncio.gather(checks, return_exceptions=True)
 
     async def _ends_in_time(self, work: asyncio.Future[Any]) -> bool:
         deadline = time.monotonic() + BUSY_FACTOR * self._seconds_max
         for _ in range(STEPS):
             if not work.done() and time.monotonic() < deadline:
-                _ = await asyncio.wait({work}, timeout=self._seconds_max / STEPS)
+                await asyncio.wait({work}, timeout=self._seconds_max / STEPS)
         return work.done()

@@ -1,7 +1,5 @@
 """Problem details (RFC 9457): the error response of all three packages, and the receiver's own problem types."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from http import HTTPStatus

@@ -13,8 +13,6 @@ The request is not parsed until its signature is verified. An event's outcome is
 response; any other status reports a failure of the call itself and says nothing about an event.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
@@ -224,7 +222,7 @@ class _Receiver:
 
     async def _read(self, _slot: Slot, claims: TokenClaims | None, body: bytes) -> bytes:
         try:
-            _ = parse(body, limits=Limits(bytes_max=RECEIPT_BODY_BYTES_MAX, depth_max=2))
+            parse(body, limits=Limits(bytes_max=RECEIPT_BODY_BYTES_MAX, depth_max=2))
             request = ReceiptReadRequest.decode(body)
         except ContractError as error:
             raise Refusal(HTTPStatus.BAD_REQUEST, "invalid-request", str(error)) from None

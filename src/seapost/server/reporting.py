@@ -1,7 +1,5 @@
 """Streams the answer to a request whose handlers are slow, with progress reports before the results (DLV-21)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final

@@ -1,14 +1,11 @@
 """Reads the stored events of one type, with the status of their deliveries, for application tests."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+import psycopg
 
 from seapost.store.calls import call
-
-if TYPE_CHECKING:
-    import psycopg
 
 EVENTS_MAX: Final = 10_000
 

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from uuid import UUID
+
+import psycopg
 
 from seapost.store.arrays import ByteaArray, TextArray, UuidArray
 from seapost.store.calls import call
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from datetime import datetime
-    from uuid import UUID
-
-    import psycopg
-
     from seapost.model.delivery_set import ProjectionTarget
 
 _BEGIN: Final = "select * from seapost.archive_begin_v1(%b, %b, %b, %b, %b)"
@@ -126,7 +125,7 @@ def begin(
 
 def restart(connection: psycopg.Connection[Any], *, archive_id: int, location: str, actor: str) -> None:
     """Discard the file list of an unsealed archive; its events must be written again."""
-    _ = call(connection, _RESTART, (archive_id, location, actor))
+    call(connection, _RESTART, (archive_id, location, actor))
 
 
 def name(
@@ -169,7 +168,7 @@ def add(
         ArchiveClosed: another export has advanced the archive.
     """
     arguments = (archive_id, number, file.name, file.size, file.digest, UuidArray(event_ids), ByteaArray(digests))
-    _ = call(connection, _ADD, arguments)
+    call(connection, _ADD, arguments)
 
 
 def definitions(connection: psycopg.Connection[Any], *, archive_id: int) -> list[StoredDefinition]:
@@ -188,7 +187,7 @@ def seal(connection: psycopg.Connection[Any], *, archive_id: int, manifest: byte
     Raises:
         ArchiveDiffers: the manifest does not match the registered files.
     """
-    _ = call(connection, _SEAL, (archive_id, manifest, actor))
+    call(connection, _SEAL, (archive_id, manifest, actor))
 
 
 def archives(connection: psycopg.Connection[Any]) -> list[ArchiveRecord]:
@@ -198,7 +197,7 @@ def archives(connection: psycopg.Connection[Any]) -> list[ArchiveRecord]:
 
 def move(connection: psycopg.Connection[Any], *, source_id: str, digest: bytes, location: str, actor: str) -> None:
     """Record the location of the sealed archive with this manifest digest."""
-    _ = call(connection, _MOVE, (source_id, digest, location, actor))
+    call(connection, _MOVE, (source_id, digest, location, actor))
 
 
 def write_off(connection: psycopg.Connection[Any], *, source_id: str, reason: str, actor: str) -> int:
@@ -215,12 +214,12 @@ def restore_begin(connection: psycopg.Connection[Any], *, actor: str) -> None:
     Raises:
         NotForRestoring: it holds events or receipts.
     """
-    _ = call(connection, _RESTORE_BEGIN, (actor,))
+    call(connection, _RESTORE_BEGIN, (actor,))
 
 
 def define(connection: psycopg.Connection[Any], *, candidate: bytes, source_release: str, actor: str) -> None:
     """Register a delivery set definition again, from its canonical bytes."""
-    _ = call(connection, _DEFINE, (candidate, source_release, actor))
+    call(connection, _DEFINE, (candidate, source_release, actor))
 
 
 def restore(
@@ -236,7 +235,7 @@ def restore(
     Raises:
         InvalidEnvelope, UnknownDeliverySet, NotForRestoring: nothing of the batch is stored.
     """
-    _ = call(connection, _RESTORE, (kind, UuidArray(event_ids), ByteaArray(envelopes), TextArray(facts)))
+    call(connection, _RESTORE, (kind, UuidArray(event_ids), ByteaArray(envelopes), TextArray(facts)))
 
 
 def view(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> ViewRecord | None:
@@ -252,4 +251,4 @@ def approve(connection: psycopg.Connection[Any], *, source_id: str, evidence: by
         ArchiveDiffers: the evidence does not match the archive, or the drill failed.
         ArchiveClosed: the archive is not sealed.
     """
-    _ = call(connection, _APPROVE, (source_id, evidence, approved_by))
+    call(connection, _APPROVE, (source_id, evidence, approved_by))

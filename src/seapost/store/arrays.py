@@ -5,20 +5,16 @@ client together. These list types declare their item type, so their dumpers skip
 Wire format: PostgreSQL `array_recv` (dimensions, null flag, element oid, then length-prefixed items).
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
+from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 from struct import Struct
-from typing import TYPE_CHECKING, Any, ClassVar, override
+from typing import Any, ClassVar, override
 from uuid import UUID
 
 import psycopg
 from psycopg.adapt import Dumper
 from psycopg.pq import Format
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
 
 _HEADER = Struct("!5i")
 _LENGTH = Struct("!i")

@@ -1,19 +1,15 @@
 """Backfills events from a legacy outbox table, in many short transactions (`functions/bootstrap/`)."""
 
-from __future__ import annotations
-
 import json
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
+from uuid import UUID
+
+import psycopg
 
 from seapost.store.arrays import ByteaArray, TextArray, TimestampArray
 from seapost.store.calls import Row, call
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-    from uuid import UUID
-
-    import psycopg
 
 _BEGIN: Final = "select seapost.bootstrap_begin_v1(%b, %b, %b, %b, %b)"
 _TAKE: Final = "select * from seapost.bootstrap_take_v1(%b::int, %b, %b, %b, %b)"
@@ -139,7 +135,7 @@ def take(
 
 def move(connection: psycopg.Connection[Any], *, migration_id: int, key: str | None) -> None:
     """Save the key from which the backfill resumes."""
-    _ = call(connection, _MOVE, (migration_id, key))
+    call(connection, _MOVE, (migration_id, key))
 
 
 def compare(
@@ -226,5 +222,5 @@ def migrations(connection: psycopg.Connection[Any]) -> list[Migration]:
 def counts(connection: psycopg.Connection[Any], migration: Migration) -> dict[str, int]:
     """The numbers of imported rows, of duplicates, and of quarantined rows by error class."""
     found: dict[str, int] = dict(call(connection, _OUTCOMES, (migration.migration_id,)))  # pyright: ignore[reportArgumentType]
-    _ = found.pop("set_aside", None)
+    found.pop("set_aside", None)
     return found | dict(call(connection, _CLASSES, (migration.source_name,)))  # pyright: ignore[reportArgumentType]

@@ -1,7 +1,5 @@
 """What operators read about the calls of tasks, and their cancellation."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any, NamedTuple
 from uuid import UUID

@@ -5,10 +5,10 @@ row factory and cursor class of the application's connection: `ClientCursor`, Dj
 parameters.
 """
 
-from __future__ import annotations
+from collections.abc import Sequence
+from typing import Any, Final, LiteralString, cast
 
-from typing import TYPE_CHECKING, Any, Final, LiteralString, TypeVar, cast
-
+import psycopg
 from psycopg import AsyncCursor, Connection, Cursor
 from psycopg.pq import TransactionStatus
 from psycopg.rows import class_row, tuple_row
@@ -18,13 +18,7 @@ from seapost.database.pooled import AsyncPooledCursor, PooledCursor, setup_of
 from seapost.database.sqlstates import translated, translated_cause
 from seapost.database.statement_monitor import announce
 
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    import psycopg
-
 Row = tuple[Any, ...]
-RecordT = TypeVar("RecordT")
 
 _IDLE: Final = int(TransactionStatus.IDLE)
 
@@ -44,7 +38,7 @@ def send(connection: psycopg.Connection[Any], query: LiteralString, arguments: S
     """Run one statement and discard its result; in pipeline mode, return without waiting for it."""
     announce(connection, query)
     with translated():
-        _ = _cursor(connection).execute(query, arguments, binary=True)
+        _cursor(connection).execute(query, arguments, binary=True)
 
 
 async def call_async(
@@ -62,7 +56,7 @@ async def call_async(
     announce(connection, query)
     with translated():
         cursor = (AsyncPooledCursor if setup_of(connection) else AsyncCursor)(connection, row_factory=tuple_row)
-        _ = await cursor.execute(query, arguments, binary=True)
+        await cursor.execute(query, arguments, binary=True)
         return await cursor.fetchall()
 
 
@@ -85,7 +79,7 @@ async def call_often(
             return await wait(lent, exchange.run(query, arguments, commit=commit))
 
 
-async def records_async(
+async def records_async[RecordT](
     connection: psycopg.AsyncConnection[Any],
     kind: type[RecordT],
     query: LiteralString,
@@ -94,5 +88,5 @@ async def records_async(
     """Run one read on an async connection and return its rows as `kind`, whose fields are named like the columns."""
     with translated():
         async with connection.cursor(row_factory=class_row(kind)) as cursor:
-            _ = await cursor.execute(query, arguments)
+            await cursor.execute(query, arguments)
             return await cursor.fetchall()

@@ -1,7 +1,5 @@
 """Which stored calls are Celery's retries, and of which task ID."""
 
-from __future__ import annotations
-
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 

@@ -1,24 +1,18 @@
 """Completeness proofs of projections (`functions/completeness/`). `prove` and `query` need REPEATABLE READ."""
 
-from __future__ import annotations
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import Any, Final, NamedTuple
+from uuid import UUID
 
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
-
+import psycopg
 from psycopg.types.json import Jsonb
 
 from seapost.model.delivery import UnroutedRevision
+from seapost.model.delivery_set import ProjectionTarget
 from seapost.store.arrays import ByteaArray, Int8Array, TextArray, UuidArray
 from seapost.store.calls import call
 from seapost.store.projections import AggregateKey, Gap
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-    from datetime import datetime
-    from uuid import UUID
-
-    import psycopg
-
-    from seapost.model.delivery_set import ProjectionTarget
 
 _PROVE: Final = "select seapost.completeness_prove_v2(%b, %b, %t, %b, %t)"
 _QUERY: Final = "select seapost.completeness_query_v1(%b, %b, %t)"
@@ -113,7 +107,7 @@ def watch(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> i
 
 def seed(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> None:
     """Count the rows that this transaction has inserted into a new version's tables as written by its handlers."""
-    _ = call(connection, "select seapost.completeness_seed_v1(%b, %b)", (target.name, target.version))
+    call(connection, "select seapost.completeness_seed_v1(%b, %b)", (target.name, target.version))
 
 
 def rows_read(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> int:
@@ -257,7 +251,7 @@ def is_archive_settled(connection: psycopg.Connection[Any], *, target: Projectio
 
 def archive_read(connection: psycopg.Connection[Any], *, target: ProjectionTarget, archive: NamedArchive) -> None:
     """Record that this database holds every event of the archive that the version handles."""
-    _ = call(connection, _ARCHIVE_READ, (target.name, target.version, archive.manifest_digest))
+    call(connection, _ARCHIVE_READ, (target.name, target.version, archive.manifest_digest))
 
 
 def purged(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> list[NamedArchive]:

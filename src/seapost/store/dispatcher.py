@@ -1,13 +1,10 @@
 """How an idle dispatcher polls, and registers for notifications on its LISTEN connection (`functions/dispatcher/`)."""
 
-from __future__ import annotations
+from typing import Any
 
-from typing import TYPE_CHECKING, Any
+import psycopg
 
 from seapost.store.calls import call_async
-
-if TYPE_CHECKING:
-    import psycopg
 
 
 async def sleep(connection: psycopg.AsyncConnection[Any], destination: str) -> bool:

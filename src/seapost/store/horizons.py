@@ -1,7 +1,5 @@
 """Calls of the functions that expire receipts and the index of purged events."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any, NamedTuple
 from uuid import UUID

@@ -1,19 +1,15 @@
 """The consumer's receipts (`functions/inbox/`); sync and async, because they run inside the handler's transaction."""
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 from uuid import UUID
+
+import psycopg
 
 from seapost.store.arrays import ByteaArray, TextArray, UuidArray, columns
 from seapost.store.calls import call, call_async
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    import psycopg
 
 _RECORD: Final = "select seapost.inbox_record_v1(%b, %b, %b, %b, %b)"
 _COMMITTED_AT: Final = "select seapost.inbox_committed_at_v1()"

@@ -1,7 +1,5 @@
 """Bounded reads for the operator client: event search, quarantine groups, routes, projections, retention and audit."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any, Final, NamedTuple
 from uuid import UUID

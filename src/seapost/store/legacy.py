@@ -4,21 +4,16 @@ These queries are composed dynamically, from identifiers only (`psycopg.sql`); e
 are read as text, so that none can fail to load.
 """
 
-from __future__ import annotations
-
+from collections.abc import Generator, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
+import psycopg
 from psycopg import Cursor, sql
 from psycopg.rows import tuple_row
 
 from seapost.database.sqlstates import translated
 from seapost.store.calls import Row, call
-
-if TYPE_CHECKING:
-    from collections.abc import Generator, Sequence
-
-    import psycopg
 
 TEXT_LENGTH_MAX: Final = 1_100_000
 """The characters read per value. This exceeds the envelope limit, so a truncated value is always rejected."""
@@ -168,5 +163,5 @@ def configured(connection: psycopg.Connection[Any], *, full_scans: bool = False)
     Batch queries must never scan the whole joined table; `full_scans` is for a query over all rows.
     """
     with connection.transaction():
-        _ = call(connection, _CONFIGURE, ("on" if full_scans else "off",) * 2)
+        call(connection, _CONFIGURE, ("on" if full_scans else "off",) * 2)
         yield

@@ -3,23 +3,16 @@
 Relation and column names come from the catalog, already quoted, and so do the definitions of views.
 """
 
-from __future__ import annotations
+from collections.abc import Sequence
+from typing import Any, Final, NamedTuple
 
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
-
+import psycopg
 from psycopg import Cursor, sql
 from psycopg.rows import tuple_row
 
 from seapost.database.sqlstates import translated
 from seapost.store.calls import Row, call
-from seapost.store.legacy import configured
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    import psycopg
-
-    from seapost.store.legacy import LegacyTable
+from seapost.store.legacy import LegacyTable, configured
 
 # A view reads with its owner's rights, unless it is `security_invoker`. `caller` is the role of the query itself, which
 # under a materialized view is its owner. The checks also read each relation directly, as the current user.

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final
 from uuid import UUID
+
+import psycopg
 
 from seapost.store.arrays import ByteaArray, UuidArray
 from seapost.store.calls import call
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    import psycopg
-
     from seapost.model.delivery_set import ProjectionTarget
 
 _ACCEPT: Final = "select seapost.observation_accept_v1(%b, %b, %b)"
@@ -39,4 +38,4 @@ def record(
     """Write the receipts of observations, given with their digests, if the version accepts writes."""
     identifiers = UuidArray(observation_id for observation_id, _ in observations)
     digests = ByteaArray(digest for _, digest in observations)
-    _ = call(connection, _RECORD, (target.name, target.version, identifiers, digests))
+    call(connection, _RECORD, (target.name, target.version, identifiers, digests))

@@ -1,19 +1,15 @@
 """Append, ingest and cancel, sync and async, because they run inside the caller's own transaction."""
 
-from __future__ import annotations
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Any, Final, LiteralString, NamedTuple
+from uuid import UUID
 
-from typing import TYPE_CHECKING, Any, Final, LiteralString, NamedTuple
+import psycopg
 
 from seapost.database.sqlstates import translated_cause
 from seapost.store.arrays import ByteaArray
 from seapost.store.calls import call, call_async
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from datetime import datetime
-    from uuid import UUID
-
-    import psycopg
 
 _APPEND: Final = "select seapost.outbox_append_prepared_v4(%b, %s, %s::timestamptz[], %s, %s, %b, null)"
 INGEST: Final = "select seapost.outbox_ingest_v2(%s, %s, %s, %s, %s, %s, %s::text::jsonb, true)"

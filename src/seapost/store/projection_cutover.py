@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from uuid import UUID
+
+import psycopg
 
 from seapost.store.arrays import TextArray, UuidArray
 from seapost.store.calls import call
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    import psycopg
-
     from seapost.model.delivery_set import ProjectionTarget
 
 _BEGIN: Final = "select seapost.projection_cutover_begin_v1(%b, %b, %b, %b, %b, %b)"
@@ -107,7 +106,7 @@ def extend(connection: psycopg.Connection[Any], *, name: str, token: UUID) -> in
 
 def stop_active(connection: psycopg.Connection[Any], *, name: str, token: UUID) -> None:
     """End the shadow claim, then stop and drain the outgoing version (ORD-17)."""
-    _ = call(connection, _STOP_ACTIVE, (name, token))
+    call(connection, _STOP_ACTIVE, (name, token))
 
 
 def switch(
@@ -126,22 +125,22 @@ def switch(
 
 def activated(connection: psycopg.Connection[Any], *, name: str, token: UUID, producer: str) -> None:
     """Record that another producer's database has activated the delivery set (AMB-03)."""
-    _ = call(connection, _ACTIVATED, (name, token, producer))
+    call(connection, _ACTIVATED, (name, token, producer))
 
 
 def finish(connection: psycopg.Connection[Any], *, name: str, token: UUID, actor: str) -> None:
     """End a cutover once every producer has activated the delivery set."""
-    _ = call(connection, _FINISH, (name, token, actor))
+    call(connection, _FINISH, (name, token, actor))
 
 
 def abandon(connection: psycopg.Connection[Any], *, name: str, token: UUID, actor: str) -> None:
     """Cancel a cutover whose new version is not yet active."""
-    _ = call(connection, _ABANDON, (name, token, actor))
+    call(connection, _ABANDON, (name, token, actor))
 
 
 def retire(connection: psycopg.Connection[Any], *, target: ProjectionTarget, confirmed: str, actor: str) -> None:
     """Retire a draining version; `confirmed` names who confirmed that other producers have no deliveries for it."""
-    _ = call(connection, _RETIRE, (target.name, target.version, confirmed, actor))
+    call(connection, _RETIRE, (target.name, target.version, confirmed, actor))
 
 
 def under_way(connection: psycopg.Connection[Any], *, name: str) -> UnderWay | None:

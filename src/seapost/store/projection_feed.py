@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from uuid import UUID
+
+import psycopg
 
 from seapost.store.arrays import UuidArray
 from seapost.store.calls import call
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from datetime import timedelta
-
-    import psycopg
-
     from seapost.model.delivery_set import ProjectionTarget
 
 FIRST: Final = UUID(int=0)
@@ -82,7 +81,7 @@ def follow(
 
 def pause(connection: psycopg.Connection[Any], *, target: ProjectionTarget, actor: str) -> None:
     """End the shadow claim of a version. No transaction under it is in flight afterwards."""
-    _ = call(connection, _PAUSE, (target.name, target.version, actor))
+    call(connection, _PAUSE, (target.name, target.version, actor))
 
 
 def feed(
@@ -122,7 +121,7 @@ def fetched(
     connection: psycopg.Connection[Any], *, target: ProjectionTarget, is_whole: bool | None, through: UUID
 ) -> None:
     """Record a fetch from the version's producers in other databases; None if it goes without any."""
-    _ = call(connection, _FETCHED, (target.name, target.version, is_whole, through))
+    call(connection, _FETCHED, (target.name, target.version, is_whole, through))
 
 
 def held_after(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> UUID | None:
@@ -167,7 +166,7 @@ def stall(
     connection: psycopg.Connection[Any], *, target: ProjectionTarget, token: UUID, event_id: UUID, reason: str
 ) -> None:
     """Record the event that blocks the feed (F40)."""
-    _ = call(connection, _STALL, (target.name, target.version, token, event_id, reason))
+    call(connection, _STALL, (target.name, target.version, token, event_id, reason))
 
 
 def expected(connection: psycopg.Connection[Any], *, target: ProjectionTarget) -> int:

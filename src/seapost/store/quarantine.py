@@ -3,17 +3,14 @@
 Also lists the legacy outbox rows that a backfill quarantined. These are not events and have no deliveries.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from uuid import UUID
 
-from seapost.store.calls import call_async, records_async
+import psycopg
 
-if TYPE_CHECKING:
-    import psycopg
+from seapost.store.calls import call_async, records_async
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +36,7 @@ async def acknowledge(
         ImmutableFact: it is acknowledged already.
         InvalidArgument: actor or case are empty or longer than 200 characters.
     """
-    _ = await call_async(
+    await call_async(
         connection,
         "select seapost.quarantine_acknowledge_v1(%s, %s, %s, %s)",
         (event_id, destination, case_id, actor),

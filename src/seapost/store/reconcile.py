@@ -1,7 +1,5 @@
 """Calls of `functions/reconcile/`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from typing import NamedTuple

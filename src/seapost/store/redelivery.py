@@ -1,7 +1,5 @@
 """Calls of `functions/redelivery/`, and reads of the views that redelivery jobs need."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -92,7 +90,7 @@ async def authorize_redelivery(
 
 async def revoke_redelivery(connection: Connection, authorization: UUID, *, actor: str) -> None:
     """End an authorization early. Its jobs stop before their next batch."""
-    _ = await call_async(connection, "select seapost.redelivery_revoke_v1(%s, %s)", (authorization, actor))
+    await call_async(connection, "select seapost.redelivery_revoke_v1(%s, %s)", (authorization, actor))
 
 
 async def redelivery_job(connection: Connection, key: str) -> RedeliveryJob:
@@ -183,7 +181,7 @@ async def retired_repeats(connection: Connection, job_id: UUID) -> Problem | Non
 async def cancel_redelivery(connection: Connection, key: str, *, actor: str) -> RedeliveryJob:
     """Stop a job permanently. Deliveries that it has queued are still delivered."""
     job = await redelivery_job(connection, key)
-    _ = await call_async(connection, "select seapost.redelivery_cancel_v1(%s, %s)", (job.job_id, actor))
+    await call_async(connection, "select seapost.redelivery_cancel_v1(%s, %s)", (job.job_id, actor))
     return await redelivery_job(connection, key)
 
 
@@ -219,7 +217,7 @@ async def start(
     actor: str,
 ) -> None:
     """Record a job, or continue the one with this key under `authorization`."""
-    _ = await call_async(
+    await call_async(
         connection,
         "select seapost.redelivery_start_v1(%s, %s, %s, %s, %s, %s, %s, %s)",
         (key, *scope.arguments(), Jsonb(preview), case, authorization, actor),
@@ -242,7 +240,7 @@ async def step(
     envelopes: Sequence[bytes] = (),
 ) -> None:
     """Run one batch and move the job's cursor to `last`; None finishes the job."""
-    _ = await call_async(
+    await call_async(
         connection,
         "select seapost.redelivery_step_v1(%s, %s, %s, %s, %s::uuid[], %s::bytea[])",
         (job.job_id, actor, job.last_event_id, last, list(event_ids), list(envelopes)),

@@ -50,7 +50,7 @@ async def report(
     rows = [(one.kind, one.destination, one.event_type, one.schema_version) for one in found]
     rows += [("declared", name, event_type, version) for event_type, version, name in sorted(routes)]
     columns = tuple(map(list, zip(*rows[:REPORTED_MAX], strict=True)))
-    _ = await call_async(connection, "select seapost.delivery_set_report_v1(%s, %s, %s, %s)", columns)
+    await call_async(connection, "select seapost.delivery_set_report_v1(%s, %s, %s, %s)", columns)
 
 
 async def declared(connection: Connection) -> set[tuple[str, str, str]]:

@@ -1,7 +1,5 @@
 """The `stream_*` functions and views."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -83,7 +81,7 @@ class Rejection:
 
 async def open_chain(connection: Connection, destination: str, stream: str, producer: str | None) -> None:
     """Record a destination's stream, and the name in its heartbeats."""
-    _ = await call_async(connection, "select seapost.stream_open_v1(%s, %s, %s)", (destination, stream, producer))
+    await call_async(connection, "select seapost.stream_open_v1(%s, %s, %s)", (destination, stream, producer))
 
 
 async def purposes(connection: Connection, destination: str, stream: str, event_ids: Sequence[UUID]) -> list[Purpose]:
@@ -97,7 +95,7 @@ async def purposes(connection: Connection, destination: str, stream: str, event_
 async def record(connection: Connection, destination: str, manifests: Sequence[str], purpose: Purpose) -> None:
     """Add manifests, each a JSON array of events, to the destination's chain."""
     query = "select seapost.stream_record_v2(%s, %b::text[]::json[], %s, %s)"
-    _ = await call_async(connection, query, (destination, TextArray(manifests), purpose.is_replay, purpose.subscriber))
+    await call_async(connection, query, (destination, TextArray(manifests), purpose.is_replay, purpose.subscriber))
 
 
 async def outgoing(
@@ -141,7 +139,7 @@ async def report(
 ) -> None:
     """Record the destinations that a process serves, and its `event_types`, `destinations` and `producers`."""
     arguments = (stream, subscriber, *map(TextArray, lists), occasion)
-    _ = await call_async(connection, "select seapost.stream_report_v1(%s, %s, %b, %b, %b, %b, %s)", arguments)
+    await call_async(connection, "select seapost.stream_report_v1(%s, %s, %b, %b, %b, %b, %s)", arguments)
 
 
 async def resume(
@@ -194,7 +192,7 @@ async def destinations(connection: Connection, stream: str, configured: Sequence
 
 async def address(connection: Connection, key: str, subscriber: str | None) -> None:
     """Make the replay job that will have this key a republication."""
-    _ = await call_async(connection, "select seapost.stream_address_v1(%s, %s)", (key, subscriber))
+    await call_async(connection, "select seapost.stream_address_v1(%s, %s)", (key, subscriber))
 
 
 async def listed(

@@ -1,7 +1,5 @@
 """What has become of each task's jobs in the last day."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any, NamedTuple

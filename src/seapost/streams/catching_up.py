@@ -1,7 +1,5 @@
 """Tells up to which time a subscription has read all that its broker had (STR-04). Pure."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from seapost.transport.brokers.interface import Backlog

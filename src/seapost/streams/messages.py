@@ -5,8 +5,6 @@ read a message years later. Intake reads only one other header, which says for w
 no signature, because changing it can do no more than losing or repeating the message.
 """
 
-from __future__ import annotations
-
 import json
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Iterable
@@ -73,7 +71,7 @@ class _Manifest(BaseModel):
         branch = (self.branch.at, self.branch.after) if self.branch else ()
         for moment in (self.previous_at, self.at, self.sent_at, *branch):
             if moment is not None:
-                _ = read_timestamp(moment)
+                read_timestamp(moment)
         return self
 
 
@@ -147,7 +145,7 @@ class Reader:
                 if message.headers.get(FOR) == EVERYONE:
                     batch.offered.append(batch.event_ids[-1])
             elif kind == "manifest" and b"\\u" not in body:  # an unknown field could hold what jsonb refuses
-                _ = _Manifest.model_validate_json(body)
+                _Manifest.model_validate_json(body)
                 batch.manifests.append(body)
             else:
                 return "unreadable"

@@ -1,7 +1,5 @@
 """The transport of a stream destination: publishes each event once, and lists it in a manifest (STR-01, STR-04)."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time
@@ -199,4 +197,4 @@ class Publisher(BaseTransport):
                     return
                 with suppress(TimeoutError):
                     async with asyncio.timeout(min(POLL_SECONDS, self._heartbeat_seconds)):
-                        _ = await self._recorded.wait()
+                        await self._recorded.wait()

@@ -1,7 +1,5 @@
 """Publishes a chain's manifests and the events that they list again, from the outbox or its archives (STR-05)."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """What the background tasks of a stream share: database calls with a time limit, and retries after any failure."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time
@@ -51,8 +49,8 @@ class Runner:
     async def stop(self, task: asyncio.Task[None]) -> None:
         """Give a task that has been told to end a moment, then cancel it, even if the database is silent."""
         try:
-            _ = await asyncio.wait([task], timeout=STOP_SECONDS)
+            await asyncio.wait([task], timeout=STOP_SECONDS)
             await hang_up(self._in_use, 0.01)
         finally:
-            _ = task.cancel()
-            _ = await asyncio.wait([task])
+            task.cancel()
+            await asyncio.wait([task])

@@ -1,7 +1,5 @@
 """Logs an error while a subscription needs a person (STR-04). It needs no broker, so it also works without one."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

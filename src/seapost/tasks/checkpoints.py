@@ -1,7 +1,5 @@
 """What a step may store as its checkpoint (TSK-10)."""
 
-from __future__ import annotations
-
 import json
 from typing import Final, cast
 

@@ -1,7 +1,5 @@
 """What the failure hooks of a `Queue` and of Django share (TSK-06)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from inspect import Parameter

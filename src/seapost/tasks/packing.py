@@ -1,7 +1,5 @@
 """How a task's arguments are stored, so that canonical JSON does not change them."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Final, cast

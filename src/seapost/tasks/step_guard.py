@@ -3,8 +3,6 @@
 Only a process with resumable tasks loads this module, because its listeners see every commit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from contextlib import contextmanager
 from typing import Final

@@ -2,8 +2,6 @@
 # SQLAlchemy is optional.
 # ruff: noqa: PLC0415, ANN401, D102
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Generator
 from contextlib import AbstractContextManager, ExitStack, asynccontextmanager, contextmanager, suppress
 from typing import Any

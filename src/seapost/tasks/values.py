@@ -1,7 +1,5 @@
 """A task's return value follows the rules of an argument, by the function's annotation (TSK-08)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from inspect import Parameter

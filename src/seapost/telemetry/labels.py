@@ -5,8 +5,6 @@ distinct values; further values are reported as `other`. The settings therefore 
 and the size of a scrape, regardless of input.
 """
 
-from __future__ import annotations
-
 from threading import Lock
 from typing import Final
 

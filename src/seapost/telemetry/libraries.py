@@ -5,8 +5,6 @@ text, which may quote connection strings, so only the logger, level and source l
 is `debug`.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 import time
@@ -69,7 +67,7 @@ def _is_foreign(record: logging.LogRecord) -> bool:
     names = (one if isinstance(one, str) else type(one).__module__ for one in record.args or ())
     if record.levelno < logging.WARNING or not any(name.startswith(("seapost-", "seapost.")) for name in names):
         return True
-    _ = _OWN.handle(record)
+    _OWN.handle(record)
     return False
 
 

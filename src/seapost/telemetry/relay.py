@@ -1,7 +1,5 @@
 """Calls the application's log handlers in a thread, in order, because one of them may send mail."""
 
-from __future__ import annotations
-
 import atexit
 import os
 from collections.abc import Callable
@@ -42,13 +40,13 @@ class Relay:
             except RuntimeError:  # the next record tries again
                 self._started.release()
         if self._queue.qsize() >= RECORDS_MAX:
-            _ = on_lost()
+            on_lost()
             return
         self._last = done = Event()
         self._queue.put((partial(_outside_job().run, log), on_lost, done))
         now = monotonic()
         credit = min(self._credit_seconds + WAIT_SHARE * (now - self._credit_at), WAIT_SECONDS_MAX)
-        _ = done.wait(credit)
+        done.wait(credit)
         self._credit_seconds, self._credit_at = credit - (monotonic() - now), now
 
     def flush(self, seconds: float = FLUSH_SECONDS_MAX) -> None:
@@ -57,7 +55,7 @@ class Relay:
         if last is not None and not last.wait(seconds):
             with suppress(Empty):
                 while True:
-                    _ = self._queue.get_nowait()[1]()
+                    self._queue.get_nowait()[1]()
 
     def _serve(self) -> None:
         while True:
@@ -76,11 +74,11 @@ def _outside_job() -> Context:
     context = Context()
     for variable, value in copy_context().items():
         if not variable.name.startswith(JOB_ONLY):
-            _ = context.run(variable.set, value)
+            context.run(variable.set, value)
     return context
 
 
 RELAY: Final = Relay()
-_ = atexit.register(RELAY.flush)
+atexit.register(RELAY.flush)
 if hasattr(os, "fork"):
     os.register_at_fork(after_in_child=RELAY.reset)

@@ -1,7 +1,5 @@
 """Lets a job's child log and report as its worker does, also where only the worker has set that up (DLV-31)."""
 
-from __future__ import annotations
-
 import logging
 import sys
 import traceback
@@ -116,7 +114,7 @@ def _handle(name: str, fields: dict[str, Any]) -> None:
     print_once(handlers := _own(name))
     for handler in handlers:
         if fields["levelno"] >= handler.level:
-            _ = handler.handle(logging.makeLogRecord(fields))
+            handler.handle(logging.makeLogRecord(fields))
 
 
 def _capture(event: dict[str, Any]) -> None:

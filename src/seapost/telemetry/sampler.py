@@ -1,7 +1,5 @@
 """Refreshes gauges in the background, so that the load on the database does not depend on scrapes (F83)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Generator, Hashable, Mapping
 from contextlib import ExitStack, contextmanager, suppress

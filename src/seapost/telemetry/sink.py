@@ -4,8 +4,6 @@ Files and Python-level streams are written at once. A pipe, socket or terminal c
 pass through a bounded queue and a daemon thread. Lines that do not fit or cannot be written are dropped and counted.
 """
 
-from __future__ import annotations
-
 import atexit
 import io
 import os
@@ -53,11 +51,11 @@ class Sink:
     def flush(self) -> None:
         """Wait for the queued lines, at most `FLUSH_SECONDS_MAX`."""
         with self._changed:
-            _ = self._changed.wait_for(lambda: not self._queued_bytes, FLUSH_SECONDS_MAX)
+            self._changed.wait_for(lambda: not self._queued_bytes, FLUSH_SECONDS_MAX)
 
     def _write(self, stream: TextIO, text: str) -> None:
         if not _is_descriptor(stream):
-            _ = stream.write(text)
+            stream.write(text)
             stream.flush()
             self._record(lost=0)
             return
@@ -78,7 +76,7 @@ class Sink:
         queue = self._queue
         while True:
             with self._changed:
-                _ = self._changed.wait_for(lambda: queue)
+                self._changed.wait_for(lambda: queue)
                 stream, data = queue.popleft()
                 # Up to PIPE_BUF bytes are written atomically, even if other processes share the pipe.
                 while queue and queue[0][0] is stream and len(data) + len(queue[0][1]) <= select.PIPE_BUF:
@@ -107,13 +105,13 @@ def _send(stream: TextIO, data: bytes) -> int:
             try:
                 data = data[os.write(stream.fileno(), data) :]
             except BlockingIOError:
-                _ = select.select([], [stream], [])
+                select.select([], [stream], [])
     except OSError, ValueError:
         return data.count(b"\n")
     return 0
 
 
 SINK: Final = Sink()
-_ = atexit.register(SINK.flush)
+atexit.register(SINK.flush)
 if hasattr(os, "fork"):
     os.register_at_fork(after_in_child=SINK.reset)

@@ -3,8 +3,6 @@
 Only the fixtures in `seapost.testing.plugin` require pytest.
 """
 
-from __future__ import annotations
-
 from seapost.testing.appended import AppendedEvent, appended, assert_appended, refute_appended
 from seapost.testing.build import build, received
 from seapost.testing.consumer import FakeConsumer

@@ -1,11 +1,9 @@
 """Reads appended events, from inside the appending transaction or after its commit."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import psycopg
 
@@ -18,11 +16,9 @@ from seapost.testing.databases import TestDatabase
 SHOWN: Final = 10
 NESTING_MAX: Final = 4
 
-EventT = TypeVar("EventT", bound=Event)
-
 
 @dataclass(frozen=True, slots=True)
-class AppendedEvent(Generic[EventT]):
+class AppendedEvent[EventT: Event]:
     """A stored event.
 
     Attributes:
@@ -50,7 +46,7 @@ class AppendedEvent(Generic[EventT]):
         return self.envelope.aggregate.revision
 
 
-def appended(target: object, event: type[EventT]) -> list[AppendedEvent[EventT]]:
+def appended[EventT: Event](target: object, event: type[EventT]) -> list[AppendedEvent[EventT]]:
     """Return all stored events of one class, oldest first.
 
     Args:
@@ -70,7 +66,7 @@ def appended(target: object, event: type[EventT]) -> list[AppendedEvent[EventT]]
     ]
 
 
-def assert_appended(
+def assert_appended[EventT: Event](
     target: object,
     event: type[EventT],
     *,
@@ -94,7 +90,9 @@ def assert_appended(
     return matches[0]
 
 
-def refute_appended(target: object, event: type[EventT], *, key: Key | None = None, **fields: object) -> None:
+def refute_appended[EventT: Event](
+    target: object, event: type[EventT], *, key: Key | None = None, **fields: object
+) -> None:
     """Assert that no stored event matches. Takes the arguments of `assert_appended`."""
     found = appended(target, event)
     to = fields.pop("to", None)
@@ -103,7 +101,7 @@ def refute_appended(target: object, event: type[EventT], *, key: Key | None = No
         raise AssertionError(_explain(event, found, len(matches), _wanted(key, None, to, fields)))
 
 
-def _matches(
+def _matches[EventT: Event](
     one: AppendedEvent[EventT],
     key: Key | None,
     revision: int | None,
@@ -119,7 +117,7 @@ def _matches(
     )
 
 
-def _is_to(one: AppendedEvent[EventT], to: object) -> bool:
+def _is_to[EventT: Event](one: AppendedEvent[EventT], to: object) -> bool:
     if "to" in type(one.event).model_fields:
         return to in (one.event.__dict__["to"], set(one.deliveries))
     return set(one.deliveries) == ({to} if isinstance(to, str) else to)
@@ -130,7 +128,7 @@ def _wanted(key: Key | None, revision: int | None, to: object, fields: dict[str,
     return ", ".join(f"{name}={value!r}" for name, value in given.items() if value is not None) or "anything"
 
 
-def _explain(event: type[Event], found: list[AppendedEvent[EventT]], number: int, wanted: str) -> str:
+def _explain[EventT: Event](event: type[Event], found: list[AppendedEvent[EventT]], number: int, wanted: str) -> str:
     lines = [f"{number} events {event.event_type} match {wanted}; appended of this type: {len(found)}"]
     lines += [f"  key={one.key!r} revision={one.revision} {one.event!r} {one.deliveries}" for one in found[:SHOWN]]
     if len(found) > SHOWN:

@@ -1,13 +1,11 @@
 """Events and envelopes for tests, with made-up values where the test does not care."""
 
-from __future__ import annotations
-
 import enum
 import types
 from collections.abc import Mapping, Sequence
 from datetime import UTC, date, datetime
 from decimal import Decimal
-from typing import Any, Final, Literal, TypeVar, Union, cast, get_args, get_origin
+from typing import Any, Final, Literal, Union, cast, get_args, get_origin
 from uuid import UUID
 
 from pydantic import BaseModel
@@ -20,10 +18,8 @@ from seapost.outbox.append import Key, key_text, tenant_of
 
 MOMENT: Final = datetime(2026, 1, 31, 12, 0, tzinfo=UTC)
 
-EventT = TypeVar("EventT", bound=BaseModel)
 
-
-def build(event: type[EventT], **fields: object) -> EventT:
+def build[EventT: BaseModel](event: type[EventT], **fields: object) -> EventT:
     """Build an event from the given fields, generating values for the rest.
 
     Generated values are deterministic, except for UUIDs.

@@ -1,11 +1,8 @@
 """A consumer for tests that records its events, returns real receipts, and fails on request."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, TypeVar
 from uuid import UUID
 
 from seapost.contracts.ack import ack_bytes
@@ -15,14 +12,9 @@ from seapost.contracts.envelope import Envelope, read_envelope
 from seapost.contracts.events import Event
 from seapost.contracts.receipt_registry import ENDPOINT_RECEIPT, PUBLISH_RECEIPT, WEBHOOK_RECEIPT
 from seapost.inbox.endpoint_lookup import EndpointLookup
-from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject
+from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject, ReceiptWriter
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.transport.protocol import DeliveryRequest, IncomingDelivery
-
-if TYPE_CHECKING:
-    from seapost.inbox.receipts import ReceiptWriter
-
-EventT = TypeVar("EventT", bound=Event)
 
 
 class FakeConsumer:
@@ -62,7 +54,7 @@ class FakeConsumer:
         self._script: deque[Retryable | NonRetryable] = deque()
         self._first: dict[UUID, Acknowledged] = {}
 
-    def events(self, event: type[EventT]) -> list[EventT]:
+    def events[EventT: Event](self, event: type[EventT]) -> list[EventT]:
         """The applied events of one class, in order."""
         pair = (event.event_type, event.event_schema_version)
         return [

@@ -4,8 +4,6 @@ The server is either a temporary embedded one, or an existing one, used as a sup
 share. A clone takes about 30 ms. Do not use this with production data.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import shutil
@@ -18,7 +16,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from types import TracebackType
-from typing import TYPE_CHECKING, Final, Self
+from typing import Final, Self
 
 import psycopg
 from psycopg import AsyncConnection, Connection, conninfo, sql
@@ -29,11 +27,9 @@ from seapost.database.installer.ownership import usable_role
 from seapost.database.pool import check_dsn
 from seapost.database.urls import to_url
 from seapost.outbox import routes
+from seapost.outbox.application import Application
 from seapost.store import status
 from seapost.tasks.queue import Queue, application_of
-
-if TYPE_CHECKING:
-    from seapost.outbox.application import Application
 
 ACTOR: Final = "seapost.testing"
 DEFECTS_SHOWN: Final = 3
@@ -128,7 +124,7 @@ class TestDatabase:
 
     async def _route(self, application: Application) -> None:
         async with await AsyncConnection.connect(self.dsn) as connection:
-            _ = await routes.deploy(connection, application, source_release=application.name, actor=ACTOR)
+            await routes.deploy(connection, application, source_release=application.name, actor=ACTOR)
 
     async def _defects(self) -> list[status.Defect]:
         async with await AsyncConnection.connect(self.dsn) as connection:

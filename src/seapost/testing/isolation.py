@@ -1,7 +1,5 @@
 """Keeps tests out of the application's own databases."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Sequence

@@ -3,8 +3,6 @@
 The plugin is not loaded automatically, so it does not slow down unrelated test suites.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack

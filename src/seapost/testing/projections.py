@@ -1,7 +1,5 @@
 """Registers and follows projections in a database that several tests share, where their tables outlive a reset."""
 
-from __future__ import annotations
-
 import traceback
 import warnings
 from collections.abc import Mapping

@@ -1,20 +1,16 @@
 """Opens the consumers of `run_until_idle` for committed events. A queue connects only once it has a job."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from seapost.inbox.inbox import Inbox
 from seapost.runtime.settings import DatabaseSettings
 from seapost.tasks.inbox import TaskQueue
 from seapost.testing.consumer import FakeConsumer
+from seapost.testing.databases import TestDatabase
 from seapost.testing.isolation import require_test_database
-
-if TYPE_CHECKING:
-    from seapost.inbox.inbox import Inbox
-    from seapost.testing.databases import TestDatabase
-    from seapost.transport.protocol import Receiver
+from seapost.transport.protocol import Receiver
 
 
 class IdleQueue:

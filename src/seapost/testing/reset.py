@@ -1,7 +1,5 @@
 """Empties Seapost's tables in a database that several tests share."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from functools import cache
 from typing import Final

@@ -4,8 +4,6 @@ Their savepoints nest, so closing a session that has only read would undo the co
 After each commit, such a savepoint is therefore set again. PostgreSQL rolls back to the latest one of a name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from sqlalchemy import Connection
@@ -45,14 +43,14 @@ class Savepoints:
 
     def _on_begin(self, session: Session, _transaction: SessionTransaction, connection: Connection) -> None:
         if connection is self._connection:
-            _ = self._open.setdefault(session, self._latest)
+            self._open.setdefault(session, self._latest)
 
     def _on_commit(self, session: Session) -> None:
         if session in self._open and not session.in_nested_transaction():
             del self._open[session]
             for statement in filter(None, self._open.values()):
-                _ = self._connection.exec_driver_sql(statement)
+                self._connection.exec_driver_sql(statement)
 
     def _on_end(self, session: Session, transaction: SessionTransaction) -> None:
         if transaction.parent is None:
-            _ = self._open.pop(session, None)
+            self._open.pop(session, None)

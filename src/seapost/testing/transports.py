@@ -1,7 +1,5 @@
 """The conformance suite for transports (BRK-08). It needs no database and no particular test runner."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager

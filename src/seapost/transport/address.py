@@ -5,8 +5,6 @@ the call (DNS rebinding). Names are resolved here, every resulting address is ch
 to exactly the checked address. The `Host` header and TLS still use the name.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import socket

@@ -1,7 +1,5 @@
 """What the dispatcher may ask of a transport beyond the public `Transport`, with the defaults."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType

@@ -1,7 +1,5 @@
 """Bounds the requests that a consumer process has in progress, over HTTP or from a broker."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 from uuid import UUID

@@ -1,7 +1,5 @@
 """Describes a connection failure with the OpenSSL or operating system message, which contains no peer data."""
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

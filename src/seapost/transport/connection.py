@@ -3,8 +3,6 @@
 Environment variables and redirects are ignored, so only an explicit proxy can send the request elsewhere.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import ssl
@@ -76,7 +74,7 @@ class CheckedClient:
         async with self._slots:
             if self._proxy is not None and post.host.rstrip(".") not in self._policy.hosts:
                 try:  # best effort: the proxy resolves the name again
-                    _ = await self._resolver.addresses(post)
+                    await self._resolver.addresses(post)
                 except OSError as error:
                     raise Unreachable from error
             try:

@@ -1,7 +1,5 @@
 """The aiohttp connector of one destination: it connects only to checked addresses, and bounds idle connections."""
 
-from __future__ import annotations
-
 import asyncio
 import select
 import socket
@@ -59,7 +57,7 @@ class CheckedResolver(AbstractResolver):
         if (lookup := self._lookups.get(host)) is None:
             lookup = self._lookups[host] = asyncio.create_task(self._look_up(host))
             lookup.add_done_callback(lambda task: task.cancelled() or task.exception())
-        _ = await asyncio.wait([lookup])
+        await asyncio.wait([lookup])
         if lookup.cancelled():
             raise OSError("the transport was closed")
         return lookup.result()
@@ -90,7 +88,7 @@ class CheckedResolver(AbstractResolver):
     async def close(self) -> None:
         """Stop waiting for the lookups in progress. Their threads are left to finish."""
         while self._lookups:
-            _ = self._lookups.popitem()[1].cancel()
+            self._lookups.popitem()[1].cancel()
 
 
 class CheckedConnector(aiohttp.TCPConnector):
@@ -134,7 +132,7 @@ class CheckedConnector(aiohttp.TCPConnector):
         if (transport := connection.transport) is not None:
             self._idle.pop(transport, None)
             self._busy.add(transport)
-            _ = _USED.set(transport)
+            _USED.set(transport)
             HeadReader.expect(transport, post)
             connection.add_callback(partial(self._released, transport))
         req.headers.update(post.late_headers())
@@ -174,7 +172,7 @@ class CheckedConnector(aiohttp.TCPConnector):
     def _released(self, transport: asyncio.Transport) -> None:
         self._busy.discard(transport)
         self._idle[transport] = None
-        _ = asyncio.get_running_loop().call_soon(self._trim, self._idle_max)  # once aiohttp has kept or closed it
+        asyncio.get_running_loop().call_soon(self._trim, self._idle_max)  # once aiohttp has kept or closed it
 
     def _trim(self, count_max: int) -> None:
         """Abort the surplus, and what aiohttp has closed: that stays open while the server reads nothing."""

@@ -1,7 +1,5 @@
 """What the HTTP and webhook transports need from an HTTP client. Importing it loads none."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Both ends refuse unknown fields in a body, so additions to the protocol travel in headers, which a peer may ignore.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """Reads a receipt over HTTP, on the route that the receivers of all releases have."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """A `Client` over the httpx transport that a program supplies in place of the network."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, asynccontextmanager
 from typing import Final

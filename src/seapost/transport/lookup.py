@@ -1,7 +1,5 @@
 """How a dispatcher asks a consumer whether it still has a receipt: with the targeted read of RCP-07."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import replace

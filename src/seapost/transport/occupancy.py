@@ -1,7 +1,5 @@
 """What a consumer in the dispatcher's own process knows about the limit of a function."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ A report is an optimization. The call still ends with one outcome per delivery, 
 or consumer need not send any. A call that ends quickly sends none.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ A report is one line: the positions of the started and finished deliveries, a ta
 finished ones. Over HTTP, the reports and then the whole response are the lines of one streamed body.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """The receipt that a dispatcher writes for a `publish_only` route."""
 
-from __future__ import annotations
-
 from seapost.contracts.ack import ack_bytes
 from seapost.contracts.canonical import encode
 from seapost.contracts.digest import ALGORITHM

@@ -3,8 +3,6 @@
 Only an event's first refusal says anything about the endpoint: bad events keep retrying while it is healthy.
 """
 
-from __future__ import annotations
-
 from typing import Final, Literal
 from uuid import UUID
 

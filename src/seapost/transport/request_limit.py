@@ -4,8 +4,6 @@ A proxy does not state its body limit, so each refusal halves the estimate, whic
 Estimates expire, so that a raised limit takes effect without a restart.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Keeps the head of a response, because aiohttp discards it if the framing or the bytes after it are wrong (WHK-02)."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from http import HTTPStatus

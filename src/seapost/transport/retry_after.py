@@ -1,7 +1,5 @@
 """Parses the untrusted `Retry-After` header of a response (RFC 9110, section 10.2.3; F26)."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime

@@ -19,8 +19,6 @@ With *Answered: no*, the deliveries are retried in progressively smaller batches
 event and lets the others complete.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Final

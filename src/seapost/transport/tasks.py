@@ -1,7 +1,5 @@
 """Ends tasks that run a broker's client, which may swallow a cancellation."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 from typing import Any

@@ -4,8 +4,6 @@ The interval between requests grows with each episode of overload and shrinks wi
 just below the endpoint's limit. Within an episode, each further refusal doubles the pause before the next request.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Final
 

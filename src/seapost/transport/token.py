@@ -8,8 +8,6 @@ Audience, scope and purpose are exact strings, without wildcards, lists or hiera
 contain any part of a token.
 """
 
-from __future__ import annotations
-
 import hmac
 import time
 from collections.abc import Iterable, Mapping

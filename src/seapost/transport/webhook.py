@@ -3,15 +3,13 @@
 The dispatcher writes the receipt itself, so it is a `WebhookReceipt`, and only routes that expect one are sent.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections import deque
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
-from typing import Final, Self, TypeVar, override
+from typing import Final, Self, override
 from uuid import UUID
 
 from seapost.contracts.receipt_registry import WEBHOOK_RECEIPT
@@ -29,7 +27,6 @@ from seapost.transport.webhook_peer import OnGone, Peer, WebhookCall, misrouted
 CONCURRENCY: Final = 16
 CONCURRENCY_MAX: Final = 256
 HUNG_REMEMBERED_MAX: Final = 1_024
-T = TypeVar("T")
 
 _WAITING: Final = Retryable(
     ErrorCode.CAPACITY_PROTECTED, "endpoint_waiting", counted=False, failure=Failure(Blame.NONE)
@@ -131,13 +128,13 @@ class WebhookTransport(BaseTransport):
                     else:
                         await self._send(claim, call, position)
 
-        def by_event(values: dict[int, T]) -> dict[UUID, T]:
+        def by_event[T](values: dict[int, T]) -> dict[UUID, T]:
             return {claims[position].fence.event_id: value for position, value in values.items()}
 
         with suppress(TimeoutError), reporting(on_progress, lambda: (by_event(call.outcomes), by_event(call.running))):
             async with asyncio.timeout_at(deadline.at), asyncio.TaskGroup() as group:
                 for _ in range(min(self._concurrency, len(claims))):
-                    _ = group.create_task(work())
+                    group.create_task(work())
         peer.revise(call)
         unsent = replace(NOT_SENT, backoff_seconds=0.0)  # the destination's hold or circuit breaker keeps it back
         return [call.outcomes.get(position, unsent) for position in range(len(claims))]

@@ -1,7 +1,5 @@
 """The body and signature of a webhook request: Standard Webhooks, optionally as a structured CloudEvent (WHK-01)."""
 
-from __future__ import annotations
-
 import base64
 import hmac
 import json

@@ -8,8 +8,6 @@ serializes back to the same bytes has no duplicate names, so it is parsed only o
 goes through the contract classes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace

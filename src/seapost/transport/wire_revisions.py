@@ -1,7 +1,5 @@
 """The `revisions` of a delivery request, which a projection gets only after it has asked for them."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from pydantic import Field

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
@@ -10,8 +11,6 @@ from seapost.projections.problems import producer_problems
 from seapost.store import projection_feed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from seapost.database.pool import SyncPool
     from seapost.projections.projection import Projection
     from seapost.upkeep.producers import Producers

@@ -3,28 +3,23 @@
 A dispatcher reports them with its deliveries. Events fetched from a producer or an archive have none (OPS-11).
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+from psycopg import Connection
 
 from seapost.contracts.envelope import read_envelope
 from seapost.model.delivery import UnroutedRevision
+from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import ArchiveUnreadable
 from seapost.store import completeness as store
 from seapost.store import projections
 from seapost.store.projections import AggregateKey, Gap
 from seapost.upkeep.archive.reading import sealed_archive
 from seapost.upkeep.archive.source import marked_envelopes
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
-
-    from psycopg import Connection
-
-    from seapost.model.delivery_set import ProjectionTarget
 
 HOLES_MAX: Final = 200_000
 ASKED_TOGETHER: Final = 1_000

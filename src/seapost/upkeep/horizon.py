@@ -5,8 +5,6 @@ deliver to it or delivered recently, and each outbox records a new horizon befor
 the consumer's own database is exempt from both, because it keeps its receipts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
 from functools import partial
@@ -90,7 +88,7 @@ class Expiry:
         connection, name, expiry, days = self._connection, horizon.consumer, horizon.expiry, self._days
         if name is not None and horizon.event_id is not None:
             for outbox in outboxes:  # it may be new, restored or upgraded
-                _ = store.announce(outbox, name, horizon.event_id, is_reached=True, is_local=False)
+                store.announce(outbox, name, horizon.event_id, is_reached=True, is_local=False)
         if name is None or expiry is None or days is None or horizon.exemption is not None:
             return 0, []
         holders = holders_of(connection, horizon, outboxes)

@@ -11,23 +11,18 @@ database has is either lost, as in a restore, or from a database that is not nam
 Any other is untraced. That fails no proof, but each one says so.
 """
 
-from __future__ import annotations
-
 from collections import Counter
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from uuid import UUID
 
+from psycopg import Connection
+
+from seapost.model.delivery_set import ProjectionTarget
 from seapost.store import completeness as store
 from seapost.store.projection_feed import FIRST
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from psycopg import Connection
-
-    from seapost.model.delivery_set import ProjectionTarget
 
 PAGE: Final = 5_000
 LISTED_MAX: Final = 10_000

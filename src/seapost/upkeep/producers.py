@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from hashlib import sha256
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 from uuid import UUID
 
 import psycopg
@@ -31,6 +31,7 @@ from seapost.model.errors import ArchiveUnreadable, NotReady, SeapostError
 from seapost.projections.problems import producer_problems
 from seapost.store import completeness as store
 from seapost.store import projection_feed, projections
+from seapost.store.completeness import NamedArchive, Produced
 from seapost.store.projection_feed import FIRST
 from seapost.upkeep.archive.reading import sealed_archive
 from seapost.upkeep.archive.source import owed_envelopes
@@ -40,11 +41,9 @@ from seapost.upkeep.origins import Origins, trace
 if TYPE_CHECKING:
     from seapost.projections.completeness import Coverage
     from seapost.projections.projection import Projection
-    from seapost.store.completeness import NamedArchive, Produced
 
 Connection = psycopg.Connection[Any]
 Connect = Callable[[], AbstractContextManager[Connection]]
-ItemT = TypeVar("ItemT")
 
 PAGE: Final = 5_000
 COPIED_TOGETHER: Final = 200
@@ -90,7 +89,7 @@ class Producers:
             for name, connect in self.databases.items():
                 with _reading(name):
                     producer = stack.enter_context(connect())
-                    _ = store.known(producer, event_ids=())
+                    store.known(producer, event_ids=())
                     opened[name] = producer
             return trace(connection, opened, projection.target)
 
@@ -209,7 +208,7 @@ class _Comparison:
                 for part in _batches(live, COPIED_TOGETHER):
                     events = store.envelopes(producer, event_ids=part)
                     note_preceding(self.local, producer, handled, (envelope for _, envelope in events))
-                    _ = projections.accept(self.local, events=events)
+                    projections.accept(self.local, events=events)
             self._count(live)
         for archive, digests in purged.items():
             if not store.is_archive_settled(self.local, target=self.projection.target, archive=archive):
@@ -235,7 +234,7 @@ class _Comparison:
                     is_whole = is_whole and not kept
                     wanted = [event for event in events if event[0] in absent and event[0] not in kept]
                     if self.copies and wanted:
-                        _ = projections.accept(self.local, events=wanted)
+                        projections.accept(self.local, events=wanted)
                     self._count(_digests(wanted))
             except ArchiveUnreadable as error:
                 self.unread[archive.name] = _described(error)
@@ -247,7 +246,7 @@ class _Comparison:
         try:
             wanted = (event for event in self._handled(archive) if event[0] in digests)
             for events in _batches(wanted if self.copies else (), COPIED_TOGETHER):
-                _ = projections.accept(self.local, events=events)
+                projections.accept(self.local, events=events)
         except ArchiveUnreadable as error:
             self.unread[archive.name] = _described(error)
             return
@@ -287,7 +286,7 @@ def _digests(events: Iterable[tuple[UUID, bytes]]) -> dict[UUID, bytes]:
     return {event_id: sha256(envelope).digest() for event_id, envelope in events}
 
 
-def _batches(items: Iterable[ItemT], size: int) -> Iterator[list[ItemT]]:
+def _batches[ItemT](items: Iterable[ItemT], size: int) -> Iterator[list[ItemT]]:
     rest = iter(items)
     while batch := list(islice(rest, size)):
         yield batch

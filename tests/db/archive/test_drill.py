@@ -1,7 +1,5 @@
 """Events can be purged only after their archive has been restored into an empty database."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess
@@ -133,10 +131,10 @@ def test_a_damaged_archive_or_a_database_in_use_ends_the_drill(
     """Nothing is restored from an archive that does not verify, nor into a database that holds events."""
     sealed = _sealed(database, kernel, tmp_path)
     with pytest.raises(NotForRestoring):
-        _ = _drill(kernel, tmp_path, database)
+        _drill(kernel, tmp_path, database)
     next((tmp_path / sealed.source_id).glob("events-*")).write_bytes(b"x")
     with pytest.raises(ArchiveUnreadable, match="size or digest"):
-        _ = _drill(kernel, tmp_path, target)
+        _drill(kernel, tmp_path, target)
 
 
 @pytest.mark.req("SEC-05", "RET-07")
@@ -159,7 +157,7 @@ def test_a_drill_that_is_killed_leaves_nothing_in_the_way(
     database: TestDatabase, kernel: Kernel, tmp_path: Path
 ) -> None:
     """The next drill starts a new server, removes the old one, and restores everything."""
-    _ = _sealed(database, kernel, tmp_path)
+    _sealed(database, kernel, tmp_path)
     command = [PROGRAM, "archive", "drill", str(tmp_path)]
     killed = subprocess.Popen(command, cwd=ROOT, stdout=subprocess.DEVNULL, env={**os.environ})
     folders = Path(tempfile.gettempdir())

@@ -1,7 +1,5 @@
 """Each old, finished event is archived once, however the export is interrupted."""
 
-from __future__ import annotations
-
 import random
 import shutil
 import subprocess
@@ -127,7 +125,7 @@ def test_an_export_that_is_killed_anywhere_is_gone_on_with(
     )
     codes = done.stdout.split()
     assert codes.count("-9") >= 10, f"seed {seed}: {done.stdout}"
-    _ = kit.export(database, tmp_path)
+    kit.export(database, tmp_path)
     assert kit.archived(lean_kernel) == events, f"seed {seed}"
     assert lean_kernel.rows(
         "select source_kind, registered_count from seapost.archives where sealed_at is not null"
@@ -149,7 +147,7 @@ def test_an_unsealed_archive_whose_files_are_lost_is_written_again(
     with monkeypatch.context() as patched:
         patched.setattr(store, "seal", _interrupted)
         with pytest.raises(KeyboardInterrupt):
-            _ = kit.export(database, first)
+            kit.export(database, first)
     [folder] = first.iterdir()
     root = first
     if loss == "file":
@@ -217,7 +215,7 @@ def test_an_unfinished_event_cannot_be_registered(database: TestDatabase, lean_k
                 digests=[found.digest],
             )
         with pytest.raises(InvalidArgument):
-            _ = store.begin(
+            store.begin(
                 connection,
                 kind="event",
                 before=datetime.now(UTC) + timedelta(days=1),

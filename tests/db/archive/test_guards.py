@@ -1,7 +1,5 @@
 """The records of an archive are as immutable as its events."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import LiteralString
 
@@ -26,7 +24,7 @@ def test_a_sealed_archive_and_its_baseline_are_never_changed(
     database: TestDatabase, lean_kernel: Kernel, tmp_path: Path
 ) -> None:
     """Not even the owner of the tables can update or delete them; only the location can change."""
-    _ = kit.finished(lean_kernel, 3)
+    kit.finished(lean_kernel, 3)
     [sealed] = kit.export(database, tmp_path)
     archive_id = lean_kernel.value("select archive_id from seapost.archive where source_id = %s", sealed.source_id)
     old_events.approve(lean_kernel, archive_id)

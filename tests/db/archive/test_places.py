@@ -1,7 +1,5 @@
 """Archives behave the same in a directory and in an object store, and no address contains credentials."""
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable
@@ -45,7 +43,7 @@ def test_an_archive_is_written_and_verified_wherever_it_is_kept(
     database: TestDatabase, lean_kernel: Kernel, tmp_path: Path, make: Callable[[Path], Place]
 ) -> None:
     """Both have the same files and verification result, and a missing file is detected."""
-    _ = kit.finished(lean_kernel, 12)
+    kit.finished(lean_kernel, 12)
     root = make(tmp_path)
     with database.connect("keeper", autocommit=True) as connection:
         [sealed] = Export(connection, root, kind="event", before=kit.border(), actor="keeper").run()
@@ -54,7 +52,7 @@ def test_an_archive_is_written_and_verified_wherever_it_is_kept(
     assert verify(place).is_complete
     assert place.size("nothing") is None
     with pytest.raises(ArchiveUnreadable):
-        _ = place.read("nothing")
+        place.read("nothing")
 
 
 @pytest.mark.req("RET-05")
@@ -85,7 +83,7 @@ def test_a_file_is_never_replaced(
 def test_an_address_with_credentials_or_of_another_kind_is_refused(address: str) -> None:
     """What is stored in the database and shown in lists can hold no secret."""
     with pytest.raises(InvalidSetting) as caught:
-        _ = open_place(address)
+        open_place(address)
     assert "secret" not in str(caught.value)
 
 

@@ -1,7 +1,5 @@
 """A projection rebuild reads purged events from their archives."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 
@@ -68,7 +66,7 @@ def test_a_missing_or_wrong_archive_is_no_source(
         text = (folder / MANIFEST).read_text().replace(sealed.source_id, "another")
         (folder / MANIFEST).write_text(text)
     with pytest.raises(ArchiveUnreadable):
-        _ = _rebuild(database)
+        _rebuild(database)
     assert accounts.state(kernel, "2") == "building"
 
 

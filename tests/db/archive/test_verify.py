@@ -1,7 +1,5 @@
 """A wrong, missing or unfinished archive never counts as complete, and the first fault is named with its location."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path
@@ -69,7 +67,7 @@ def _facts(change: Callable[[dict[str, object]], object]) -> Damage:
         def changed(lines: list[bytes]) -> list[bytes]:
             envelope, facts = parts_of(lines[2])
             document = json.loads(facts)
-            _ = change(document)
+            change(document)
             return [*lines[:2], line_of(envelope, json.dumps(document)), *lines[3:]]
 
         kit.rewrite(place, name, changed)
@@ -105,7 +103,7 @@ def test_every_damage_is_found_and_named(
     database: TestDatabase, lean_kernel: Kernel, tmp_path: Path, damage: Damage, line: int, words: str
 ) -> None:
     """Whatever is lost, altered, moved or forged: the archive is not complete, and the verdict says where and why."""
-    _ = kit.finished(lean_kernel, 12)
+    kit.finished(lean_kernel, 12)
     [sealed] = kit.export(database, tmp_path)
     place = Folder(tmp_path).inside(sealed.source_id)
     [name] = [path.name for path in Path(place.location).glob("events-*")]
@@ -120,7 +118,7 @@ def test_the_database_must_have_sealed_this_very_archive(
     database: TestDatabase, lean_kernel: Kernel, tmp_path: Path
 ) -> None:
     """An internally consistent archive is still compared with the database's record."""
-    _ = kit.finished(lean_kernel, 5)
+    kit.finished(lean_kernel, 5)
     [sealed] = kit.export(database, tmp_path)
     records = store.archives(lean_kernel.connection)
     verdict = kit.checked(tmp_path, sealed)
@@ -138,7 +136,7 @@ def test_a_manifest_that_says_something_else_is_not_sealed(
     database: TestDatabase, lean_kernel: Kernel, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, field: str
 ) -> None:
     """The database compares each field of the manifest with what it registered, and refuses to seal a mismatch."""
-    _ = kit.finished(lean_kernel, 5)
+    kit.finished(lean_kernel, 5)
     seal = store.seal
 
     def forged(connection: object, *, archive_id: int, manifest: bytes, actor: str) -> None:
@@ -149,5 +147,5 @@ def test_a_manifest_that_says_something_else_is_not_sealed(
 
     monkeypatch.setattr(store, "seal", forged)
     with pytest.raises(ArchiveDiffers, match=field):
-        _ = kit.export(database, tmp_path)
+        kit.export(database, tmp_path)
     assert lean_kernel.value("select count(*) from seapost.archive where sealed_at is not null") == 0

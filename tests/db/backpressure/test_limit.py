@@ -1,7 +1,5 @@
 """Back-pressure: append refuses, or waits, when too many deliveries wait for a destination; off by default."""
 
-from __future__ import annotations
-
 import psycopg
 import pytest
 from psycopg import IsolationLevel

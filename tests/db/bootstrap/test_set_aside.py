@@ -1,7 +1,5 @@
 """What was set aside: whole, in sight, and in nobody's way."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from uuid import UUID
@@ -86,7 +84,7 @@ def test_its_bytes_make_the_row_again(database: TestDatabase) -> None:
     """Every column comes back from the quarantine, its hash is that of the bytes, and nobody changes either."""
     kernel = scene.prepare(database)
     write(kernel, replace(GOOD, order_id='a "quoted", (odd) \\ name\n', body=BROKEN))
-    _ = take_over(database)
+    take_over(database)
     assert kernel.value(
         "select (convert_from(q.raw_bytes, 'UTF8')::public.old_outbox) = o"
         " and q.raw_bytes_sha256 = encode(sha256(q.raw_bytes), 'hex')"
@@ -105,7 +103,7 @@ def test_it_counts_as_quarantine_in_a_proof(database: TestDatabase) -> None:
     """A row whose event is not known may have been for any projection; a known one counts where it is folded."""
     kernel = scene.prepare(database)
     write(kernel, replace(GOOD, body=BROKEN))
-    _ = take_over(database)
+    take_over(database)
     counted = "select seapost.completeness_legacy_rows('orders')"
     assert kernel.value(counted) == 0
     kernel.run(
@@ -114,5 +112,5 @@ def test_it_counts_as_quarantine_in_a_proof(database: TestDatabase) -> None:
     )
     assert kernel.value(counted) == 1
     write(kernel, replace(GOOD, id=2, kind="lost"))
-    _ = take_over(database)
+    take_over(database)
     assert kernel.value(counted) == 2

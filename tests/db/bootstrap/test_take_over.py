@@ -1,7 +1,5 @@
 """The take-over of an old outbox: every row ends in its place, whatever is wrong with it."""
 
-from __future__ import annotations
-
 import json
 import time
 from dataclasses import replace
@@ -45,7 +43,7 @@ def test_every_row_ends_in_its_place(each_guard_database: TestDatabase) -> None:
 def test_a_second_run_changes_nothing(database: TestDatabase) -> None:
     """Run to the end twice: the same events, the same rows set aside, and the very same evidence."""
     kernel = scene.prepare(database)
-    _ = legacy.fill(kernel.connection, 200, new_seed())
+    legacy.fill(kernel.connection, 200, new_seed())
     first = finish(database)
     facts = kernel.row(oracle.FACTS)
     second = finish(database)
@@ -57,10 +55,10 @@ def test_one_definition_names_the_pairs_found_and_the_destinations_of_then(datab
     """The quad is fixed, no new event can ever freeze it, and a destination that came later gets no old event."""
     kernel = scene.prepare(database)
     write(kernel, GOOD)
-    _ = take_over(database)
+    take_over(database)
     kernel.route("2", {"order.placed@1": (BILLING, SEARCH, "mail")})
     write(kernel, replace(GOOD, id=2, revision=2))
-    _ = take_over(database)
+    take_over(database)
     assert kernel.rows(
         "select event_type, destination from seapost.delivery_set_members where delivery_set_version = 'bootstrap-1'"
     ) == [("order.placed@1", BILLING)]
@@ -79,7 +77,7 @@ def test_a_pair_that_appears_later_is_set_aside(database: TestDatabase) -> None:
     """The definition is fixed when the take-over begins: what it does not name cannot be under it."""
     kernel = scene.prepare(database)
     write(kernel, GOOD)
-    _ = take_over(database)
+    take_over(database)
     write(kernel, replace(GOOD, id=2, revision=2, kind="shipped"))
     assert take_over(database).set_aside == 1
     assert kernel.rows("select classification, event_type from seapost.outbox_bootstrap_quarantine") == [
@@ -95,7 +93,7 @@ def test_what_the_old_outbox_has_sent_is_delivered_only_by_a_replay(
     database = each_guard_database
     kernel = scene.prepare(database)
     write(kernel, replace(GOOD, sent_at=MOMENT), replace(GOOD, id=2, revision=2))
-    _ = take_over(database)
+    take_over(database)
     published = "select published_at from seapost.outbox_events order by aggregate_revision"
     assert kernel.rows(published) == [(MOMENT,), (None,)]
     (unsent,) = kernel.claim()
@@ -142,7 +140,7 @@ def test_what_the_old_outbox_has_sent_is_archived_and_restored(
 ) -> None:
     """It has a publication, but no acknowledgement."""
     write(scene.prepare(database), replace(GOOD, sent_at=MOMENT))
-    _ = take_over(database)
+    take_over(database)
     time.sleep(1)  # `--before` has whole seconds
     for arguments in (
         ["run", "--to", "archives", "--before", f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S}", "--dsn", database.dsn],
@@ -185,7 +183,7 @@ def test_a_row_that_changed_since_fails_the_golden_run(database: TestDatabase) -
     """There is no evidence while the digest of one old row comes out otherwise than that of its event."""
     kernel = scene.prepare(database)
     write(kernel, GOOD, replace(GOOD, id=2, revision=2))
-    _ = take_over(database)
+    take_over(database)
     kernel.run("""update public.old_outbox set body = '{"total": "2.00"}' where id = 2""")
     ended = finish(database)
     assert (ended.passed, ended.failed, ended.evidence) == (1, ("2",), None)
@@ -196,7 +194,7 @@ def test_rows_that_the_old_code_deleted_are_verified_from_their_events(database:
     """An outbox that deletes what it has published does not stand in the way of the evidence."""
     kernel = scene.prepare(database)
     write(kernel, GOOD, replace(GOOD, id=2, revision=2))
-    _ = take_over(database)
+    take_over(database)
     kernel.run("delete from public.old_outbox where id = 1")
     ended = finish(database)
     assert ended.evidence is not None
@@ -233,5 +231,5 @@ def test_a_wrong_declaration_does_not_set_everything_aside(database: TestDatabas
         with scene.reading(database) as reading:
             settings = BackfillSettings(batch=1, set_aside_max=3)
             with pytest.raises(InvalidSetting, match="4 rows would be quarantined permanently"):
-                _ = Backfill(reading, actor=scene.ACTOR, settings=settings).run()
+                Backfill(reading, actor=scene.ACTOR, settings=settings).run()
         assert kernel.count("outbox_bootstrap_quarantine") == 3

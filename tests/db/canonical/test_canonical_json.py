@@ -1,7 +1,5 @@
 """`canonical_json_v1` writes the same bytes as `rfc8785` for any I-JSON value (REF-02)."""
 
-from __future__ import annotations
-
 import json
 import math
 import struct

@@ -1,7 +1,5 @@
 """`delivery_acknowledge_v1`: a receipt that matches the frozen member, or no acknowledgement at all."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """`delivery_claim_v5`: due deliveries of one destination, oldest first, leased and started in one statement."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import LiteralString
 

@@ -1,7 +1,5 @@
 """Fair lanes: one tenant's backlog postpones the others by a bounded number of claims (F23)."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from datetime import timedelta

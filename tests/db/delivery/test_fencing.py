@@ -1,7 +1,5 @@
 """The fence: each verb needs all four coordinates, and after recovery the old worker has none (CLM-05, CLM-09)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta

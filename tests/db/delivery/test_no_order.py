@@ -1,7 +1,5 @@
 """No order is promised, so nothing waits: a failure delays its own delivery and no other."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

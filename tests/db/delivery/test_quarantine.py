@@ -1,7 +1,5 @@
 """`delivery_quarantine_v4`: what cannot be processed is isolated in sight, for good, and never passed off as done."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """`delivery_recover_v2`: the only way back from an expired lease, and what becomes of suspects (F20)."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import LiteralString
 from uuid import UUID

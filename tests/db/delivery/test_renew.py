@@ -1,7 +1,5 @@
 """`delivery_renew_v1`: what still runs keeps its lease; equality of attempt and token decides."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """`delivery_retry_v3`: the attempt ends as retryable, and the delivery is pending again after its delay."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """`tenant_concurrency`: claims keep each tenant within its limit, and the tenants below it take turns (F23)."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """`delivery_set_activate_v1`: one active definition, chosen by version and digest, forward only."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

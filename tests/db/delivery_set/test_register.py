@@ -1,7 +1,5 @@
 """`delivery_set_register_v1`: insert or compare, and every rejection of SET-14 in the database itself."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """`destination_set_fair_lanes_v1`: an operational setting, audited, outside every delivery set."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.kit.builders import BILLING, SEARCH

@@ -1,7 +1,5 @@
 """From append to receipt: the whole walk with a real database and scripted consumers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import replace

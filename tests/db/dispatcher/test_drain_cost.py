@@ -1,7 +1,5 @@
 """What a delivery costs, counted and not timed: round trips, digests, and documents built."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """A destination that hangs takes nothing that another one needs: connections, lanes, threads, turns (F23)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Leases while a call runs, when it runs too long, and when somebody else has taken over."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Stop: no new claim, calls may finish, the rest is given back, no lease is left (F16)."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from dataclasses import replace

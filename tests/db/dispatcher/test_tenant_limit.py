@@ -1,7 +1,5 @@
 """Dispatchers under `tenant_concurrency` (F23)."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections import Counter

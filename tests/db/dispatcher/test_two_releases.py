@@ -1,7 +1,5 @@
 """Two releases of an application at work at once: what only the newer one knows waits for it (F65)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Sleep and wake with a real server: notifications when somebody sleeps, polling always, sweeps for what is late."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

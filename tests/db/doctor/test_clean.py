@@ -1,7 +1,5 @@
 """What legitimately varies is no drift: guard levels, server versions, partitions, logins, a restored dump."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

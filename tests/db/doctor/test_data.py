@@ -1,7 +1,5 @@
 """`doctor` finds what a restore or logical replication leaves wrong, in all three packages."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import uuid

@@ -1,7 +1,5 @@
 """The doctor finds every drift that can be planted, names the object and what differs, and would exit with 1."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

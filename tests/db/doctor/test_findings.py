@@ -1,8 +1,6 @@
 # ruff: noqa: E501 - statements and messages are each one line
 """What the doctor says beyond drift: broken facts, an unwise server, logins with too much, what it could not see."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 

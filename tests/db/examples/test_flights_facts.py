@@ -4,8 +4,6 @@ A few flights are delivered here without processes; then somebody with all right
 that is rolled back afterwards, and the evidence must say what is wrong.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import ExitStack

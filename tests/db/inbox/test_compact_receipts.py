@@ -1,7 +1,5 @@
 """A standard receipt is stored without its JSON, and every reader gets the bytes that were written."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """The targeted receipt read, in process and over HTTP: found, not_found or conflicting, and nothing else."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from typing import Any

@@ -1,7 +1,5 @@
 """`inbox_read_v1`: one receipt by its complete identity, and nothing else."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """Receipt and effect are one transaction, whatever a handler, a connection or a concurrent delivery does."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import io

@@ -1,7 +1,5 @@
 """`inbox_receive_v1`: the first receipt of an event, for ever, written in the consumer's own transaction."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from uuid import UUID
 

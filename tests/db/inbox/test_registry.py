@@ -1,7 +1,5 @@
 """A delivery's coordinates are resolved in the consumer's own copy of the registry, never taken from the call."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from dataclasses import replace
 

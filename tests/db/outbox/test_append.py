@@ -1,7 +1,5 @@
 """`outbox_append_v1`: the event and exactly its deliveries, in the caller's own transaction."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 import psycopg

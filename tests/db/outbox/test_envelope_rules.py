@@ -1,7 +1,5 @@
 """The rules of the canonical event envelope, as the database enforces them against any producer (REF-01)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any

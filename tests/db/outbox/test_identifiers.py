@@ -1,7 +1,5 @@
 """`outbox_is_identifier` and the Python rule give one verdict, character by character (F11)."""
 
-from __future__ import annotations
-
 import unicodedata
 
 import pytest

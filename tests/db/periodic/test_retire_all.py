@@ -1,7 +1,5 @@
 """`restored copy` leaves a copy of production nothing to deliver."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import timedelta
 

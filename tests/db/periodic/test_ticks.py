@@ -1,7 +1,5 @@
 """Each tick of a periodic event is appended once, or `status` says why not."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """`quarantine_acknowledge_v1`: an operator has seen it, once, on record; the delivery stays where it is."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 import pytest

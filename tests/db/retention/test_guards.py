@@ -1,7 +1,5 @@
 """Only an audited purge deletes events, in any partition (STO-02, SEC-05)."""
 
-from __future__ import annotations
-
 import psycopg
 import pytest
 from psycopg import sql
@@ -30,9 +28,9 @@ def test_partitions_that_retention_made_are_guarded_like_the_first(
     old = old_events.delivered(kernel, clock, 2)
     work = Retention(each_guard_database.connect("keeper", autocommit=True), actor="tester")
     work.extend()
-    _ = old_events.archive(kernel, old[:1])
+    old_events.archive(kernel, old[:1])
     clock.advance(old_events.OLD.total_seconds())
-    _ = old_events.delivered(kernel, clock, 1)
+    old_events.delivered(kernel, clock, 1)
     assert work.remove("event") is not None
     for table, column in FACTS.items():
         found = sql.SQL("select distinct tableoid::regclass::text from seapost.{}").format(sql.Identifier(table))

@@ -1,7 +1,5 @@
 """A legal hold retains exactly the events in its scope, while it is active (RET-08)."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from uuid import UUID
 
@@ -47,7 +45,7 @@ def test_a_hold_keeps_what_it_names_until_it_is_released_or_ends(
     kernel.append(old[-1])
     old_events.settle(kernel)
     old_events.split(kernel)
-    _ = old_events.archive(kernel, old)
+    old_events.archive(kernel, old)
     clock.advance(old_events.OLD.total_seconds())
     named, same_type, other = (builders.event_id_of(text) for text in old)
     expected = {"everything": {named, same_type, other}, "event_type": {named, same_type}}.get(scope, {named})
@@ -57,7 +55,7 @@ def test_a_hold_keeps_what_it_names_until_it_is_released_or_ends(
         store.release(keeper, hold_id, reason="closed", actor="ben")
         assert _staying(kernel) == set()
         until = clock.now + timedelta(days=1)
-        _ = store.hold(keeper, _held(scope, named), until=until, reason="case 8", actor="ann")
+        store.hold(keeper, _held(scope, named), until=until, reason="case 8", actor="ann")
         assert _staying(kernel) == expected
         clock.advance(timedelta(days=1).total_seconds())
         removal = Retention(keeper, actor="tester").remove("event")

@@ -1,7 +1,5 @@
 """Creating future partitions does not disturb other work, and no append fails for lack of one (F71)."""
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
@@ -53,7 +51,7 @@ def test_partitions_lie_ready_and_appends_need_none(
     assert len(borders(kernel)) == 3
     for _ in range(5):
         clock.advance(timedelta(days=400).total_seconds())
-        _ = old_events.delivered(kernel, clock, 2)
+        old_events.delivered(kernel, clock, 2)
     assert store.status(kernel.connection)[0].ahead_count == 0
     extend(each_guard_database)
     assert store.status(kernel.connection)[0].ahead_count == 2
@@ -82,7 +80,7 @@ MARKS = "select count(*) from pg_constraint where conname ~ '^(split|ends)_'"
 def test_a_big_partition_is_read_before_it_is_split(lean_kernel: Kernel) -> None:
     """A partition too large to scan under a lock first gets a validated check constraint, which is then dropped."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
-    _ = old_events.delivered(kernel, clock, 5)
+    old_events.delivered(kernel, clock, 5)
     kernel.run(SMALL)
     steps = 0
     while not kernel.value("select seapost.retention_extend_v1('event', 1000)"):
@@ -96,20 +94,20 @@ def test_a_big_partition_is_read_before_it_is_split(lean_kernel: Kernel) -> None
 def test_a_split_that_was_given_up_closes_no_door(database: TestDatabase, lean_kernel: Kernel) -> None:
     """The next run undoes a split that stopped after its first step, however much later, and appends succeed."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
-    _ = old_events.delivered(kernel, clock, 5)
+    old_events.delivered(kernel, clock, 5)
     kernel.run(SMALL)
     assert not kernel.value("select seapost.retention_extend_v1('event', 1000)")
     assert kernel.value(MARKS) == len(TABLES)
     clock.advance(old_events.OLD.total_seconds())
     extend(database)
     assert kernel.value(MARKS) == 0
-    _ = old_events.delivered(kernel, clock, 1)
+    old_events.delivered(kernel, clock, 1)
 
 
 def prepared(kernel: Kernel) -> Clock:
     """Stop the split of a big partition just before its last step."""
     clock = Clock(kernel.connection)
-    _ = old_events.delivered(kernel, clock, 5)
+    old_events.delivered(kernel, clock, 5)
     kernel.run(SMALL)
     for _ in range(1 + len(TABLES)):
         assert not kernel.value("select seapost.retention_extend_v1('event', 1000)")

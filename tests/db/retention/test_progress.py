@@ -1,7 +1,5 @@
 """A purge commits its progress in small steps, and its lag can be monitored (F68, F71)."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import timedelta
 
@@ -29,14 +27,14 @@ def test_the_examination_goes_on_where_another_one_stopped(database: TestDatabas
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     old = old_events.delivered(kernel, clock, 10)
     old_events.split(kernel)
-    _ = old_events.archive(kernel, old)
+    old_events.archive(kernel, old)
     clock.advance(old_events.OLD.total_seconds())
     seen: list[int] = []
     for _ in range(3):
         with database.connect("keeper", autocommit=True) as keeper:
             run_id = store.begin(keeper, "event", actor="tester")
             assert run_id is not None
-            _ = store.examine(keeper, run_id, limit=4)
+            store.examine(keeper, run_id, limit=4)
             seen.append(store.run(keeper, run_id).examined_count)
     assert seen == [4, 8, 10]
 
@@ -48,7 +46,7 @@ async def test_what_is_behind_is_exported_until_it_has_left(database: TestDataba
     for _ in range(3):
         old = old_events.delivered(kernel, clock, 40)
         old_events.split(kernel)
-        _ = old_events.archive(kernel, old)
+        old_events.archive(kernel, old)
         clock.advance(MONTH)
     clock.advance(4 * MONTH)
     kernel.run("analyze seapost.event")
@@ -81,13 +79,13 @@ def test_neither_a_reader_nor_a_refused_removal_costs_an_append_its_partition(
 ) -> None:
     """A long query delays new partitions but not appends. Retained events do not block new partitions."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
-    _ = old_events.delivered(kernel, clock, 3)  # in no archive, so they are never purged
+    old_events.delivered(kernel, clock, 3)  # in no archive, so they are never purged
     work = Retention(database.connect("keeper", autocommit=True), actor="tester", settings=BUSY)
     reader = database.connect()
     reader.execute("select count(*) from seapost.event")
     with pytest.raises(EventsInUse, match=f"process {reader.info.backend_pid}"):
         work.extend()
-    _ = old_events.delivered(kernel, clock, 1)
+    old_events.delivered(kernel, clock, 1)
     reader.rollback()
     for _ in range(6):
         work.extend()
@@ -95,6 +93,6 @@ def test_neither_a_reader_nor_a_refused_removal_costs_an_append_its_partition(
             assert work.remove("event") is None
         assert store.status(kernel.connection)[0].ahead_count >= 2
         clock.advance(MONTH)
-        _ = old_events.delivered(kernel, clock, 1)
+        old_events.delivered(kernel, clock, 1)
     assert kernel.value("select count(*) from seapost.retention_run where state = 'refused'") > 0
     assert kernel.count("event") == 10

@@ -1,7 +1,5 @@
 """A projection's receipts are deleted only after its retirement and their events' purge (RET-10, RET-11, AMB-42)."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import LiteralString
 
@@ -72,7 +70,7 @@ def refusal(kernel: Kernel, name: str = VIEW, version: str = "2") -> str:
     """Why the deletion is refused; no receipt is deleted."""
     before = kernel.count("inbox_receipt")
     with pytest.raises(ReceiptsStay) as caught:
-        _ = delete(kernel, name, version)
+        delete(kernel, name, version)
     assert kernel.count("inbox_receipt") == before
     return str(caught.value)
 
@@ -88,7 +86,7 @@ def test_a_rebuild_that_lacks_events_keeps_them(database: TestDatabase, lean_ker
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     old = old_events.delivered(kernel, clock, 4)
     old_events.split(kernel)
-    _ = old_events.archive(kernel, old)
+    old_events.archive(kernel, old)
     register(kernel, "1")
     fold(kernel, "1", old)
     clock.advance(old_events.OLD.total_seconds())
@@ -96,7 +94,7 @@ def test_a_rebuild_that_lacks_events_keeps_them(database: TestDatabase, lean_ker
     assert kernel.value("select seapost.retention_examine_v1(%s::int, 100)", run_id) == "examined"
     register(kernel, "2")  # just before the partition swap
     with pytest.raises(EventsStay, match="every event must be retained: not_projected 4"):
-        _ = remove(database)
+        remove(database)
     fold(kernel, "2", old)
     found = remove(database)
     assert found is not None
@@ -135,7 +133,7 @@ def test_receipts_of_a_retired_version_follow_their_events(database: TestDatabas
         old_events.identifier(clock.now),
     )
     assert "not in an approved archive" in refusal(kernel)
-    _ = old_events.archive(kernel, old[:5])
+    old_events.archive(kernel, old[:5])
     assert delete(kernel) == 0  # archived, but still here
     found = remove(database)
     assert found is not None
@@ -193,15 +191,15 @@ def test_whatever_refers_to_a_retired_version_keeps_its_receipts(database: TestD
     kernel.register(builders.canonical(builders.definition_document("9", [line])))
     retire(kernel, clock, "2")
     clock.advance(HALF_A_YEAR.total_seconds())
-    _ = old_events.archive(kernel, old)
+    old_events.archive(kernel, old)
     assert remove(database) is not None
     for words, reference in REFERENCES.items():
         with kernel.connection.transaction(force_rollback=True):
             kernel.run(reference)
             with pytest.raises(ReceiptsStay, match=words), kernel.connection.transaction():
-                _ = store.delete_receipts(kernel.connection, VIEW, "2", limit=2, actor="tester")
+                store.delete_receipts(kernel.connection, VIEW, "2", limit=2, actor="tester")
     with kernel.connection.transaction(force_rollback=True):
-        _ = store.hold(kernel.connection, Held(event_type=PLACED), until=None, reason="case 7", actor="ann")
+        store.hold(kernel.connection, Held(event_type=PLACED), until=None, reason="case 7", actor="ann")
         assert delete(kernel) == 0
     assert delete(kernel) == 2
 

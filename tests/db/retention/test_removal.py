@@ -1,7 +1,5 @@
 """`Retention` purges expired partitions, and retains the events that are still needed, each with its reason."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 from uuid import UUID
@@ -51,7 +49,7 @@ def test_archived_events_leave_with_all_their_facts(
     clock.advance(old_events.OLD.total_seconds())
     young = old_events.delivered(kernel, clock, 3)
     source = set(kernel.rows("select event_id, digest from seapost.source_events"))
-    _ = old_events.archive(kernel, [*old, *young])
+    old_events.archive(kernel, [*old, *young])
     found = removed(each_guard_database)
     assert (found.examined, found.left, found.stay_counts) == (20, 20, {})
     assert [kernel.count(table) for table in KINDS] == [3] * 6
@@ -70,7 +68,7 @@ def test_an_event_that_left_is_recognised(each_guard_database: TestDatabase, ker
     """Appending the same bytes again changes nothing; other bytes with the same ID are refused."""
     old = old_events.delivered(kernel, clock, 4)
     old_events.split(kernel)
-    _ = old_events.archive(kernel, old)
+    old_events.archive(kernel, old)
     clock.advance(old_events.OLD.total_seconds())
     assert removed(each_guard_database).left == 4
     assert kernel.append(old[0]) == 0
@@ -91,7 +89,7 @@ def test_a_revision_that_left_is_still_taken(strict_database: TestDatabase, stri
     kernel, clock = strict_kernel, Clock(strict_kernel.connection)
     old = old_events.delivered(kernel, clock, 1)
     old_events.split(kernel)
-    _ = old_events.archive(kernel, old)
+    old_events.archive(kernel, old)
     clock.advance(old_events.OLD.total_seconds())
     assert removed(strict_database).left == 1
     again = json.loads(old[0])
@@ -119,18 +117,18 @@ def test_old_is_not_deletable(each_guard_database: TestDatabase, kernel: Kernel,
     quarantined = stays("quarantined")
     assert kernel.quarantine(kernel.claim_one()) == []
     leased = stays("leased")
-    _ = kernel.claim_one(lease=timedelta(days=1))
+    kernel.claim_one(lease=timedelta(days=1))
     waiting = stays("unfinished")
     old_events.split(kernel)
-    _ = old_events.archive(kernel, [*gone, held, half, quarantined, leased, waiting])
+    old_events.archive(kernel, [*gone, held, half, quarantined, leased, waiting])
     event_id = builders.event_id_of(held)
-    _ = kernel.value("select seapost.retention_hold_v1('event', null, null, null, %s, null, 'case 7', 'ann')", event_id)
+    kernel.value("select seapost.retention_hold_v1('event', null, null, null, %s, null, 'case 7', 'ann')", event_id)
     clock.advance(old_events.OLD.total_seconds())
     found = removed(each_guard_database)
     assert {str(event_id): reason for event_id, reason in found.examples} == names
     assert (found.left, kernel.count("event")) == (5, 5)
     old_events.settle(kernel)  # retained events are delivered normally
-    _ = kernel.recover()
+    kernel.recover()
     clock.advance(1)
     old_events.settle(kernel)
 
@@ -141,7 +139,7 @@ def test_the_plan_says_the_same_and_changes_nothing(
     """The plan has the same counts as the purge, and works in a read-only session."""
     old = old_events.delivered(kernel, clock, 9)
     old_events.split(kernel)
-    _ = old_events.archive(kernel, old[:6])
+    old_events.archive(kernel, old[:6])
     clock.advance(old_events.OLD.total_seconds())
     with each_guard_database.connect("auditor", autocommit=True) as connection:
         connection.execute("set default_transaction_read_only = on")
@@ -169,12 +167,12 @@ def test_an_open_reader_postpones_the_removal_and_stops_nobody(database: TestDat
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     old = old_events.delivered(kernel, clock, 3)
     old_events.split(kernel)
-    _ = old_events.archive(kernel, old)
+    old_events.archive(kernel, old)
     clock.advance(old_events.OLD.total_seconds())
     reader = database.connect()
     reader.execute("select count(*) from seapost.event")
     with pytest.raises(EventsInUse, match=f"process {reader.info.backend_pid}"):
-        _ = retention(database, patience_seconds=0).remove("event")
+        retention(database, patience_seconds=0).remove("event")
     assert kernel.count("event") == 3
     reader.rollback()
     assert removed(database).left == 3
@@ -183,7 +181,7 @@ def test_an_open_reader_postpones_the_removal_and_stops_nobody(database: TestDat
 def refusal(database: TestDatabase) -> str:
     """Why the purge is refused."""
     with pytest.raises(EventsStay) as caught:
-        _ = retention(database).remove("event")
+        retention(database).remove("event")
     return str(caught.value)
 
 
@@ -193,7 +191,7 @@ def test_neither_snapshot_nor_projection_takes_the_place_of_an_archive(
 ) -> None:
     """Nothing is purged without an archive of the events. Neither a proof nor a projection's state replaces it."""
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
-    _ = old_events.delivered(kernel, clock, 3)
+    old_events.delivered(kernel, clock, 3)
     old_events.split(kernel)
     clock.advance(old_events.OLD.total_seconds())
     assert "a projection is no substitute" in refusal(database)
@@ -211,9 +209,9 @@ def test_a_wrong_or_unproven_archive_lets_nothing_go(database: TestDatabase, lea
     clock.advance(old_events.OLD.total_seconds())
     archive_id = old_events.archive(kernel, old[:1], baseline=False)
     old_events.approve(kernel, archive_id, manifest=b"another")
-    _ = old_events.archive(kernel, old[1:2], sealed=False, baseline=False)
+    old_events.archive(kernel, old[1:2], sealed=False, baseline=False)
     assert "events is in an approved archive" in refusal(database)
-    _ = old_events.archive(kernel, old[2:], wrong=old[2:])
+    old_events.archive(kernel, old[2:], wrong=old[2:])
     assert "differs from the database for 1 events" in refusal(database)
     assert kernel.count("event") == 3
 
@@ -224,7 +222,7 @@ def test_a_hold_that_comes_meanwhile_is_kept(database: TestDatabase, lean_kernel
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     old = old_events.delivered(kernel, clock, 5)
     old_events.split(kernel)
-    _ = old_events.archive(kernel, old)
+    old_events.archive(kernel, old)
     clock.advance(old_events.OLD.total_seconds())
     run_id = kernel.value("select seapost.retention_begin_v1('event', 'tester')")
     assert kernel.value("select seapost.retention_examine_v1(%s::int, 100)", run_id) == "examined"
@@ -245,7 +243,7 @@ def test_a_hold_does_not_keep_later_partitions(database: TestDatabase, lean_kern
     )
     clock.advance(timedelta(days=32).total_seconds())
     later = old_events.delivered(kernel, clock, 3)
-    _ = old_events.archive(kernel, later)
+    old_events.archive(kernel, later)
     clock.advance(timedelta(days=130).total_seconds())
     assert removed(database).stay_counts == {"legal_hold": 1}
     assert (removed(database).left, kernel.count("event")) == (3, 1)
@@ -258,7 +256,7 @@ def test_what_moves_meanwhile_is_taken_along(each_guard_database: TestDatabase, 
     [waiting] = old_events.envelopes(clock.now, 1)
     kernel.append(waiting)
     old_events.split(kernel)
-    _ = old_events.archive(kernel, old)
+    old_events.archive(kernel, old)
     clock.advance(old_events.OLD.total_seconds())
     run_id = kernel.value("select seapost.retention_begin_v1('event', 'tester')")
     assert kernel.value("select seapost.retention_examine_v1(%s::int, 100)", run_id) == "examined"
@@ -276,13 +274,13 @@ def test_more_than_a_few_that_stay_are_too_many(database: TestDatabase, lean_ker
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     old = old_events.delivered(kernel, clock, 9)
     old_events.split(kernel)
-    _ = old_events.archive(kernel, old[:5])
+    old_events.archive(kernel, old[:5])
     kernel.run(
         "create or replace function seapost.retention_stay_max() returns int language sql immutable as 'select 3'"
     )
     clock.advance(old_events.OLD.total_seconds())
     assert "4 events must be retained, but a purge can carry over at most 3: not_archived 4" in refusal(database)
-    _ = old_events.archive(kernel, old[5:7])
+    old_events.archive(kernel, old[5:7])
     assert removed(database).stay_counts == {"not_archived": 2}
 
 
@@ -291,9 +289,9 @@ def test_the_record_of_a_removal_is_kept(database: TestDatabase, lean_kernel: Ke
     kernel, clock = lean_kernel, Clock(lean_kernel.connection)
     old = old_events.delivered(kernel, clock, 1)
     old_events.split(kernel)
-    _ = old_events.archive(kernel, old)
+    old_events.archive(kernel, old)
     clock.advance(old_events.OLD.total_seconds())
-    _ = removed(database)
+    removed(database)
     for statement in ("update seapost.retention_run set actor = 'x'", "delete from seapost.retention_run"):
         with pytest.raises(psycopg.Error) as caught:
             kernel.run(statement)  # pyright: ignore[reportArgumentType]

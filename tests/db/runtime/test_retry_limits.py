@@ -1,7 +1,5 @@
 """`Inbox(max_attempts=...)` and the setting that overrides it, in workers and in tests."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

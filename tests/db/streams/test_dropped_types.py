@@ -1,7 +1,5 @@
 """After `migrate`, a subscriber skips the types that its code no longer routes."""
 
-from __future__ import annotations
-
 import pytest
 
 import seapost

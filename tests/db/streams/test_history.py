@@ -1,7 +1,5 @@
 """A subscriber notices history that it or a destination lacks, and the printed commands clear the state."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from contextlib import redirect_stdout

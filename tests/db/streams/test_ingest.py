@@ -1,7 +1,5 @@
 """`ingest` appends the event of a foreign message once, in the caller's transaction, with every driver."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """A subscriber keeps each key's order through history, other streams and a producer's restore."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from datetime import timedelta

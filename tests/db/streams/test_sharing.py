@@ -1,7 +1,5 @@
 """Several producers and subscribers on one stream: what each takes, whom it expects, and whose republication it is."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.kit.eventually import eventually_async

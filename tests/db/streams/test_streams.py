@@ -1,7 +1,5 @@
 """Publishing, intake, and the detection and repair of a broker's losses, through workers and commands."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

@@ -1,7 +1,5 @@
 """Services that share a database and a stream each get what their own settings ask for."""
 
-from __future__ import annotations
-
 import asyncio
 from copy import copy
 

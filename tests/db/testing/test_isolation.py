@@ -1,7 +1,5 @@
 """The testing kit stays in its own databases, and shows why a handler failed."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """The pytest plugin, switched on by a user's own test suite."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """What `seapost.testing` offers to users, used as they would: with their own events, inboxes and failures."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from decimal import Decimal
 from enum import StrEnum

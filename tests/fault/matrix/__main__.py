@@ -4,8 +4,6 @@ The rounds of a fault have the seeds `seed`, `seed + 1` and so on. Writes `build
 round has kept everything.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import signal

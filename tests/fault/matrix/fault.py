@@ -1,7 +1,5 @@
 """What a fault is: where its databases lie, who works, what is done to them, and how the crew is whole again."""
 
-from __future__ import annotations
-
 import random
 from abc import ABC, abstractmethod
 from typing import ClassVar

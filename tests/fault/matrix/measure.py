@@ -5,8 +5,6 @@ same work takes longer by that share, and the bounds of a round are multiplied b
 factor is 1.
 """
 
-from __future__ import annotations
-
 import os
 from collections import defaultdict
 from collections.abc import Callable, Iterable

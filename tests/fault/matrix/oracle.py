@@ -5,8 +5,6 @@ receipts and record of calls, and the attempts that the dispatchers have written
 comes from the routes of the test. `read` collects what they say, `judge` is a pure comparison.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """One round: a crew at full speed, one fault in the middle of its work, and a verdict over all that came of it."""
 
-from __future__ import annotations
-
 import random
 import re
 import signal

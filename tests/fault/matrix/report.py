@@ -1,7 +1,5 @@
 """What a run came to: a line for each round, a table of faults, one line of evidence, and a file for other programs."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass

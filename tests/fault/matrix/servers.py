@@ -1,7 +1,5 @@
 """The servers under the matrix, each started when the first round needs it, and two databases for each round."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

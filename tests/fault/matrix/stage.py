@@ -4,8 +4,6 @@ Every event of a round has a business row, `placed_order`, written in its own tr
 Seapost, says what was committed.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """asyncpg: a connection, and a pool's connection for each transaction."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, Literal, cast
 from uuid import UUID

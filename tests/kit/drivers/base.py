@@ -4,15 +4,13 @@ A driver blocks and belongs to one thread, as connections of Django do; an async
 there. `Producer` is the test's handle: its calls run in that thread, and `start` does not wait for them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Generator, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
-from typing import Any, ClassVar, Literal, TypeVar
+from typing import Any, ClassVar, Literal
 from uuid import UUID
 
 import psycopg
@@ -23,7 +21,6 @@ from seapost.contracts.events import Event
 from seapost.database.sqlstates import driver_error, sqlstate_of
 from seapost.model.errors import SeapostError
 
-ResultT = TypeVar("ResultT")
 Rows = list[tuple[Any, ...]]
 
 WAIT_SECONDS = 30.0
@@ -90,7 +87,7 @@ class AsyncDriver(Driver):
         super().__init__(dsn, prepared=prepared, autocommit=autocommit)
         self.runner = asyncio.Runner()
 
-    def run(self, coroutine: Coroutine[Any, Any, ResultT]) -> ResultT:
+    def run[ResultT](self, coroutine: Coroutine[Any, Any, ResultT]) -> ResultT:
         """Run a coroutine to its end in this driver's loop."""
         return self.runner.run(coroutine)
 
@@ -129,11 +126,11 @@ class Producer:
         self.kind = kind
         self.driver = self.call(lambda: kind(dsn, prepared=prepared, autocommit=autocommit))
 
-    def start(self, function: Callable[[], ResultT]) -> Future[ResultT]:
+    def start[ResultT](self, function: Callable[[], ResultT]) -> Future[ResultT]:
         """Begin a call in the driver's thread."""
         return self._thread.submit(function)
 
-    def call(self, function: Callable[[], ResultT]) -> ResultT:
+    def call[ResultT](self, function: Callable[[], ResultT]) -> ResultT:
         """Run a call in the driver's thread."""
         return self.start(function).result(WAIT_SECONDS)
 

@@ -1,7 +1,5 @@
 """Every library and mode that the conformance suite runs on."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Django: `append` inside `transaction.atomic` on a database of its own alias."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable
 from contextlib import AbstractContextManager, ExitStack

@@ -1,7 +1,5 @@
 """psycopg as its users use it: a connection of either colour, a pool, a pipeline; and SQL as it is typed into psql."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import AsyncExitStack, ExitStack
 from typing import Any, Literal

@@ -1,7 +1,5 @@
 """SQLAlchemy: Session and Connection over psycopg, AsyncSession and AsyncConnection over psycopg and asyncpg."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, Literal
 from uuid import UUID

@@ -1,7 +1,5 @@
 """The connection string of a test as the URL or settings that other libraries want; a host may be a socket's folder."""
 
-from __future__ import annotations
-
 from urllib.parse import quote, urlencode
 
 from psycopg import conninfo

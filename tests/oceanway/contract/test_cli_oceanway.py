@@ -1,7 +1,5 @@
 """The command line of OceanWay: exit codes that programs can rely on, JSON where it is asked for, and no secrets."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 
@@ -26,7 +24,7 @@ def config(tmp_path: Path) -> Path:
     path = tmp_path / "oceanway.toml"
     dsn = f"host=127.0.0.1 port=1 dbname=nowhere user=admin password={SECRET}"
     lines = [f'{name} = "{dsn}"' for name in ("core", "execution", "gateway", "metering", "billing")]
-    _ = path.write_text("[databases]\n" + "\n".join(lines) + "\n")
+    path.write_text("[databases]\n" + "\n".join(lines) + "\n")
     return path
 
 

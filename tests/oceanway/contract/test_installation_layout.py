@@ -1,7 +1,5 @@
 """The layout against the release: what is dispatched where, who receives it, and who may read what."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

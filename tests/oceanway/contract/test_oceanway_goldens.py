@@ -1,7 +1,5 @@
 """The published vectors of OceanWay's contracts, and what other languages read."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Owner reads over HTTP: the same answers as without a network, and one error for everything that is no answer."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncGenerator
@@ -66,7 +64,7 @@ async def unreadable(url: str, limits: ReadLimits | None = None) -> OwnerUnreada
         HttpReader({OWNER: url}, signer=new_signer(CALLER), limits=limits) as reader,
         pytest.raises(OwnerUnreadable) as error,
     ):
-        _ = await asyncio.to_thread(reader.call, READ_SHIP, [question()])
+        await asyncio.to_thread(reader.call, READ_SHIP, [question()])
     return error.value
 
 
@@ -109,7 +107,7 @@ async def test_a_refusal_names_the_rule_and_never_the_token() -> None:
         assert token not in response.text
         stranger = HttpReader({OWNER: one.url}, signer=new_signer("serve.billing"))
         with stranger, pytest.raises(ReadRefused, match="not allowed to call this read operation"):
-            _ = await asyncio.to_thread(stranger.call, READ_SHIP, [question()])
+            await asyncio.to_thread(stranger.call, READ_SHIP, [question()])
 
 
 @pytest.mark.parametrize(("body", "kind", "status"), [(b"{", "application/json", 400), (b"{}", "text/plain", 415)])
@@ -127,7 +125,7 @@ async def test_a_failing_owner_is_unreadable_and_shows_nothing_of_its_failure() 
     async with port() as one:
         one.harbour.failure = RuntimeError("password=hunter2")
         with pytest.raises(OwnerUnreadable) as unreadable:
-            _ = await one.ask(question())
+            await one.ask(question())
         assert not isinstance(unreadable.value, ReadRefused)
         assert "hunter2" not in str(unreadable.value)
         assert unreadable.value.code == "owner_unreadable"
@@ -147,8 +145,8 @@ async def test_an_owner_that_never_answers_is_unreadable_in_time() -> None:
     released = asyncio.Event()
 
     async def silent(reader: asyncio.StreamReader, _writer: asyncio.StreamWriter) -> None:
-        _ = await reader.read(10)
-        _ = await released.wait()
+        await reader.read(10)
+        await released.wait()
 
     async with peer(silent) as url:
         assert not isinstance(await unreadable(url, QUICK), ReadRefused)
@@ -171,7 +169,7 @@ async def test_only_a_complete_response_in_its_form_is_answers(answer: bytes) ->
     """Everything else makes the owner unreadable."""
 
     async def scripted(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        _ = await reader.readuntil(b"\r\n\r\n")
+        await reader.readuntil(b"\r\n\r\n")
         writer.write(answer)
         await writer.drain()
 
@@ -184,7 +182,7 @@ async def test_a_response_beyond_its_bound_is_not_read_to_its_end() -> None:
     limits = ReadLimits(seconds_max=5, response_bytes_max=10_000)
 
     async def endless(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        _ = await reader.readuntil(b"\r\n\r\n")
+        await reader.readuntil(b"\r\n\r\n")
         writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 100000000\r\n\r\n")
         while True:
             writer.write(b"x" * 4096)
@@ -207,7 +205,7 @@ async def test_calls_beyond_the_bound_are_refused_and_not_queued() -> None:
         first = asyncio.create_task(one.ask(question()))
         assert await asyncio.to_thread(inside.wait, 10)
         with pytest.raises(OwnerUnreadable) as busy:
-            _ = await one.ask(question())
+            await one.ask(question())
         assert not isinstance(busy.value, ReadRefused)
         go_on.set()
         assert await first == [answer_of(question())]
@@ -216,14 +214,14 @@ async def test_calls_beyond_the_bound_are_refused_and_not_queued() -> None:
 def test_an_owner_without_an_address_is_a_mistake_of_the_settings() -> None:
     """Nothing is guessed."""
     with HttpReader({}, signer=new_signer(CALLER)) as reader, pytest.raises(InvalidSetting, match=OWNER):
-        _ = reader.call(READ_SHIP, [question()])
+        reader.call(READ_SHIP, [question()])
 
 
 @pytest.mark.parametrize("wrong", [{"items_max": 0}, {"items_max": 501}, {"seconds_max": 0.0}, {"connections_max": 0}])
 def test_limits_that_let_nothing_through_are_refused(wrong: dict[str, float]) -> None:
     """Settings name their rule."""
     with pytest.raises(InvalidSetting):
-        _ = ReadLimits(**wrong)  # pyright: ignore[reportArgumentType]
+        ReadLimits(**wrong)  # pyright: ignore[reportArgumentType]
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,5 @@
 """Admission: reservation, fence and first work in one transaction, paid by an account that covers them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from decimal import Decimal
@@ -122,4 +120,4 @@ def test_accounts_deposits_and_prices_are_entered_once(billing: Billing) -> None
     ]
     for error, attempt in attempts:
         with pytest.raises(error), billing.pool.connection() as connection:
-            _ = attempt(connection)
+            attempt(connection)

@@ -1,7 +1,5 @@
 """Finalization cases: one answer from every order of requests and resolutions, and never a second open one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import permutations
 from typing import Any

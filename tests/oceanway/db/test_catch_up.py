@@ -19,10 +19,10 @@ from oceanway.pipeline.billing.finalization.worker import FinalizationRunner
 from seapost.model.outcome import Acknowledged
 from tests.oceanway.kit.billing_settlement import Billing, running_billing
 from tests.oceanway.kit.billing_settlement_commands import carry_out, late_command
+from tests.oceanway.kit.billing_settlement_facts import Told
 
 if TYPE_CHECKING:
     from seapost.testing.databases import TestDatabase
-    from tests.oceanway.kit.billing_settlement_facts import Told
 
 QUANTITIES = st.sampled_from(["0", "1", "3", "8", "12", "20"])
 
@@ -81,18 +81,18 @@ class Reservation(RuleBasedStateMachine):
     @rule()
     def finalize(self) -> None:
         """The finalization's worker runs once."""
-        _ = self.billing.finalizer.step(50)
+        self.billing.finalizer.step(50)
 
     @rule()
     def catch_up(self) -> None:
         """The catch-up's worker runs once."""
-        _ = self.billing.catcher.step(50)
+        self.billing.catcher.step(50)
 
     @rule()
     def lose_leases(self) -> None:
         """A worker leases everything and dies."""
         with self.billing.pool.connection() as connection:
-            _ = store.claim_works(connection, "lost", 50, timedelta(microseconds=1))
+            store.claim_works(connection, "lost", 50, timedelta(microseconds=1))
 
     @rule(action=st.sampled_from(["charge", "waive"]))
     def command(self, action: str) -> None:
@@ -102,7 +102,7 @@ class Reservation(RuleBasedStateMachine):
             self.run.dimension(),
         )
         if rows:
-            _ = carry_out(self.billing, late_command(self.billing, self.run, action))
+            carry_out(self.billing, late_command(self.billing, self.run, action))
 
     @rule(amount=st.sampled_from(["1", "9"]))
     def pay(self, amount: str) -> None:

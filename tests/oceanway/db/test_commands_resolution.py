@@ -1,7 +1,5 @@
 """The chains of decisions: each step bound to the one before, two persons, and a grant for one workload."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Any, Literal
@@ -69,10 +67,10 @@ def until_decided(
 ) -> None:
     """Take every step up to the decision."""
     seen = commands.preview(session, case_ref).decision
-    _ = commands.request_resolution(session, case_ref, actor="alice", references=REFERENCES, now=now)
-    _ = commands.approve(session, case_ref, approver="bob", seen=seen, now=now)
-    _ = commands.prepare_candidate(session, case_ref, now=now)
-    _ = commands.decide(session, case_ref, verdict=verdict, now=now)
+    commands.request_resolution(session, case_ref, actor="alice", references=REFERENCES, now=now)
+    commands.approve(session, case_ref, approver="bob", seen=seen, now=now)
+    commands.prepare_candidate(session, case_ref, now=now)
+    commands.decide(session, case_ref, verdict=verdict, now=now)
 
 
 @pytest.mark.req("CASE-25", "SEC-14", "CASE-19", "CASE-22")
@@ -122,15 +120,15 @@ def test_steps_out_of_order_and_by_one_person_are_refused(session: Connection[An
         lambda: commands.mint_grant(session, case_ref, key=KEY, bound_workload=GATEWAY, now=NOW),
     ):
         with pytest.raises(Incomplete):
-            _ = early()
-    _ = commands.request_resolution(session, case_ref, actor="alice", references=REFERENCES, now=NOW)
+            early()
+    commands.request_resolution(session, case_ref, actor="alice", references=REFERENCES, now=NOW)
     with pytest.raises(InvalidArgument):
-        _ = commands.approve(session, case_ref, approver="alice", seen=seen, now=NOW)
+        commands.approve(session, case_ref, approver="alice", seen=seen, now=NOW)
     other = Quad(seen.ref, "1", "jcs-sha256-v1", "0" * 64)
     with pytest.raises(Stale):
-        _ = commands.approve(session, case_ref, approver="bob", seen=other, now=NOW)
+        commands.approve(session, case_ref, approver="bob", seen=other, now=NOW)
     with pytest.raises(OwnerConflict):
-        _ = commands.request_resolution(session, case_ref, actor="mallory", references=REFERENCES, now=NOW)
+        commands.request_resolution(session, case_ref, actor="mallory", references=REFERENCES, now=NOW)
 
 
 @pytest.mark.req("CASE-18", "NEG-30")
@@ -140,7 +138,7 @@ def test_references_are_sorted_single_and_not_none(
 ) -> None:
     """An empty, repeated or unsorted set of references asks for nothing."""
     with pytest.raises(ContractError):
-        _ = commands.request_resolution(session, ref_of(cases), actor="alice", references=references, now=NOW)
+        commands.request_resolution(session, ref_of(cases), actor="alice", references=references, now=NOW)
 
 
 @pytest.mark.req("CASE-25", "CASE-22")
@@ -149,7 +147,7 @@ def test_a_refused_or_expired_chain_is_followed_by_a_new_one(session: Connection
     case_ref = ref_of(cases)
     until_decided(session, case_ref, "refused")
     with pytest.raises(Incomplete):
-        _ = commands.mint_grant(session, case_ref, key=KEY, bound_workload=GATEWAY, now=NOW)
+        commands.mint_grant(session, case_ref, key=KEY, bound_workload=GATEWAY, now=NOW)
     until_decided(session, case_ref)
     first = commands.mint_grant(session, case_ref, key=KEY, bound_workload=GATEWAY, now=NOW)
     later = NOW + timedelta(hours=2)
@@ -164,14 +162,12 @@ def test_a_grant_is_for_one_workload_and_a_short_time(session: Connection[Any], 
     """Asked for another workload it conflicts; it lives at most five minutes."""
     case_ref = ref_of(cases)
     until_decided(session, case_ref)
-    _ = commands.mint_grant(session, case_ref, key=KEY, bound_workload=GATEWAY, now=NOW)
+    commands.mint_grant(session, case_ref, key=KEY, bound_workload=GATEWAY, now=NOW)
     with pytest.raises(OwnerConflict):
-        _ = commands.mint_grant(session, case_ref, key=KEY, bound_workload="work.finalization", now=NOW)
+        commands.mint_grant(session, case_ref, key=KEY, bound_workload="work.finalization", now=NOW)
     for seconds in (0, 301):
         with pytest.raises(InvalidArgument):
-            _ = commands.mint_grant(
-                session, case_ref, key=KEY, bound_workload=GATEWAY, lifetime_seconds=seconds, now=NOW
-            )
+            commands.mint_grant(session, case_ref, key=KEY, bound_workload=GATEWAY, lifetime_seconds=seconds, now=NOW)
 
 
 @pytest.mark.req("CASE-22")
@@ -181,9 +177,9 @@ def test_an_ended_or_unknown_case_takes_no_step(session: Connection[Any], cases:
     writer.apply(cases.resolve(1))
     assert commands.preview(session, case_ref).state == "ended"
     with pytest.raises(Stale):
-        _ = commands.request_resolution(session, case_ref, actor="alice", references=REFERENCES, now=NOW)
+        commands.request_resolution(session, case_ref, actor="alice", references=REFERENCES, now=NOW)
     with pytest.raises(NotFound):
-        _ = commands.preview(session, "no-such-case")
+        commands.preview(session, "no-such-case")
 
 
 @pytest.mark.req("SEC-14")
@@ -199,10 +195,10 @@ def test_a_late_command_is_asked_for_approved_by_another_and_granted(
     command = commands_late.request_command(session, case_ref, action="waive", actor="alice", now=NOW)
     assert (command.exposure_amount, command.expected_state_revision) == ("3", 1)
     with pytest.raises(InvalidArgument):
-        _ = commands_late.approve(session, case_ref, approver="alice", now=NOW)
+        commands_late.approve(session, case_ref, approver="alice", now=NOW)
     with pytest.raises(Incomplete):
-        _ = commands_late.mint_grant(session, case_ref, key=KEY, bound_workload=GATEWAY, now=NOW)
-    _ = commands_late.approve(session, case_ref, approver="bob", now=NOW)
+        commands_late.mint_grant(session, case_ref, key=KEY, bound_workload=GATEWAY, now=NOW)
+    commands_late.approve(session, case_ref, approver="bob", now=NOW)
     granted = commands_late.mint_grant(session, case_ref, key=KEY, bound_workload=GATEWAY, now=NOW)
     claims = jwt.decode(
         granted.token, jwt.Key.load(KEY.public_key(), "EdDSA"), options={"verify_exp": False, "verify_aud": False}
@@ -210,10 +206,10 @@ def test_a_late_command_is_asked_for_approved_by_another_and_granted(
     assert LateSettlementGrant.decode(claims) == granted.grant
     assert granted.grant.command_digest == command.quad().digest
     with pytest.raises(OwnerConflict):
-        _ = commands_late.request_command(session, case_ref, action="charge", actor="alice", now=NOW)
+        commands_late.request_command(session, case_ref, action="charge", actor="alice", now=NOW)
     writer.apply(life.adjust("0"))
     newer = commands_late.request_command(session, case_ref, action="charge", actor="alice", now=NOW)
     assert newer.logical_operation_id != command.logical_operation_id
     writer.fold(life.close("charge"))
     with pytest.raises(Stale):
-        _ = commands_late.preview(session, case_ref)
+        commands_late.preview(session, case_ref)

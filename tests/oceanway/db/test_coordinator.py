@@ -1,7 +1,5 @@
 """The coordinator's consumer: which events it takes, which it refuses, and which it asks for again."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Core admits a run and its wallet together, once."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any

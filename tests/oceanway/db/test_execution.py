@@ -1,7 +1,5 @@
 """Execution: one end for each attempt, one closure for each run, each with its only event."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any

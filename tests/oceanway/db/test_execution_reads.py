@@ -1,7 +1,5 @@
 """What execution answers: exactly what was asked for, the quad of an open conflict, or that there is nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from uuid import uuid4
 

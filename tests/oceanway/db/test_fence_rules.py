@@ -3,8 +3,6 @@
 The whole rows here keep every rule and are refused only afterwards, because what they refer to does not exist.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any, Final
 
@@ -102,7 +100,7 @@ def _insert(metering: TestDatabase, billing: TestDatabase, table: str, changes: 
     schema, row = ROWS[table]
     statement = sql.SQL("insert into {0} select * from jsonb_populate_record(null::{0}, %s)")
     with psycopg.connect({"metering": metering, "billing": billing}[schema].dsn) as connection:
-        _ = connection.execute(statement.format(sql.Identifier(schema, table)), (json.dumps({**row, **changes}),))
+        connection.execute(statement.format(sql.Identifier(schema, table)), (json.dumps({**row, **changes}),))
 
 
 @pytest.mark.req("REF-26", "REF-35", "REF-46", "AMB-45")

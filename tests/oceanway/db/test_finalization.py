@@ -1,7 +1,5 @@
 """What finalization works end in: waiting, finalized, or given back; and that the books balance afterwards."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The gateway: each statement about a chain is one transaction with its only event."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from uuid import uuid4

@@ -1,7 +1,5 @@
 """What the gateway answers: bodies for the event that announced them, and whether something is still current."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

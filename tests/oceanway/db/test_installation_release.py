@@ -1,7 +1,5 @@
 """The release in a database: installed twice it changes nothing, and a producer refuses to start without it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -51,7 +49,7 @@ def tree(tmp_path: Path) -> SqlTree:
         ("roles", "roles.sql", ROLES),
     ):
         (tmp_path / folder).mkdir()
-        _ = (tmp_path / folder / name).write_text(text)
+        (tmp_path / folder / name).write_text(text)
     return SqlTree(tmp_path, "harbour", "harbour_owner", stepwise=True)
 
 
@@ -98,7 +96,7 @@ def test_a_version_of_the_release_has_one_content_everywhere(prepared: TestDatab
     assert activate_release(prepared.dsn, routes())
     assert not activate_release(prepared.dsn, routes())
     with pytest.raises(DeliverySetConflict):
-        _ = activate_release(prepared.dsn, routes(elsewhere=True))
+        activate_release(prepared.dsn, routes(elsewhere=True))
     check_release(prepared.connect(), routes(), [ShipMoored, ShipLeft])
 
 
@@ -112,7 +110,7 @@ def test_a_producer_does_not_start_without_an_active_definition(prepared: TestDa
 @pytest.mark.req("SET-37")
 def test_a_producer_does_not_start_when_the_active_definition_lacks_its_pair(prepared: TestDatabase) -> None:
     """The definition of an older release is active: it knows one of the two events."""
-    _ = activate_release(prepared.dsn, routes(both=False))
+    activate_release(prepared.dsn, routes(both=False))
     check_release(prepared.connect(), routes(), [ShipMoored])
     with pytest.raises(ReleaseIncomplete, match=r"lacks ship\.left@1 1"):
         check_release(prepared.connect(), routes(), [ShipMoored, ShipLeft])
@@ -121,10 +119,10 @@ def test_a_producer_does_not_start_when_the_active_definition_lacks_its_pair(pre
 @pytest.mark.req("SET-37")
 def test_a_producer_does_not_start_when_a_mandatory_member_is_missing(prepared: TestDatabase) -> None:
     """The pair is there, one of its destinations is not; and the other way round."""
-    _ = activate_release(prepared.dsn, routes())
+    activate_release(prepared.dsn, routes())
     with pytest.raises(ReleaseIncomplete, match="does not match the declared routes"):
         check_release(prepared.connect(), routes(elsewhere=True), [ShipMoored])
-    _ = activate_release(prepared.dsn, routes(elsewhere=True), version="2")
+    activate_release(prepared.dsn, routes(elsewhere=True), version="2")
     with pytest.raises(ReleaseIncomplete, match="does not match the declared routes"):
         check_release(prepared.connect(), routes(), [ShipMoored])
 
@@ -133,7 +131,7 @@ def test_a_producer_does_not_start_when_a_mandatory_member_is_missing(prepared: 
 @pytest.mark.parametrize("role", ["seapost_consumer", "seapost_dispatcher", "seapost_producer"])
 def test_the_proof_needs_no_more_than_a_runtime_role(prepared: TestDatabase, role: str) -> None:
     """Every process can prove its release with the rights it has."""
-    _ = activate_release(prepared.dsn, routes())
+    activate_release(prepared.dsn, routes())
     check_release(prepared.connect(role), routes(), [ShipMoored, ShipLeft])
 
 

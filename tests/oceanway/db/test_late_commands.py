@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from oceanway.contracts.errors import GrantConsumed, InvalidArgument, NotFound, OwnerConflict, Stale
 from oceanway.contracts.events.settlement import CaseResolutionApplied
-from oceanway.contracts.facts.transitions import late_settlement_case_ref
+from oceanway.contracts.facts.transitions import LateSettlementCommandResult, late_settlement_case_ref
 from oceanway.contracts.identity import Quad, quad_fields, quad_of
 from oceanway.contracts.reads_billing import (
     READ_BILLING_SETTLEMENT_CATCH_UP_CONSUMER_RECEIPT,
@@ -23,17 +23,16 @@ from oceanway.contracts.reads_billing import (
 )
 from oceanway.contracts.receipts.catch_up import BillingSettlementCatchUpConsumerReceipt
 from oceanway.pipeline.billing import reads_settlement
+from oceanway.pipeline.reads.client import Reader
 from oceanway.pipeline.reads.errors import ReadRefused
 from seapost.model.errors import ContractError, InvalidToken
 from tests.oceanway.kit.billing_settlement import Billing, running_billing
 from tests.oceanway.kit.billing_settlement_commands import carry_out, grant_for, late_command
+from tests.oceanway.kit.billing_settlement_facts import Run
 from tests.oceanway.kit.reading import local_reader, new_serving
 
 if TYPE_CHECKING:
-    from oceanway.contracts.facts.transitions import LateSettlementCommandResult
-    from oceanway.pipeline.reads.client import Reader
     from seapost.testing.databases import TestDatabase
-    from tests.oceanway.kit.billing_settlement_facts import Run
 
 RESULT = "billing.late-settlement-command-result.committed@1"
 RESOLVED = "billing.case-resolution.applied@1"
@@ -81,7 +80,7 @@ def test_a_command_closes_the_exposure_with_both_events(
 def test_an_input_after_a_command_corrects_what_it_left(billing: Billing) -> None:
     """F, opening, late result, correction: what was waived is taken back first, then money is refunded."""
     run = exposed(billing)
-    _ = carry_out(billing, late_command(billing, run, "waive"))
+    carry_out(billing, late_command(billing, run, "waive"))
     billing.accept(run.measure("5"))
     billing.work()
     state = billing.dimension(run)
@@ -106,7 +105,7 @@ def test_a_command_that_was_carried_out_is_answered_from_its_result(billing: Bil
     events = len(billing.events(run))
     assert carry_out(billing, command, grant, caller="somebody else") == first
     with pytest.raises(OwnerConflict):
-        _ = carry_out(billing, command, grant_for(command))
+        carry_out(billing, command, grant_for(command))
     assert len(billing.events(run)) == events
 
 
@@ -130,9 +129,9 @@ def test_a_grant_for_anything_else_is_refused(billing: Billing, claims: dict[str
     run = exposed(billing)
     command = late_command(billing, run, "charge")
     with pytest.raises(InvalidToken):
-        _ = carry_out(billing, command, grant_for(command, **claims), caller=caller)
+        carry_out(billing, command, grant_for(command, **claims), caller=caller)
     with pytest.raises(InvalidToken):
-        _ = carry_out(billing, command, grant_for(command, key=Ed25519PrivateKey.generate()))
+        carry_out(billing, command, grant_for(command, key=Ed25519PrivateKey.generate()))
     assert billing.dimension(run)["exposure_state"] == "open"
 
 
@@ -142,23 +141,23 @@ def test_a_command_about_another_state_is_refused(billing: Billing) -> None:
     run, other = exposed(billing), exposed(billing)
     stale = late_command(billing, run, "charge", expected_state_revision=7)
     with pytest.raises(Stale):
-        _ = carry_out(billing, stale)
+        carry_out(billing, stale)
     with pytest.raises(InvalidArgument):
-        _ = carry_out(billing, late_command(billing, run, "charge", exposure_amount="8"))
+        carry_out(billing, late_command(billing, run, "charge", exposure_amount="8"))
     with pytest.raises(InvalidArgument):
-        _ = carry_out(
+        carry_out(
             billing,
             late_command(billing, run, "charge", case_ref=late_settlement_case_ref(other.dimension(), 1)),
         )
     with pytest.raises(NotFound):
-        _ = carry_out(billing, late_command(billing, run, "charge", case_ref="unknown"))
+        carry_out(billing, late_command(billing, run, "charge", case_ref="unknown"))
     command = late_command(billing, run, "charge")
-    _ = carry_out(billing, command, grant_for(command, jti="only-once"))
+    carry_out(billing, command, grant_for(command, jti="only-once"))
     again = late_command(billing, other, "charge")
     with pytest.raises(GrantConsumed):
-        _ = carry_out(billing, again, grant_for(again, jti="only-once"))
+        carry_out(billing, again, grant_for(again, jti="only-once"))
     with pytest.raises(Stale):
-        _ = carry_out(billing, late_command(billing, run, "waive", exposure_amount="9"))
+        carry_out(billing, late_command(billing, run, "waive", exposure_amount="9"))
     billing.require_balanced()
 
 
@@ -207,7 +206,7 @@ def test_the_chain_of_an_exposure_is_read_in_order_or_not_at_all(billing: Billin
     assert [one.kind for one in found.chain] == ["settlement_transition", "late_settlement_command_result"]
     assert [one.exposure.exposure.state for one in found.chain if one.exposure is not None] == ["open", "resolved"]
     with pytest.raises(ReadRefused):
-        _ = _reader(billing, "dispatch.metering").call(
+        _reader(billing, "dispatch.metering").call(
             READ_LATE_SETTLEMENT_EXPOSURE_CHAIN_FOR_OPERATIONS, [_question(run, result)]
         )
 
@@ -250,9 +249,9 @@ def test_a_catch_up_receipt_is_read_by_its_complete_identity(billing: Billing) -
 def test_the_event_of_a_case_without_its_step_is_no_event(billing: Billing) -> None:
     """What every event about money says cannot be left out."""
     run = exposed(billing)
-    _ = carry_out(billing, late_command(billing, run, "waive"))
+    carry_out(billing, late_command(billing, run, "waive"))
     payload = billing.events(run)[-1][1]["payload"]
     assert CaseResolutionApplied.decode(payload).run_step_id == "step-1"
     del payload["runStepId"]
     with pytest.raises(ContractError, match="runStepId"):
-        _ = CaseResolutionApplied.decode(payload)
+        CaseResolutionApplied.decode(payload)

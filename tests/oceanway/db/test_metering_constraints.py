@@ -1,7 +1,5 @@
 """What the database of metering refuses by itself, whoever writes: causes, facts, moves of lanes, changes of facts."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import replace

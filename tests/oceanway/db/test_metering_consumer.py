@@ -1,7 +1,5 @@
 """What the consumer of metering accepts, what it puts off, and what it refuses for good."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any
@@ -151,8 +149,8 @@ def test_the_same_event_id_with_another_envelope_is_refused_for_good(metering: M
 def test_events_that_cross_manifest_binding_or_dimension_are_refused_for_good(metering: Metering) -> None:
     """Each field of the event is compared with the manifest that execution holds."""
     attempt = metering.new_attempt()
-    _ = attempt.end()
-    _ = attempt.report(USAGE, "tokens", "pending")
+    attempt.end()
+    attempt.report(USAGE, "tokens", "pending")
     snapshot = attempt.chains[USAGE, "tokens"][0]
     wrong = [
         attempt.eligibility_event(runStepId="another"),
@@ -178,7 +176,7 @@ def test_an_attempt_keeps_the_manifest_of_its_first_event(metering: Metering) ->
     manifest = json.loads(metering.manifest(attempt))
     manifest["createdAt"] = "2027-01-01T00:00:00.000000Z"
     with metering.database.connect("oceanway_metering_consumer") as connection, pytest.raises(OwnerConflict):
-        _ = store.lock(connection, [(told.envelope, encode(manifest))])
+        store.lock(connection, [(told.envelope, encode(manifest))])
     metering.work()
 
 

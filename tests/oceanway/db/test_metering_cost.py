@@ -1,7 +1,5 @@
 """How cost works end on a real database: booked, processed without a fact, or blocked until a repair."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -5,8 +5,6 @@ outages of the owners on and off. After every step the rules of `metering_checks
 been delivered and nothing is in the way, the lanes stand where the newest revisions put them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, ClassVar
 

@@ -1,7 +1,5 @@
 """In whatever order the events of an attempt arrive, and whenever the workers run, the lanes end alike."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from itertools import permutations

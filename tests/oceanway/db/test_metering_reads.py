@@ -1,7 +1,5 @@
 """What metering answers about settlement inputs and receipts, with real tokens, on a real database."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What the workers of metering make of the owners' answers, on a real database."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """The projector on a real database: what each event leaves, and that no order of arrival changes the end."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Iterator

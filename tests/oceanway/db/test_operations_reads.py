@@ -1,7 +1,5 @@
 """What operations answers: identities that know no work, and receipts that only their member's dispatcher may read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 
@@ -123,7 +121,7 @@ def test_a_later_generation_needs_exactly_the_identity_before_it(
     assert reserve(serving, second).result == "reserved"
     document = cases.identity(3).canonical().replace(b'"reconciliationGeneration":3', b'"reconciliationGeneration":1')
     with pytest.raises(InvalidArgument):
-        _ = store_identity.reserve(connection, document=document)
+        store_identity.reserve(connection, document=document)
 
 
 @pytest.mark.req("SEC-08", "CASE-03")
@@ -140,7 +138,7 @@ def test_a_reserved_identity_is_read_by_its_complete_identity_alone(serving: Ser
         return [one.answer.result for one in answers]
 
     assert results() == ["not_found", "not_found"]
-    _ = reserve(serving, known)
+    reserve(serving, known)
     assert results() == ["found", "conflicting"]
 
 
@@ -203,7 +201,7 @@ def test_only_the_dispatcher_of_the_producer_may_read_a_receipt(
     receipt = OperationsProjectionAppliedReceipt.decode(projector.accept(Life().run_created())[0])
     reader = local_reader(serving, workload=workload)
     with pytest.raises(ReadRefused):
-        _ = reader.call(READ_OPERATIONS_PROJECTION_APPLIED_RECEIPT, [receipt_question(projector, receipt)])
+        reader.call(READ_OPERATIONS_PROJECTION_APPLIED_RECEIPT, [receipt_question(projector, receipt)])
 
 
 @pytest.mark.req("RCP-09", "SEC-08", "NEG-11")
@@ -222,4 +220,4 @@ def test_an_identity_with_a_wrong_digest_is_refused(connection: Connection[Any],
     """The candidate is verified before anything is stored."""
     wrong = cases.identity(1).model_copy(update={f"{IDENTITY}_digest": "0" * 64})
     with pytest.raises(DigestMismatch):
-        _ = identity.reserve(connection, wrong)
+        identity.reserve(connection, wrong)

@@ -1,7 +1,5 @@
 """The start of a process: it waits for its database, and not for longer than it is told."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from threading import Event, Thread
@@ -48,13 +46,13 @@ def test_a_producer_starts_when_its_release_is_active_and_ends_when_it_is_not(sh
     other.route(OrderPlaced, "search", "billing")
     assert wait_for_release(shop.dsn, [], routes(), [OrderPlaced], wait_seconds=0, stop=Event())
     with pytest.raises(ReleaseIncomplete):
-        _ = wait_for_release(shop.dsn, [], other, [OrderPlaced], wait_seconds=60, stop=Event())
+        wait_for_release(shop.dsn, [], other, [OrderPlaced], wait_seconds=60, stop=Event())
 
 
 def test_a_database_that_does_not_come_up_ends_the_wait(capsys: pytest.CaptureFixture[str]) -> None:
     """What the database said last is raised after the time; one line on standard error says what is waited for."""
     with pytest.raises(psycopg.OperationalError):
-        _ = wait_for_release(NOWHERE, [], routes(), [], wait_seconds=0.1, stop=Event())
+        wait_for_release(NOWHERE, [], routes(), [], wait_seconds=0.1, stop=Event())
     assert capsys.readouterr().err.count("waiting for the database") == 1
 
 

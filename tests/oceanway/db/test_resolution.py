@@ -1,7 +1,5 @@
 """Cases of a finalization: how a fence enters one, what holds meanwhile, and how a controlled command leads out."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta

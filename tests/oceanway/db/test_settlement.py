@@ -15,10 +15,10 @@ from oceanway.pipeline.billing import store_settlement as store
 from oceanway.pipeline.billing.store_settlement import Advance
 from seapost.model.outcome import Acknowledged, NonRetryable, Retryable
 from tests.oceanway.kit.billing_settlement import Billing, running_billing
+from tests.oceanway.kit.billing_settlement_facts import Run
 
 if TYPE_CHECKING:
     from seapost.testing.databases import TestDatabase
-    from tests.oceanway.kit.billing_settlement_facts import Run
 
 TRANSITION = "billing.settlement-transition.committed@1"
 FINALIZED = "billing.finalization.committed@1"
@@ -148,7 +148,7 @@ def test_every_order_of_events_finalization_and_work_ends_with_the_newest_input(
                 billing.close(run)
                 billing.finalize_known()
             case "W":
-                _ = billing.catcher.step(50)
+                billing.catcher.step(50)
             case _:
                 (outcome,) = billing.inputs.deliver(told[step])
                 assert isinstance(outcome, Acknowledged)

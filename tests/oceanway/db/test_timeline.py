@@ -1,7 +1,5 @@
 """The operation timeline: by one exact identifier, for one audience, equal to a fold of all events."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Iterator
@@ -86,7 +84,7 @@ def test_only_a_complete_identifier_finds_an_operation(writer: Direct, session: 
         assert find(session, IdentifierKind(kind), value, Audience.OPERATOR).operations == ()
     for kind, value in (("run", ""), ("run", "x" * 201), ("event", "no-uuid")):
         with pytest.raises(InvalidArgument):
-            _ = find(session, IdentifierKind(kind), value, Audience.OPERATOR)
+            find(session, IdentifierKind(kind), value, Audience.OPERATOR)
 
 
 def test_an_account_shows_a_bounded_number_of_operations(writer: Direct, session: Connection[Any]) -> None:

@@ -11,10 +11,10 @@ import psycopg
 import pytest
 
 from tests.oceanway.kit.billing_settlement import Billing, running_billing
+from tests.oceanway.kit.billing_settlement_facts import Run
 
 if TYPE_CHECKING:
     from seapost.testing.databases import TestDatabase
-    from tests.oceanway.kit.billing_settlement_facts import Run
 
 TRANSITION = "billing.settlement-transition.committed@1"
 REQUESTED = "billing.late-settlement-exposure.case-requested@1"

@@ -1,7 +1,5 @@
 """The operations view built anew beside the one that is read: the same rows, one switch, and a way back."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -106,7 +104,7 @@ def test_a_version_built_and_switched_to_under_deliveries_shows_the_same(
         for one in events[half:]:
             until_accepted(projector, one)
         assert renewing.result() >= half
-    _ = versions.feed("2")
+    versions.feed("2")
     assert current(connection) == "2"
     assert_equal(connection, told)
     assert [versions.prove(one).result for one in ("1", "2")] == ["complete_for_supported_scope"] * 2
@@ -144,7 +142,7 @@ def test_one_can_go_back_and_the_release_stays_the_release(
     billing.know(life)
     with projecting(database, billing) as old:
         old.accept(life.run_created())
-        _ = versions.build("2")
+        versions.build("2")
         seen: list[tuple[str, str]] = []
         for version, delivery_set in (("2", version_of("2")), ("1", "1.2.1")):
             versions.switch(version, delivery_set)
@@ -199,7 +197,7 @@ def test_an_operator_builds_proves_switches_and_goes_back_by_commands(
         for one in (one for events in told.values() for one in events):
             projector.accept(one)
     config = tmp_path / "oceanway.toml"
-    _ = config.write_text(f"[databases]\ncore = {json.dumps(database.dsn)}\n[trust]\nown_logins = false\n")
+    config.write_text(f"[databases]\ncore = {json.dumps(database.dsn)}\n[trust]\nown_logins = false\n")
     monkeypatch.setenv("OCEANWAY_CONFIG", str(config))
     monkeypatch.setenv("SEAPOST_DATABASE_DSN", database.dsn)
 
@@ -230,4 +228,4 @@ def test_operators_name_versions_by_number() -> None:
     assert load_projection(f"{module}:view_3").target.version == "3"
     assert load_application(f"{module}:routes_3").name == "oceanway"
     with pytest.raises(InvalidSetting, match="has no attribute 'view_three'"):
-        _ = load_projection(f"{module}:view_three")
+        load_projection(f"{module}:view_three")

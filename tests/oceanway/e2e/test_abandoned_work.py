@@ -1,7 +1,5 @@
 """A process that stops with work still running reports that in its exit code."""
 
-from __future__ import annotations
-
 import signal
 from contextlib import ExitStack
 

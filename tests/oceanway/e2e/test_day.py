@@ -1,7 +1,5 @@
 """A small day with all of its trouble, through five real databases, to a clean audit."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from decimal import Decimal
 from pathlib import Path

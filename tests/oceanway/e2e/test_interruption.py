@@ -1,7 +1,5 @@
 """`oceanway demo` and `oceanway bench`, ended from outside."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import pytest

@@ -1,7 +1,5 @@
 """One run through all five owners: every hop real, every database its own."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from decimal import Decimal
 from typing import Any, Final, LiteralString

@@ -1,7 +1,5 @@
 """What an operator types at three in the morning: the gate, a case from its preview to its end, and a late case."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A whole installation: five databases, thirteen processes, the rights of each, and how they start, die and stop."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Generator, Iterator

@@ -1,11 +1,9 @@
 """The settlement chain is proved by each of its two owners, from its own database alone."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, LiteralString, TypeVar
+from typing import Any, LiteralString
 
 import pytest
 from psycopg import Connection
@@ -26,7 +24,6 @@ from seapost.testing.databases import DatabaseServer
 from tests.oceanway.kit.lives import Attempt, Life
 from tests.oceanway.kit.pipeline import Pipeline
 
-T = TypeVar("T")
 AUDITOR = "oceanway_test_auditor"
 OPEN = set(BillingChain._fields) - {"receipts", "watermarks", "caught_up"}
 
@@ -49,7 +46,7 @@ def settled(pipeline: Pipeline) -> tuple[Life, Attempt]:
 def whole(database_server: DatabaseServer) -> Iterator[Pipeline]:
     """Give five databases with one settled run, for the tests that take back what they damage."""
     opened = Pipeline.open(database_server)
-    _ = settle(opened)
+    settle(opened)
     yield opened
     opened.close()
 
@@ -202,7 +199,7 @@ def test_the_command_says_how_each_owner_stands(
     migrate(pipeline.databases[Database.BILLING].dsn, tree=api_tree())
     config = tmp_path / "oceanway.toml"
     lines = [f'{one.value} = "{database.dsn}"' for one, database in pipeline.databases.items()]
-    _ = config.write_text("[databases]\n" + "\n".join(lines) + "\n[trust]\nown_logins = false\n")
+    config.write_text("[databases]\n" + "\n".join(lines) + "\n[trust]\nown_logins = false\n")
 
     assert run(["prove", "--config", str(config), "--json"]) == ExitCode.DONE
     document = json.loads(capsys.readouterr().out)

@@ -1,7 +1,5 @@
 """A failure after any single write of a finalization's transactions leaves nothing; the repetition succeeds (D.3)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 import psycopg
@@ -79,7 +77,7 @@ def finalizing(billing: Billing) -> Action:
 def closing(billing: Billing) -> Action:
     """TX-22: the closure event, while a worker has started the first work."""
     run = billing.admitted()
-    _ = billing.decided(run)
+    billing.decided(run)
     return delivering(billing, run.close())
 
 

@@ -1,7 +1,5 @@
 """A failure after any single write of a transaction leaves nothing of it, and the repetition succeeds (annex D.3)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 import psycopg

@@ -1,7 +1,5 @@
 """A fault after each write of the projector's transactions, and after the commit: all or nothing, then the same."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 
@@ -157,5 +155,5 @@ def test_a_fault_in_a_reservation_leaves_none_and_the_next_one_is_the_first(
     """TX-25."""
     cases = billing.know(Life())
     with failing(core_database, "operations.case_identity_reservation"), pytest.raises(psycopg.Error):
-        _ = identity.reserve(connection, cases.identity(1))
+        identity.reserve(connection, cases.identity(1))
     assert identity.reserve(connection, cases.identity(1)).answer.result == "reserved"

@@ -8,20 +8,18 @@ from typing import TYPE_CHECKING, Any, Final
 
 import psycopg
 import pytest
+from psycopg import Connection
 
 from oceanway.pipeline.billing import store_settlement as store
 from oceanway.pipeline.billing.catch_up.evaluator import Blocked, CaughtUp, Evaluator, LeasedWork, Rebased
 from seapost.model.outcome import Retryable
 from tests.oceanway.kit.billing_settlement import Billing, running_billing
 from tests.oceanway.kit.billing_settlement_commands import carry_out, grant_for, late_command
-from tests.oceanway.kit.billing_settlement_facts import NOW
+from tests.oceanway.kit.billing_settlement_facts import NOW, Run
 from tests.oceanway.kit.core_faults import APPENDED, DEFERRED, INJECTED, failing
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from seapost.testing.databases import TestDatabase
-    from tests.oceanway.kit.billing_settlement_facts import Run
 
 BOOKED: Final = (
     "billing.dimension_state",
@@ -112,7 +110,7 @@ def in_transaction(billing: Billing, action: Callable[[Connection[Any]], object]
 
     def run() -> None:
         with billing.pool.connection() as connection:
-            _ = action(connection)
+            action(connection)
 
     return run
 
@@ -196,7 +194,7 @@ def test_a_command_is_carried_out_completely_or_not_at_all(billing: Billing) -> 
     grant = grant_for(command)
     require_all_or_nothing(billing, COMMANDED, lambda: carry_out(billing, command, grant))
     again = everything(billing)
-    _ = carry_out(billing, command, grant)
+    carry_out(billing, command, grant)
     assert everything(billing) == again
     billing.require_balanced()
 
@@ -209,7 +207,7 @@ def test_an_input_is_accepted_completely_or_not_at_all(billing: Billing, phase: 
     run = billing.new_run() if phase == "open" else finalized(billing)
     if phase == "superseding":
         billing.accept(run.measure("4"))
-        _ = leased(billing)
+        leased(billing)
     told = run.measure("5")
     places = {"open": ORDERED, "finalized": SCHEDULED, "superseding": REOPENED}[phase]
     before = everything(billing)

@@ -1,7 +1,5 @@
 """A work loop and its database: sessions are lost, the database refuses, and the loop goes on by itself."""
 
-from __future__ import annotations
-
 from threading import Event, Thread
 
 import psycopg
@@ -26,7 +24,7 @@ def test_a_loop_outlives_its_sessions_and_a_database_that_refuses(empty_database
         def step(_limit: int) -> int:
             with pool.connection() as connection:
                 sessions.append(connection.info.backend_pid)
-                _ = connection.execute("select pg_sleep(0.002)")
+                connection.execute("select pg_sleep(0.002)")
             return 1
 
         loop = WorkLoop("lost", step, PACE)
@@ -50,7 +48,7 @@ def _refuse(observer: psycopg.Connection, database: TestDatabase, *, refuses: bo
     """End every session of a database and let nobody in, or let everybody in again."""
     statement = sql.SQL("alter database {} allow_connections {}")
     allowed = sql.Literal(not refuses)
-    _ = observer.execute(statement.format(sql.Identifier(database.name), allowed))
-    _ = observer.execute(
+    observer.execute(statement.format(sql.Identifier(database.name), allowed))
+    observer.execute(
         "select pg_terminate_backend(pid, 10000) from pg_stat_activity where datname = %s", (database.name,)
     )

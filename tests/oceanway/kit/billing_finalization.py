@@ -12,6 +12,8 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, Any, Final, LiteralString
 from uuid import UUID, uuid4
 
+from psycopg import Connection
+
 from oceanway.pipeline.billing import admission
 from oceanway.pipeline.billing import store_finalization as store
 from oceanway.pipeline.billing.consumers import build_inboxes
@@ -32,8 +34,6 @@ from tests.oceanway.kit.billing_finalization_peers import Peers
 from tests.oceanway.kit.billing_finalization_runs import MOMENT, Run, Told, new_run
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from seapost.testing.databases import TestDatabase
 
 LEASE: Final = timedelta(seconds=60)

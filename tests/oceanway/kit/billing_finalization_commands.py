@@ -1,7 +1,5 @@
 """Command chains that resolve a case, as operations would make them: request, candidate, decision and signed grant."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cache
 from time import time

@@ -1,10 +1,8 @@
 """Execution, metering and operations in memory, as a reader: they answer from runs, or say what a test wants."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic.alias_generators import to_camel
 
@@ -15,9 +13,6 @@ from oceanway.contracts.reads import ReadOperation
 from oceanway.pipeline.reads.errors import OwnerUnreadable
 from seapost.contracts.content_addressed import ContentAddressed
 from tests.oceanway.kit.billing_finalization_runs import Run
-
-A = TypeVar("A", bound=Contract)
-R = TypeVar("R", bound=Contract)
 
 Document = dict[str, Any]
 
@@ -43,7 +38,7 @@ class Peers:
     asked: list[tuple[str, Document]] = field(default_factory=list[tuple[str, Document]])
     meanwhile: dict[str, Callable[[], object]] = field(default_factory=dict[str, Callable[[], object]])
 
-    def call(self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
+    def call[A: Contract, R: Contract](self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
         """See `Reader`."""
         if operation.audience in self.unreadable:
             raise OwnerUnreadable(operation.audience, operation.name, "the test says so")
@@ -52,7 +47,7 @@ class Peers:
         answers = [operation.answer.decode({"answer": self._answer(operation.name, one)}) for one in questions]
         happening = self.meanwhile.pop(operation.name, None) if questions else None
         if happening is not None:
-            _ = happening()
+            happening()
         return answers
 
     def questions(self, run: Run) -> list[str]:

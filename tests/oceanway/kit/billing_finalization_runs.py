@@ -7,8 +7,6 @@ event = run.measure("a-1", "tokens", "3")  # revision 1 of the settlement input
 ```
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from decimal import Decimal

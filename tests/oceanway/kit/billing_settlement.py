@@ -25,6 +25,7 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, Any, Final, LiteralString
 from uuid import uuid4
 
+from psycopg import Connection
 from psycopg.rows import dict_row
 
 from oceanway.contracts.events.execution import RunFinalizationClosed
@@ -36,8 +37,8 @@ from oceanway.pipeline.billing.finalization.closure_round import ClosureRound
 from oceanway.pipeline.billing.finalization.worker import FinalizationRunner
 from oceanway.pipeline.works.loop import Backoff
 from seapost.contracts.envelope import read_envelope
-from seapost.database.pool import open_pool, open_sync_pool
-from seapost.inbox.deciding import Arrived, Deciding
+from seapost.database.pool import SyncPool, open_pool, open_sync_pool
+from seapost.inbox.deciding import Arrived, Deciding, DecidingInbox
 from seapost.inbox.metadata import Received
 from seapost.inbox.receipts import ReceiptSubject
 from seapost.inbox.receive import Receiving
@@ -49,10 +50,6 @@ from tests.oceanway.kit.billing_settlement_facts import NOW, Run, Told
 from tests.oceanway.kit.billing_settlement_peers import Peers
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
-    from seapost.database.pool import SyncPool
-    from seapost.inbox.deciding import Arrived, DecidingInbox
     from seapost.testing.databases import TestDatabase
 
 ROLE: Final = "billing_settlement_test"
@@ -128,8 +125,8 @@ class Billing:
         """Make a run with an account of its own, and admit it."""
         run = self.peers.add(Run(keys=tuple(keys)))
         with self.pool.connection() as connection:
-            _ = open_account(connection, run.account, "EUR")
-            _ = deposit(connection, f"deposit-{run.account}", run.account, Decimal(funds))
+            open_account(connection, run.account, "EUR")
+            deposit(connection, f"deposit-{run.account}", run.account, Decimal(funds))
         self.admit(run, reserved)
         return run
 
@@ -137,19 +134,19 @@ class Billing:
         """Make a run with an account, and do not admit it yet."""
         run = self.peers.add(Run())
         with self.pool.connection() as connection:
-            _ = open_account(connection, run.account, "EUR")
-            _ = deposit(connection, f"deposit-{run.account}", run.account, Decimal(100))
+            open_account(connection, run.account, "EUR")
+            deposit(connection, f"deposit-{run.account}", run.account, Decimal(100))
         return run
 
     def admit(self, run: Run, reserved: str = "10") -> None:
         """Admit a run."""
         with self.pool.connection() as connection:
-            _ = admit(connection, run.admission(reserved))
+            admit(connection, run.admission(reserved))
 
     def pay(self, run: Run, amount: str) -> None:
         """Book another deposit."""
         with self.pool.connection() as connection:
-            _ = deposit(connection, uuid4().hex, run.account, Decimal(amount))
+            deposit(connection, uuid4().hex, run.account, Decimal(amount))
 
     def accept(self, *told: Told) -> list[bytes]:
         """Deliver inputs that must be acknowledged; their receipts."""
@@ -279,7 +276,7 @@ def running_billing(database: TestDatabase) -> Generator[Billing]:
         pool = stack.enter_context(open_sync_pool(database.dsn, part="works", role=ROLE, size_max=4))
         admin = stack.enter_context(database.connect(autocommit=True))
         with pool.connection() as connection:
-            _ = enter_price(connection, PRICE, Decimal(1))
+            enter_price(connection, PRICE, Decimal(1))
         row = admin.execute(
             "select delivery_set_version, encode(definition_digest, 'hex')"
             " from seapost.delivery_set_version where status = 'active'"

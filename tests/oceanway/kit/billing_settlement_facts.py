@@ -1,10 +1,8 @@
 """Runs as billing meets them: an admission, a closure, and the settlement inputs of its dimensions."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from uuid import UUID, uuid4
 
 from oceanway.contracts.envelopes import envelope_of
@@ -23,12 +21,9 @@ from oceanway.contracts.facts.settlement import (
     settlement_dimension_id,
 )
 from oceanway.contracts.identity import Quad, det, quad_fields, quint_fields, quint_of
-from oceanway.contracts.quints import Absent, SettlementInputPresent
+from oceanway.contracts.quints import Absent, OptionalSettlementInput, SettlementInputPresent
 from oceanway.pipeline.billing.admission import ReservationAdmission
 from seapost.contracts.envelope import new_event_id
-
-if TYPE_CHECKING:
-    from oceanway.contracts.quints import OptionalSettlementInput
 
 NOW: Final = "2026-03-01T08:00:00.000000Z"
 STEP: Final = "step-1"

@@ -1,7 +1,5 @@
 """Metering, execution and operations in memory, as billing reads them: they answer from runs, or as a test wants."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, cast

@@ -1,17 +1,12 @@
 """Runs to admit: each call makes one that no other test knows."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
 from uuid import uuid4
 
+from oceanway.contracts.facts.admission import RunAdmissionManifest
 from oceanway.contracts.subject import RunFields
 from oceanway.pipeline.core.transactions import RunAdmission, admission_manifest
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from oceanway.contracts.facts.admission import RunAdmissionManifest
 
 NOW: Final = "2026-03-01T08:00:00.000000Z"
 LATER: Final = "2026-03-01T09:30:00.000000Z"

@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Final
 
 import psycopg
-from psycopg import sql
+from psycopg import Connection, sql
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
-
-    from psycopg import Connection
-
     from tests.oceanway.kit.database import TestDatabase
 
 DEFERRED: Final = "at the deferred check of "

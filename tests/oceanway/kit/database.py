@@ -10,8 +10,6 @@ The kernel's guards are strict and the release is registered and active. Tests o
 works on runs and attempts of its own. `database.connect("oceanway_core_service")` gives a session of a runtime role.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 

@@ -5,12 +5,10 @@ agrees, and what follows from other fields (deterministic identities, counts, su
 adds an instance for each branch that the contract allows.
 """
 
-from __future__ import annotations
-
 import types
 from collections.abc import Callable, Iterator, Mapping
 from decimal import Decimal
-from typing import Annotated, Any, Final, Literal, TypeVar, Union, cast, get_args, get_origin
+from typing import Annotated, Any, Final, Literal, Union, cast, get_args, get_origin
 
 from oceanway.contracts import quints
 from oceanway.contracts.events import CaseResolutionApplied, LateSettlementCaseRequested
@@ -36,7 +34,6 @@ from seapost.contracts.content_addressed import ContentAddressed
 from seapost.contracts.contract import StrictModel
 from seapost.model.errors import ContractError
 
-ModelT = TypeVar("ModelT", bound=StrictModel)
 Fields = dict[str, Any]
 
 MOMENT: Final = "2026-03-29T01:30:00.000000Z"
@@ -72,7 +69,7 @@ _SUFFIXES: Final[tuple[tuple[str, Callable[[str], str]], ...]] = (
 )
 
 
-def valid(model: type[ModelT], **changes: object) -> ModelT:
+def valid[ModelT: StrictModel](model: type[ModelT], **changes: object) -> ModelT:
     """A valid instance, with these fields instead of the usual ones."""
     fields: Fields = dict(changes)
     prepare = next((made for kind, made in _PREPARED.items() if issubclass(model, kind)), None)
@@ -91,7 +88,7 @@ def valid(model: type[ModelT], **changes: object) -> ModelT:
     return model(**fields)
 
 
-def variants(model: type[ModelT]) -> Iterator[ModelT]:
+def variants[ModelT: StrictModel](model: type[ModelT]) -> Iterator[ModelT]:
     """The usual instance, and one for each further branch of a union in it that the contract allows there."""
     yield valid(model)
     addressed = _quad_names(model)

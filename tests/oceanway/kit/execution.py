@@ -1,25 +1,22 @@
 """Attempts and their ends: each attempt is one that no other test knows."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from uuid import uuid4
 
+from oceanway.contracts.facts.admission import RunAdmissionManifest
 from oceanway.contracts.facts.execution import (
+    AttemptExecutionManifest,
     ChargeDimension,
+    ExecutionEligibilityFact,
     FailureFact,
     NotDispatchedFact,
     ResultFailed,
     ResultSucceeded,
 )
+from oceanway.contracts.facts.gateway import AttemptRouteBinding
+from oceanway.contracts.reasons import FailureReason, NotDispatchedReason
 from oceanway.pipeline.execution import documents
 from tests.oceanway.kit.core import LATER, NOW
-
-if TYPE_CHECKING:
-    from oceanway.contracts.facts.admission import RunAdmissionManifest
-    from oceanway.contracts.facts.execution import AttemptExecutionManifest, ExecutionEligibilityFact
-    from oceanway.contracts.facts.gateway import AttemptRouteBinding
-    from oceanway.contracts.reasons import FailureReason, NotDispatchedReason
 
 SUCCEEDED: Final = ResultSucceeded()
 

@@ -15,12 +15,12 @@ from oceanway.demo.audit import Audit, audit
 from oceanway.demo.ledger import LedgerWriter, prices
 from oceanway.demo.operator import Operator
 from oceanway.demo.plan import CURRENCY, Day
+from oceanway.demo.staging import StagedRun
 from oceanway.installation.layout import Database
 from oceanway.pipeline.billing import admission as billing
 from oceanway.pipeline.billing.finalization.gate import open_gate
 
 if TYPE_CHECKING:
-    from oceanway.demo.staging import StagedRun
     from tests.oceanway.kit.pipeline import Pipeline
 
 ROUNDS_MAX: Final = 200

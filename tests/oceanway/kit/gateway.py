@@ -1,26 +1,21 @@
 """Routes and reports of the gateway: each attempt is one that no other test knows."""
 
-from __future__ import annotations
-
 from hashlib import sha256
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from uuid import uuid4
 
-from oceanway.contracts.facts.gateway import CostDimension
-from oceanway.pipeline.gateway.documents import Statement, evidence, route_binding, route_snapshot
+from oceanway.contracts.facts.admission import RunAdmissionManifest
+from oceanway.contracts.facts.execution import AttemptExecutionManifest
+from oceanway.contracts.facts.gateway import (
+    AttemptRouteBinding,
+    CostDimension,
+    GatewayEvidence,
+    GatewayRouteSnapshot,
+    ProviderEvidenceKind,
+)
+from oceanway.pipeline.gateway.documents import Report, Statement, evidence, route_binding, route_snapshot
 from tests.oceanway.kit.core import NOW, new_manifest
 from tests.oceanway.kit.execution import attempt_of
-
-if TYPE_CHECKING:
-    from oceanway.contracts.facts.admission import RunAdmissionManifest
-    from oceanway.contracts.facts.execution import AttemptExecutionManifest
-    from oceanway.contracts.facts.gateway import (
-        AttemptRouteBinding,
-        GatewayEvidence,
-        GatewayRouteSnapshot,
-        ProviderEvidenceKind,
-    )
-    from oceanway.pipeline.gateway.documents import Report
 
 DEPLOYMENT: Final = "deployment-1"
 

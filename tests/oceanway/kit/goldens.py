@@ -3,13 +3,11 @@
 A published vector is never written again: what it says is the contract.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from uuid import UUID
 
 from oceanway.contracts.envelopes import envelope_of
@@ -22,14 +20,12 @@ from oceanway.contracts.subject import TenantFields
 from seapost.contracts.ack import ack_bytes
 from seapost.contracts.canonical import encode, parse
 from seapost.contracts.content_addressed import ContentAddressed
+from seapost.contracts.contract import StrictModel
 from seapost.contracts.digest import sha256_hex
 from seapost.contracts.envelope import Tenant
 from tests.kit.tree import ROOT
 from tests.oceanway.kit.documents import EVENT_ID, valid, variants
 from tests.oceanway.kit.lanes import COST_STATES, ELIGIBILITY_STATES, cost_lane, eligibility_lane
-
-if TYPE_CHECKING:
-    from seapost.contracts.contract import StrictModel
 
 FOLDER: Final = ROOT / "tests" / "oceanway" / "contract" / "goldens"
 OCCURRED_AT: Final = datetime(2026, 3, 29, 1, 30, tzinfo=UTC)
@@ -74,7 +70,7 @@ def write_missing() -> int:
         assert isinstance(members, dict)
         raw = json.dumps(dict(reversed(members.items())), indent=1, ensure_ascii=False)
         fields = {"raw": raw, "canonicalBytesHex": covered.hex(), "digest": sha256_hex(covered)}
-        _ = path.write_text(json.dumps(fields, indent=2, ensure_ascii=False) + "\n", encoding="utf-8")
+        path.write_text(json.dumps(fields, indent=2, ensure_ascii=False) + "\n", encoding="utf-8")
         written += 1
     return written
 

@@ -1,7 +1,5 @@
 """Lanes as metering's receipt freezes them, one for each coordination state."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from oceanway.contracts.identity import digest_of

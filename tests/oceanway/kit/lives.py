@@ -8,8 +8,15 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, Final
 from uuid import uuid4
 
-from oceanway.contracts.facts.execution import ChargeDimension, ResultFailed, ResultSucceeded
-from oceanway.contracts.facts.gateway import CostDimension
+from oceanway.contracts.facts.admission import RunAdmissionManifest
+from oceanway.contracts.facts.execution import (
+    AttemptExecutionManifest,
+    ChargeDimension,
+    NotDispatchedFact,
+    ResultFailed,
+    ResultSucceeded,
+)
+from oceanway.contracts.facts.gateway import AttemptRouteBinding, CostDimension, ProviderEvidenceKind
 from oceanway.contracts.subject import RunFields
 from oceanway.installation.layout import Database
 from oceanway.pipeline.billing import admission as billing
@@ -18,12 +25,9 @@ from oceanway.pipeline.execution import documents as execution_documents
 from oceanway.pipeline.execution import transactions as execution
 from oceanway.pipeline.gateway import documents as gateway_documents
 from oceanway.pipeline.gateway import transactions as gateway
+from oceanway.pipeline.gateway.documents import Report
 
 if TYPE_CHECKING:
-    from oceanway.contracts.facts.admission import RunAdmissionManifest
-    from oceanway.contracts.facts.execution import AttemptExecutionManifest, NotDispatchedFact
-    from oceanway.contracts.facts.gateway import AttemptRouteBinding, ProviderEvidenceKind
-    from oceanway.pipeline.gateway.documents import Report
     from tests.oceanway.kit.pipeline import Pipeline
 
 MOMENT: Final = "2026-01-05T08:00:00.000000Z"
@@ -84,14 +88,14 @@ class Life:
         """Billing first, then core, then execution takes the run over."""
         account = self.manifest.billing_account_id
         with self.pipeline.connect(Database.BILLING) as connection:
-            _ = billing.open_account(connection, account, "EUR")
-            _ = billing.deposit(connection, f"deposit-{self.name}", account, self.deposit)
-            _ = billing.enter_price(connection, billing.PriceKey("standard", "1", "token", "EUR"), PRICE)
-            _ = billing.admit(connection, billing.ReservationAdmission(self.manifest, self.reserved, "EUR"))
+            billing.open_account(connection, account, "EUR")
+            billing.deposit(connection, f"deposit-{self.name}", account, self.deposit)
+            billing.enter_price(connection, billing.PriceKey("standard", "1", "token", "EUR"), PRICE)
+            billing.admit(connection, billing.ReservationAdmission(self.manifest, self.reserved, "EUR"))
         with self.pipeline.connect(Database.CORE) as connection:
-            _ = core.admit(connection, core.RunAdmission(self.manifest, str(self.reserved), "EUR"))
+            core.admit(connection, core.RunAdmission(self.manifest, str(self.reserved), "EUR"))
         with self.pipeline.connect(Database.EXECUTION) as connection:
-            _ = execution.open_runs(connection, [self.manifest])
+            execution.open_runs(connection, [self.manifest])
         return self
 
     def attempt(self) -> Attempt:
@@ -125,10 +129,10 @@ class Life:
             created_at=MOMENT,
         )
         with self.pipeline.connect(Database.GATEWAY) as connection:
-            _ = gateway.bind_routes(connection, [(route, binding)])
+            gateway.bind_routes(connection, [(route, binding)])
         with self.pipeline.connect(Database.EXECUTION) as connection:
-            _ = execution.register_attempts(connection, [manifest])
-            _ = execution.start_attempts(connection, [name])
+            execution.register_attempts(connection, [manifest])
+            execution.start_attempts(connection, [name])
         self.attempts.append(Attempt(manifest, binding))
         return self.attempts[-1]
 
@@ -138,7 +142,7 @@ class Life:
         """The attempt's eligibility; it succeeded unless another outcome is given."""
         fact = execution_documents.eligibility_fact(attempt.manifest, outcome or ResultSucceeded(), finalized_at=MOMENT)
         with self.pipeline.connect(Database.EXECUTION) as connection:
-            _ = execution.finalize_eligibility(connection, [fact])
+            execution.finalize_eligibility(connection, [fact])
 
     def usage(self, attempt: Attempt, quantity: str) -> None:
         """The provider reports this usage now, whatever it said before."""
@@ -157,7 +161,7 @@ class Life:
     def close(self) -> None:
         """The run's attempt set is closed."""
         with self.pipeline.connect(Database.EXECUTION) as connection:
-            _ = execution.close_run(connection, self.run_id, closed_at=MOMENT)
+            execution.close_run(connection, self.run_id, closed_at=MOMENT)
 
     def _evidence(
         self, attempt: Attempt, kind: ProviderEvidenceKind, dimension: str, value: str, measure: str
@@ -176,4 +180,4 @@ class Life:
     def _state(self, attempt: Attempt, kind: ProviderEvidenceKind, dimension: str, report: Report) -> None:
         statement = gateway_documents.Statement(attempt.manifest, attempt.binding, kind, dimension, report)
         with self.pipeline.connect(Database.GATEWAY) as connection:
-            _ = gateway.advance_availability(connection, [statement], recorded_at=MOMENT)
+            gateway.advance_availability(connection, [statement], recorded_at=MOMENT)

@@ -18,13 +18,15 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Final, LiteralString
 
+from psycopg import Connection
 from psycopg.rows import dict_row
 
+from oceanway.pipeline.metering.documents import Document
 from oceanway.pipeline.metering.lanes import COST, ELIGIBILITY
 from oceanway.pipeline.metering.worker import Runner, build_runners
 from oceanway.pipeline.works.loop import Backoff
 from seapost.contracts.canonical import encode
-from seapost.database.pool import open_sync_pool
+from seapost.database.pool import SyncPool, open_sync_pool
 from seapost.model.outcome import Acknowledged
 from tests.oceanway.kit.metering_checks import ALL_CHECKS, FACT_TABLES
 from tests.oceanway.kit.metering_consumer import Consumer, consuming
@@ -32,10 +34,6 @@ from tests.oceanway.kit.metering_facts import USAGE, Attempt, Told, new_attempt
 from tests.oceanway.kit.metering_peers import Peers
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
-    from oceanway.pipeline.metering.documents import Document
-    from seapost.database.pool import SyncPool
     from seapost.testing.databases import TestDatabase
 
 AT_ONCE: Final = Backoff(timedelta(0), timedelta(0))

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 - constants alone are put together
 
-from __future__ import annotations
-
 from typing import Final, LiteralString
 
 _TABLES: Final[tuple[LiteralString, ...]] = (

@@ -12,6 +12,7 @@ from uuid import uuid4
 
 from oceanway.pipeline.metering.consumer import CONSUMER, DESTINATION, build_inbox
 from seapost.database.pool import open_pool, open_sync_pool
+from seapost.inbox.deciding import DecidingInbox
 from seapost.inbox.receive import Receiving
 from seapost.model.delivery import Claim, Fence
 from seapost.model.delivery_set import DefinitionQuad, Member
@@ -21,7 +22,6 @@ from tests.oceanway.kit.metering_facts import Told
 
 if TYPE_CHECKING:
     from oceanway.pipeline.reads.client import Reader
-    from seapost.inbox.deciding import DecidingInbox
     from seapost.testing.databases import TestDatabase
 
 ROLE: Final = "metering_test_consumer"

@@ -9,8 +9,6 @@ event = attempt.report("provider_usage", "tokens", "available", "12")  # revisio
 Everything an attempt has said is in `facts`, by reference, so that a peer can answer from it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any, Final
 from uuid import UUID, uuid4

@@ -1,10 +1,7 @@
 """Execution and gateway in memory, as a reader: they answer from the facts of attempts, or say what a test wants."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from oceanway.contracts.base import Contract
 from oceanway.contracts.facts.metering import CurrentValidationReceipt
@@ -13,9 +10,6 @@ from oceanway.pipeline.metering.documents import Document, part, quad, seal
 from oceanway.pipeline.metering.eligibility import validated_of
 from oceanway.pipeline.reads.errors import OwnerUnreadable
 from tests.oceanway.kit.metering_facts import COST, MOMENT, Attempt
-
-A = TypeVar("A", bound=Contract)
-R = TypeVar("R", bound=Contract)
 
 NOT_FOUND: Document = {"result": "not_found"}
 
@@ -43,7 +37,7 @@ class Peers:
         self.attempts[attempt.ref] = attempt
         return attempt
 
-    def call(self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
+    def call[A: Contract, R: Contract](self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
         """See `Reader`."""
         if operation.audience in self.unreadable:
             raise OwnerUnreadable(operation.audience, operation.name, "the test says so")
@@ -51,7 +45,7 @@ class Peers:
         self.asked.extend((operation.name, operation.purpose, question) for question in questions)
         return [operation.answer.decode({"answer": self._answer(operation, question)}) for question in questions]
 
-    def _answer(self, operation: ReadOperation[A, R], question: Document) -> Document:
+    def _answer[A: Contract, R: Contract](self, operation: ReadOperation[A, R], question: Document) -> Document:
         name = operation.name
         ref = str((question.get("subject") or question)["executionAttemptId"])
         conflict = self.conflicting.get((ref, name))

@@ -8,8 +8,6 @@ events = [life.run_created(), life.wallet_reserved(), life.finalize("7"), life.o
 What a step needs of earlier ones (causes, revisions, cases) it takes from the life; tests deliver in any order.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from hashlib import sha256
 from typing import Any, Final

@@ -1,13 +1,12 @@
 """The finalization cases of one fence, generation by generation, and billing as a peer that answers about them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 from uuid import uuid4
 
 from psycopg import Connection
 
+from oceanway.contracts.base import Contract
 from oceanway.contracts.events import (
     FinalizationReconciliationCaseRequested,
     FinalizationReconciliationResolutionAppliedEvent,
@@ -31,7 +30,7 @@ from oceanway.contracts.facts.resolution import (
 )
 from oceanway.contracts.identity import det, quad_fields, quad_of
 from oceanway.contracts.quints import Absent
-from oceanway.contracts.reads import A, Conflicting, NotFound, R, ReadOperation
+from oceanway.contracts.reads import Conflicting, NotFound, ReadOperation
 from oceanway.contracts.reads_billing import (
     READ_BILLING_FINALIZATION_DECISION_FOR_OPERATIONS,
     READ_LATE_SETTLEMENT_EXPOSURE_CHAIN_FOR_OPERATIONS,
@@ -175,7 +174,7 @@ class BillingPeer:
         self.lives[life.run_id] = life
         return self.cases.setdefault(life.run_id, Cases(life))
 
-    def call(self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
+    def call[A: Contract, R: Contract](self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
         """See `oceanway.pipeline.reads.client.Reader`."""
         self.asked += [operation.name] * len(arguments)
         if self.during is not None:

@@ -10,7 +10,7 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, Any, Final
 from uuid import uuid4
 
-from psycopg import sql
+from psycopg import Connection, sql
 
 from oceanway.pipeline.operations.projector import CONSUMER, DESTINATION, build_projection
 from seapost.database.pool import open_pool, open_sync_pool
@@ -22,8 +22,6 @@ from seapost.transport.protocol import pack
 from tests.oceanway.kit.operations import Told
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from oceanway.pipeline.reads.client import Reader
     from seapost.testing.databases import TestDatabase
 
@@ -143,7 +141,7 @@ def projecting(database: TestDatabase, reader: Reader, *, version: str = "1") ->
     prepare_role(database)
     projection = build_projection(reader, version=version)
     with database.connect(autocommit=True) as connection:
-        _ = projection.register(connection, actor="tester")
+        projection.register(connection, actor="tester")
 
     async def opened(stack: AsyncExitStack) -> Receiving:
         pool = await stack.enter_async_context(open_pool(database.dsn, part="inbox", role=ROLE, size_max=2))

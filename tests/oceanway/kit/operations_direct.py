@@ -11,6 +11,8 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
+from psycopg import Connection
+
 from oceanway.contracts.events import (
     BillingFinalizationCommitted,
     CaseResolutionApplied,
@@ -30,8 +32,6 @@ from seapost.inbox.metadata import Received
 from tests.oceanway.kit.operations import MOMENT, Told
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from oceanway.pipeline.reads.client import Reader
 
 

@@ -4,8 +4,6 @@ This is an oracle for audits: it shares neither code nor tables with the project
 the payloads as plain JSON. `view_of` converts a queried operation to the same form, for comparison.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Iterable, Mapping

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+from psycopg import Connection
+
 from oceanway.contracts.release import application
 from oceanway.installation.release import register_release
 from oceanway.operations.versions import rebuilt
@@ -17,8 +19,6 @@ from seapost.store import projection_feed
 from tests.oceanway.kit.operations_consumer import ROLE, prepare_role
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from seapost.projections.projection import Projection
     from seapost.testing.databases import TestDatabase
 
@@ -39,7 +39,7 @@ class Versions:
     def build(self, version: str) -> RebuildReport:
         """Make a version known, and build it from what the database keeps."""
         with self._database.connect(autocommit=True) as connection:
-            _ = self.view(version).register(connection, actor=ACTOR)
+            self.view(version).register(connection, actor=ACTOR)
         settings = RebuildSettings(workers=2, batch=16, role=ROLE)
         return Rebuild(self.view(version), self._database.dsn, actor=ACTOR, settings=settings).run()
 
@@ -62,7 +62,7 @@ class Versions:
     def feed(self, version: str) -> int:
         """Give a version what no delivery brought it; how many events it was."""
         view = self.view(version)
-        _ = view.inbox.close()
+        view.inbox.close()
         with open_sync_pool(self._database.dsn, part="feed", role=ROLE, size_max=2) as pool:
             with pool.connection() as connection:
                 token = projection_feed.claim(connection, target=view.target, actor=ACTOR)

@@ -20,7 +20,8 @@ from oceanway.installation.layout import DATABASE_OF, DESTINATIONS, DISPATCHED, 
 from oceanway.pipeline.reads.client import LocalReader
 from oceanway.pipeline.reads.server import Serving
 from oceanway.runtime.composition import inboxes_of, receipts, register_reads, steps_of
-from seapost.database.pool import open_pool, open_sync_pool
+from seapost.database.pool import AsyncPool, SyncPool, open_pool, open_sync_pool
+from seapost.inbox.inbox import Inbox
 from seapost.inbox.receive import Receiving, needs_sync_pool
 from seapost.testing import drain
 from seapost.testing.databases import DatabaseServer, TestDatabase
@@ -29,8 +30,6 @@ from tests.oceanway.kit.database import new_database
 
 if TYPE_CHECKING:
     from oceanway.pipeline.works.loop import Step
-    from seapost.database.pool import AsyncPool, SyncPool
-    from seapost.inbox.inbox import Inbox
 
 ISSUER: Final = "oceanway-test"
 BATCH: Final = 50

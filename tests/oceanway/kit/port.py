@@ -1,15 +1,11 @@
 """A real HTTP server around an ASGI application, which listens before anybody can ask."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING
+
+from starlette.types import ASGIApp
 
 from seapost.runtime.http import HttpServer, listen
-
-if TYPE_CHECKING:
-    from starlette.types import ASGIApp
 
 
 @asynccontextmanager

@@ -1,7 +1,5 @@
 """An owner with one small fact and its two questions, to test the reads themselves."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Annotated, Final, Literal
 

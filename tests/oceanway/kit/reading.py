@@ -7,8 +7,6 @@ reader = local_reader(serving, workload="work.metering")
 ```
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Final
 

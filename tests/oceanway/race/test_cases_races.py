@@ -1,7 +1,5 @@
 """Sessions that meet: a successor and its predecessor's end, two reservations of one generation."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -49,7 +47,7 @@ def together(database: TestDatabase, billing: BillingPeer, version: str, lanes: 
     def lane(events: list[Told]) -> None:
         with database.connect(autocommit=True) as session:
             direct = Direct(session, billing, version)
-            _ = start.wait()
+            start.wait()
             for told in events:
                 direct.apply(told)
 
@@ -102,7 +100,7 @@ def test_a_projection_version_is_changed_by_one_transaction_at_a_time(
     version = f"order-{uuid4().hex}"
     run, wallet = life.run_created(), life.wallet_reserved()
     with core_database.connect() as first, ThreadPoolExecutor(1) as threads:
-        _ = first.execute("select 1")
+        first.execute("select 1")
         Direct(first, billing, version).apply(run)  # in the session's own transaction, which stays open
 
         def second() -> int:
@@ -114,12 +112,12 @@ def test_a_projection_version_is_changed_by_one_transaction_at_a_time(
 
         pids: list[int] = []
         waiting = threads.submit(second)
-        _ = eventually(
+        eventually(
             lambda: pids and connection.execute("select pg_blocking_pids(%s)", (pids[0],)).fetchone() != ([],),
             what="the second session waits",
         )
         first.commit()
-        _ = waiting.result()
+        waiting.result()
     assert shown(connection, life.run_id, version)["operation_summary"][0]["reserved_amount"] == 10
 
 
@@ -130,12 +128,12 @@ def test_two_works_that_reserve_one_generation_get_one_identity(
     """`reserve(G1) → G2 supersedes → G1 fails → G2`: the same document, one row, whatever the order of commits."""
     for _ in range(4):
         cases = billing.know(Life())
-        _ = cases.identity(1)
+        cases.identity(1)
         start = Barrier(2)
 
         def reserve(_work: int, cases: Cases = cases, start: Barrier = start) -> Any:  # noqa: ANN401 - an answer
             with core_database.connect(autocommit=True) as session:
-                _ = start.wait()
+                start.wait()
                 return identity.reserve(session, cases.identity(1)).answer
 
         with ThreadPoolExecutor(2) as threads:

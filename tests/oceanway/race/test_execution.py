@@ -1,7 +1,5 @@
 """Races inside execution and gateway: closures, registrations, statements, and a switch of the delivery set."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from uuid import UUID

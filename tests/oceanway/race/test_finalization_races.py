@@ -1,14 +1,13 @@
 """Two sessions at one fence: consumers, workers, commands and admissions that meet."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from threading import Barrier
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import psycopg
 import pytest
+from psycopg import Connection
 
 from oceanway.contracts.errors import OceanWayError, OwnerConflict, Stale
 from oceanway.pipeline.billing import admission
@@ -17,9 +16,6 @@ from tests.kit.database import TestDatabase
 from tests.oceanway.kit.billing_finalization import Billing, running_billing
 from tests.oceanway.kit.billing_finalization_commands import chain_for
 from tests.oceanway.kit.billing_finalization_runs import Run, new_run
-
-if TYPE_CHECKING:
-    from psycopg import Connection
 
 WAITING = "cardinality(pg_blocking_pids(pid)) > 0"
 

@@ -1,7 +1,5 @@
 """Two sessions at one lane: an inbox transaction against a worker, and a lease that was taken over."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -233,7 +231,7 @@ def test_two_events_of_a_new_attempt_at_once_make_one_fence(metering: Metering) 
     told = [attempt.end(), attempt.report(USAGE, "tokens", "available", "2")]
     with metering.database.connect("oceanway_metering_consumer") as other, ThreadPoolExecutor(1) as threads:
         manifest = metering.manifest(attempt)
-        _ = store.lock(other, [(told[0].envelope, manifest)])
+        store.lock(other, [(told[0].envelope, manifest)])
         inbox = threads.submit(metering.consumer.accept, told[1])
         wait_until_blocking(metering, other, inbox)
         assert not inbox.done()

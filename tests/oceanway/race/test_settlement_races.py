@@ -24,13 +24,12 @@ from seapost.model.outcome import Acknowledged
 from tests.kit.backends import backends
 from tests.oceanway.kit.billing_settlement import AT_ONCE, LONG_LEASE, Billing, running_billing
 from tests.oceanway.kit.billing_settlement_commands import CALLER, carry_out, grant_for, grant_key, late_command
-from tests.oceanway.kit.billing_settlement_facts import NOW
+from tests.oceanway.kit.billing_settlement_facts import NOW, Run
 from tests.oceanway.kit.billing_settlement_peers import current_receipt
 from tests.oceanway.kit.core_faults import waiting_for
 
 if TYPE_CHECKING:
     from seapost.testing.databases import TestDatabase
-    from tests.oceanway.kit.billing_settlement_facts import Run
 
 WAITS_MAX = 5_000
 
@@ -163,13 +162,13 @@ def test_a_transition_starts_again_from_what_a_command_left(billing: Billing) ->
     ending = decide(billing, old)
     result = carry_out(billing, late_command(billing, run, "charge"))
     with pytest.raises(Stale):
-        _ = commit(billing, ending)
+        commit(billing, ending)
     (new,) = lease(billing)
     assert (old.dimension.revision, new.dimension.revision) == (1, result.to_revision)
     assert old.validation.logical_operation_id == new.validation.logical_operation_id
     assert old.validation.operation_id != new.validation.operation_id
     assert old.attempt.work == new.attempt.work
-    _ = commit(billing, decide(billing, new))
+    commit(billing, decide(billing, new))
     billing.work()
     billing.require_settled(run)
     last = billing.events(run)[-2:]
@@ -185,13 +184,13 @@ def test_a_lease_that_was_lost_ends_nothing(billing: Billing) -> None:
     (new,) = lease(billing)
     assert (old.attempt.attempt_number, new.attempt.attempt_number) == (1, 2)
     with pytest.raises(Stale):
-        _ = commit(billing, decide(billing, old))
+        commit(billing, decide(billing, old))
     billing.peers.conflicting.add(run.dimension())
     blocked = decide(billing, old)
     billing.peers.conflicting.clear()
     with pytest.raises(Stale):
-        _ = commit(billing, blocked)
-    _ = commit(billing, decide(billing, new))
+        commit(billing, blocked)
+    commit(billing, decide(billing, new))
     (verifying,) = lease(billing, timedelta(microseconds=1))
     (again,) = lease(billing)
     assert commit(billing, decide(billing, verifying)) == []
@@ -204,7 +203,7 @@ def test_a_newer_input_supersedes_the_verification_that_is_under_way(billing: Bi
     """Watermark and revision changed: `caught_up` is refused, the work has its one Finish, and S3 is settled."""
     run = finalized(billing)
     billing.accept(run.measure("5"))
-    _ = billing.catcher.step(1)
+    billing.catcher.step(1)
     (verifying,) = lease(billing)
     ending = decide(billing, verifying)
     billing.accept(run.measure("6"))
@@ -237,7 +236,7 @@ def test_a_work_that_was_not_evaluated_is_not_caught_up(billing: Billing) -> Non
         receipt = current_receipt(question, purpose)
         finish = caught_up_finish(work.attempt, receipt.quad(), NOW)
         with pytest.raises(InvalidArgument):
-            _ = commit(billing, CaughtUp(work, finish.canonical(), receipt.canonical()))
+            commit(billing, CaughtUp(work, finish.canonical(), receipt.canonical()))
     ending = decide(billing, work)
     assert isinstance(ending, Rebased)
     wrong = current_receipt(
@@ -245,13 +244,13 @@ def test_a_work_that_was_not_evaluated_is_not_caught_up(billing: Billing) -> Non
         "billing_catch_up_fence",
     )
     with pytest.raises(InvalidArgument):
-        _ = commit(billing, Rebased(work, replace(ending.evaluated, receipt=wrong.canonical())))
+        commit(billing, Rebased(work, replace(ending.evaluated, receipt=wrong.canonical())))
     made_up = Quad("made-up", "1", "jcs-sha256-v1", "e" * 64)
     finish = caught_up_finish(work.attempt, made_up, NOW)
     with pytest.raises(InvalidArgument):
-        _ = commit(billing, CaughtUp(work, finish.canonical(), wrong.canonical()))
+        commit(billing, CaughtUp(work, finish.canonical(), wrong.canonical()))
     assert billing.dimension(run)["state_revision"] == 0
-    _ = commit(billing, ending)
+    commit(billing, ending)
     billing.work()
     billing.require_settled(run)
 
@@ -265,9 +264,9 @@ def test_what_the_account_covers_is_decided_under_its_lock(billing: Billing) -> 
     billing.work()
     billing.accept(run.measure("8", "seconds"), run.measure("8", "tokens"))
     first, second = (decide(billing, work) for work in lease(billing, timedelta(microseconds=1)))
-    _ = commit(billing, first)
+    commit(billing, first)
     with pytest.raises(NotCovered):
-        _ = commit(billing, second)
+        commit(billing, second)
     billing.work()
     states = [billing.dimension(run, key) for key in run.keys]
     assert sorted((one["settled_amount"], one["exposure_amount"]) for one in states) == [(0, 8), (8, 0)]
@@ -338,8 +337,8 @@ def test_a_transition_without_its_event_or_with_a_second_one_does_not_commit(bil
     ]
     for envelopes, error in wrong:
         with pytest.raises(error):
-            _ = commit(billing, Rebased(work, replace(ending.evaluated, envelopes=envelopes)))
+            commit(billing, Rebased(work, replace(ending.evaluated, envelopes=envelopes)))
     assert billing.events(run) == before
-    _ = commit(billing, ending)
+    commit(billing, ending)
     billing.work()
     billing.require_settled(run)

@@ -1,7 +1,5 @@
 """What a measurement may be asked for."""
 
-from __future__ import annotations
-
 import pytest
 
 from oceanway.bench.measure import SLICE_RUNS, SLICES_MIN, BenchSettings, growth_of
@@ -12,7 +10,7 @@ from seapost.model.errors import InvalidSetting
 def test_a_measurement_that_says_nothing_is_refused(wrong: dict[str, int]) -> None:
     """The error names the setting; a growth has slices to compare at both ends."""
     with pytest.raises(InvalidSetting, match=next(iter(wrong))):
-        _ = BenchSettings(**wrong)
+        BenchSettings(**wrong)
 
 
 def test_growth_is_left_out_unless_asked_for() -> None:

@@ -1,7 +1,5 @@
 """The cases of a fence as a function of what is known: no order, no gap, at most one open."""
 
-from __future__ import annotations
-
 from itertools import product
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """Works, receipts and transitions as documents: what follows from what, and which mixtures do not exist."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import Any, cast
 
@@ -247,9 +245,9 @@ def test_a_receipt_mixes_no_branches() -> None:
     ]
     for outcome in wrong:
         with pytest.raises(ContractError) as refused:
-            _ = BillingSettlementCatchUpConsumerReceipt.decode(_receipt(run, outcome))
+            BillingSettlementCatchUpConsumerReceipt.decode(_receipt(run, outcome))
         assert not isinstance(refused.value, DigestMismatch), outcome
     with pytest.raises(DigestMismatch):  # only the made-up digest is wrong here
-        _ = BillingSettlementCatchUpConsumerReceipt.decode(
+        BillingSettlementCatchUpConsumerReceipt.decode(
             _receipt(run, {**observed, "highestObservedSettlementInput": newer})
         )

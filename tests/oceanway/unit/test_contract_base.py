@@ -1,7 +1,5 @@
 """The base of the contracts: completed at first use, by one thread at a time."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from threading import Barrier
 from typing import Annotated, Any, Literal
@@ -57,7 +55,7 @@ def test_threads_that_meet_an_incomplete_class_all_read_with_it() -> None:
     text = b'{"parts":[{"kind":"first","quantity":"1"},{"amount":"-1.5","kind":"second"}]}'
 
     def read(_: int) -> Either:
-        _ = gate.wait(timeout=10)
+        gate.wait(timeout=10)
         return Either.decode(text)
 
     with ThreadPoolExecutor(THREADS) as pool:
@@ -98,7 +96,7 @@ def test_a_number_has_one_spelling(name: str, good: list[str], bad: list[str]) -
     wrong: list[Any] = [*bad, 1, 1.5, None]
     for text in wrong:
         with pytest.raises(ContractError):
-            _ = valid(Money, **{name: text})
+            valid(Money, **{name: text})
 
 
 @pytest.mark.req("REF-07")

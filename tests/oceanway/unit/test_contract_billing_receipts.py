@@ -1,7 +1,5 @@
 """Billing's two receipts and the operations receipt: their branches, and the comparison with the event."""
 
-from __future__ import annotations
-
 from typing import Any
 from uuid import UUID
 
@@ -52,7 +50,7 @@ def test_the_operations_receipt_has_one_destination_and_names_its_projection() -
     assert (fields["destination"], fields["consumerName"]) == ("core_operations", "operations_projector")
     for name, value in (("destination", "core"), ("consumerName", "projector"), ("projectionName", None)):
         with pytest.raises(ContractError):
-            _ = OperationsProjectionAppliedReceipt.decode({**fields, name: value})
+            OperationsProjectionAppliedReceipt.decode({**fields, name: value})
 
 
 @pytest.mark.req("RCP-37", "RCP-42", "RCP-44", "RCP-45", "RCP-48", "NEG-19")
@@ -63,13 +61,13 @@ def test_a_closure_always_schedules_work_and_a_resolution_may_be_superseded() ->
     for source, outcome in ((CLOSURE, scheduled), (RESOLUTION, scheduled), (RESOLUTION, superseded)):
         assert valid(CoordinatorReceipt, source=valid(source), outcome=outcome).outcome == outcome
     with pytest.raises(ContractError, match="cannot be superseded"):
-        _ = valid(CoordinatorReceipt, source=valid(CLOSURE), outcome=superseded)
+        valid(CoordinatorReceipt, source=valid(CLOSURE), outcome=superseded)
     mixed: dict[str, Any] = valid(CLOSURE).to_json() | {"reconciliationGeneration": 1}
     with pytest.raises(ContractError):
-        _ = CLOSURE.decode(mixed)
+        CLOSURE.decode(mixed)
     partial: dict[str, Any] = superseded.to_json() | {"workGeneration": 1}
     with pytest.raises(ContractError):
-        _ = coordinator.OutcomeAlreadySuperseded.decode(partial)
+        coordinator.OutcomeAlreadySuperseded.decode(partial)
 
 
 @pytest.mark.req("RCP-44", "RCP-48", "CASE-16")
@@ -81,7 +79,7 @@ def test_a_coordinator_source_has_its_deterministic_identities(name: str) -> Non
     """An operation, case or fence that does not follow from the rest is refused."""
     source = CLOSURE if name == "closure_operation_id" else RESOLUTION
     with pytest.raises(ContractError, match="must match the one derived"):
-        _ = valid(source, **{name: "another"})
+        valid(source, **{name: "another"})
 
 
 @pytest.mark.req("RCP-49", "RCP-50", "RCP-51", "RCP-52", "RCP-53", "RCP-54", "NEG-25")
@@ -111,7 +109,7 @@ def test_a_durability_has_the_fields_of_its_own_branch_only(durability: Any) -> 
     for name, value in others.items():
         if name not in made.to_json():
             with pytest.raises(ContractError):
-                _ = durability.decode({**made.to_json(), name: value})
+                durability.decode({**made.to_json(), name: value})
 
 
 @pytest.mark.req("RCP-55", "AMB-07", "NEG-25")
@@ -127,7 +125,7 @@ def test_only_a_strictly_older_input_was_observed_already() -> None:
     assert observed(3)
     for highest in (1, 2):
         with pytest.raises(ContractError, match="observed input must be newer"):
-            _ = observed(highest)
+            observed(highest)
 
 
 def _pairs() -> list[tuple[OwnerEvent, Any, str]]:
@@ -213,4 +211,4 @@ def test_exactly_four_receipt_types_are_registered_and_the_registry_is_closed() 
     }
     assert [entry.name for entry in RECEIPTS if entry.is_projection] == ["OperationsProjectionAppliedReceipt"]
     with pytest.raises(ContractError, match="closed"):
-        _ = RECEIPTS.register(OperationsProjectionAppliedReceipt, ack_kind="another")
+        RECEIPTS.register(OperationsProjectionAppliedReceipt, ack_kind="another")

@@ -1,7 +1,5 @@
 """Finalization cases, their resolution, and what billing books afterwards (sections 13.1, 13.2 and 13.4)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest
@@ -59,7 +57,7 @@ def test_an_identity_knows_no_work(name: str) -> None:
     refuse(valid(IDENTITY), (name,), "x")
     question: Any = valid(RESERVE_FINALIZATION_RECONCILIATION_CASE_IDENTITY.arguments).to_json()
     with pytest.raises(ContractError):
-        _ = RESERVE_FINALIZATION_RECONCILIATION_CASE_IDENTITY.arguments.decode({**question, name: "x"})
+        RESERVE_FINALIZATION_RECONCILIATION_CASE_IDENTITY.arguments.decode({**question, name: "x"})
 
 
 @pytest.mark.req("CASE-05", "CASE-09")
@@ -79,12 +77,12 @@ def test_a_request_and_the_waiting_successor_are_self_contained() -> None:
     )
     for name in needed:
         with pytest.raises(ContractError):
-            _ = events.FinalizationReconciliationCaseRequested.decode({k: v for k, v in fields.items() if k != name})
+            events.FinalizationReconciliationCaseRequested.decode({k: v for k, v in fields.items() if k != name})
         refuse(successor, (name,), None)
     for name in ("predecessorFinalizationCaseIdentityReservationDigest", "caseRequestedEnvelopeSha256"):
         refuse(successor, (name,), None)
     with pytest.raises(ContractError, match="must not have a predecessor"):
-        _ = valid(cases.PendingFinalizationCaseSuccessor, reconciliation_generation=1)
+        valid(cases.PendingFinalizationCaseSuccessor, reconciliation_generation=1)
 
 
 @pytest.mark.req("CASE-16", "CASE-18", "CASE-19", "CASE-22", "NEG-30")
@@ -120,7 +118,7 @@ def test_a_resolution_event_orders_a_re_evaluation_and_nothing_else() -> None:
     }
     for name, value in wrong.items():
         with pytest.raises(ContractError):
-            _ = kind.decode({**fields, name: value})
+            kind.decode({**fields, name: value})
 
 
 @pytest.mark.req("REF-42", "SEC-14", "NEG-30")
@@ -160,7 +158,7 @@ def test_a_validation_belongs_to_one_revision_and_basis(kind: Any) -> None:  # n
         {"basis_digest": "0" * 64},
     ):
         with pytest.raises(ContractError):
-            _ = valid(kind, **{"validation_operation_id": expected, **changes})
+            valid(kind, **{"validation_operation_id": expected, **changes})
 
 
 @pytest.mark.req("CASE-31", "NEG-32")
@@ -177,7 +175,7 @@ def test_a_step_has_no_gap(kind: Any) -> None:  # noqa: ANN401 - a class
     """The new revision is exactly one above the old one."""
     for revision in (1, 3):
         with pytest.raises(ContractError):
-            _ = valid(kind, from_revision=1, to_revision=revision)
+            valid(kind, from_revision=1, to_revision=revision)
 
 
 @pytest.mark.req("CASE-29", "CASE-31", "NEG-32")
@@ -197,9 +195,9 @@ def test_a_chain_of_steps_has_no_gap() -> None:
     assert ExposureChainFound(chain_count=3, chain=list(steps))
     for chain in ([steps[0], steps[2]], [steps[1], steps[0]]):
         with pytest.raises(ContractError, match="A step is missing"):
-            _ = ExposureChainFound(chain_count=2, chain=list(chain))
+            ExposureChainFound(chain_count=2, chain=list(chain))
     with pytest.raises(ContractError):
-        _ = ExposureChainFound(chain_count=2, chain=list(steps))
+        ExposureChainFound(chain_count=2, chain=list(steps))
 
 
 @pytest.mark.req("CASE-27", "REF-50")
@@ -213,7 +211,7 @@ def test_an_exposure_fits_the_kind_of_its_transition() -> None:
     refuse(opening, ("exposure",), {"state": "none"})
     refuse(opening, ("kind",), "resolve")
     with pytest.raises(ContractError):
-        _ = valid(events.LateSettlementCaseRequested, case_ref="another")
+        valid(events.LateSettlementCaseRequested, case_ref="another")
     refuse(valid(transitions.LateSettlementExposure), ("openingRevision",), 1)
     refuse(valid(transitions.LateSettlementCommandResult), ("waivedDelta",), "1")
     refuse(valid(transitions.LateSettlementCommandResult, action="waive"), ("ledgerDelta",), "1")

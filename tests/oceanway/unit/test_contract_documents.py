@@ -1,7 +1,5 @@
 """Every contract: strict, closed, and digested over exactly what it says (section 0.2, REF-02)."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 
@@ -110,12 +108,12 @@ def test_every_branch_reads_back_and_nothing_unknown_is_accepted(model: type[Str
         assert model.decode(document.canonical()) == document
     fields = valid(model).to_json()
     with pytest.raises(ContractError):
-        _ = model.decode({**fields, "latest": "1"})
+        model.decode({**fields, "latest": "1"})
     with pytest.raises(ContractError):
-        _ = model.decode({**fields, min(fields): None})
+        model.decode({**fields, min(fields): None})
     for name in fields.keys() - {"projectId", "unit", "currency"}:
         with pytest.raises(ContractError):
-            _ = model.decode({key: value for key, value in fields.items() if key != name})
+            model.decode({key: value for key, value in fields.items() if key != name})
 
 
 @pytest.mark.req("RCP-02", "RCP-13", "RCP-38", "MTR-18", "CAT-14")
@@ -141,10 +139,10 @@ def test_a_wrong_digest_and_an_unknown_version_are_refused_as_such(model: type[C
     fields = valid(model).to_json()
     prefix = model.addressing.prefix
     with pytest.raises(DigestMismatch):
-        _ = model.decode({**fields, f"{prefix}Digest": "0" * 64})
+        model.decode({**fields, f"{prefix}Digest": "0" * 64})
     for name in ("SchemaVersion", "DigestAlgorithmVersion"):
         with pytest.raises(UnknownContract):
-            _ = model.decode({**fields, f"{prefix}{name}": "2"})
+            model.decode({**fields, f"{prefix}{name}": "2"})
 
 
 @pytest.mark.req("RCP-09", "RCP-59", "SEC-08", "REF-44")
@@ -204,7 +202,7 @@ def test_the_bootstrap_read_knows_the_event_and_nothing_formed_from_its_body() -
     assert {"eventId", "eventEnvelopeSha256", "aggregateRevision", "currentAvailabilityStateVersion"} <= fields.keys()
     for forbidden in ("basisDigest", "candidateDigest", "validationOperationId"):
         with pytest.raises(ContractError):
-            _ = bootstrap.arguments.decode({**fields, forbidden: "x"})
+            bootstrap.arguments.decode({**fields, forbidden: "x"})
     assert not any("eceipt" in answer.canonical().decode() for answer in variants(bootstrap.answer))
     purposes = {read.purpose for read in READS}
     assert "metering_fact_construction" not in purposes

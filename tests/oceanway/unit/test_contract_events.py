@@ -1,7 +1,5 @@
 """The thirteen payloads and their envelopes (annex B, CASE-28)."""
 
-from __future__ import annotations
-
 from typing import Any
 from uuid import UUID
 
@@ -109,9 +107,9 @@ def test_an_event_names_the_fact_it_announces(event: type[OwnerEvent]) -> None:
 def test_a_tenant_is_given_exactly_where_the_payload_has_none() -> None:
     """A gateway payload needs one, any other must not be contradicted."""
     with pytest.raises(ContractError, match="has no tenant"):
-        _ = envelope_of(valid(events.GatewayEvidenceAvailabilityCurrentChanged), correlation_id="run_id-1")
+        envelope_of(valid(events.GatewayEvidenceAvailabilityCurrentChanged), correlation_id="run_id-1")
     with pytest.raises(ContractError, match="must match the payload's tenant"):
-        _ = envelope_of(
+        envelope_of(
             valid(events.WalletReserved), correlation_id="run_id-1", tenant=Tenant("user", "someone", "somewhere")
         )
 
@@ -125,9 +123,9 @@ def test_an_alias_of_an_event_is_unknown(event: type[OwnerEvent]) -> None:
     payload = valid(event).to_json()
     for alias in (bare, f"{bare}@latest", f"{bare}@3", f"{bare}.", f"oceanway.{event.event_type}"):
         with pytest.raises(UnknownContract):
-            _ = known.decode(alias, event.event_schema_version, payload)
+            known.decode(alias, event.event_schema_version, payload)
     with pytest.raises(UnknownContract):
-        _ = known.decode(event.event_type, "3", payload)
+        known.decode(event.event_type, "3", payload)
 
 
 @pytest.mark.req("TST-04", "NEG-33", "CASE-28")
@@ -137,7 +135,7 @@ def test_a_payload_without_its_step_is_refused(event: type[OwnerEvent]) -> None:
     fields = valid(event).to_json()
     for name in ("runStepId", "executionAttemptId", "runId", "billingReservationId", "billingAccountId"):
         with pytest.raises(ContractError) as refused:
-            _ = event.decode({key: value for key, value in fields.items() if key != name})
+            event.decode({key: value for key, value in fields.items() if key != name})
         assert (refused.value.rule, refused.value.pointer) == ("missing_field", f"/{name}")
 
 
@@ -150,7 +148,7 @@ def test_a_payload_with_another_step_is_not_about_its_dimension(event: type[Owne
     fields = valid(event).to_json()
     for name in ("runStepId", "executionAttemptId", "billingReservationId", "chargeDimensionKey"):
         with pytest.raises(ContractError):
-            _ = event.decode({**fields, name: "another"})
+            event.decode({**fields, name: "another"})
 
 
 @pytest.mark.req("APP-20")
@@ -163,7 +161,7 @@ def test_a_closure_is_self_contained() -> None:
     assert expected | {"runExecutionFinalizationStateVersion", "attemptCount", "closureOperationId"} <= fields.keys()
     for name, value in (("runExecutionFinalizationStateVersion", 2), ("closureOperationId", "another")):
         with pytest.raises(ContractError):
-            _ = events.RunFinalizationClosed.decode({**fields, name: value})
+            events.RunFinalizationClosed.decode({**fields, name: value})
 
 
 @pytest.mark.req("APP-25", "AMB-36", "CAT-01")
@@ -177,7 +175,7 @@ def test_the_predecessor_is_exactly_one_version_lower(version: int, before: int 
         predecessor = {"state": "present", **quint, "settlementInputStateVersion": before}
     changed = {**fields, "settlementInputStateVersion": version, "predecessor": predecessor}
     with pytest.raises(ContractError, match="one version lower"):
-        _ = events.SettlementInputCurrentChanged.decode(changed)
+        events.SettlementInputCurrentChanged.decode(changed)
 
 
 @pytest.mark.req("REF-22")
@@ -202,7 +200,7 @@ def test_no_payload_is_read_as_another(event: type[OwnerEvent]) -> None:
     for other in EVENTS:
         if other is not event:
             with pytest.raises(ContractError):
-                _ = other.decode(fields)
+                other.decode(fields)
 
 
 @pytest.mark.req("REF-33", "CASE-28")
@@ -212,13 +210,13 @@ def test_an_economic_identity_is_bound_to_its_meaning_by_digest() -> None:
     fields = identity.to_json()
     for name in ("settlementDimensionId", "chargeDimensionKey", "quantityUnit", "priceBookRef", "priceBookVersion"):
         with pytest.raises(ContractError) as refused:
-            _ = SettlementEconomicIdentity.decode({**fields, name: "another"})
+            SettlementEconomicIdentity.decode({**fields, name: "another"})
         assert refused.value.rule == "digest"
     with pytest.raises(ContractError):
-        _ = SettlementEconomicIdentity.decode({**fields, "currency": "USD"})
+        SettlementEconomicIdentity.decode({**fields, "currency": "USD"})
     parts = dict(identity) | {"charge_dimension_key": "another"}
     names = ("settlement_dimension_id", "quantity_unit", "currency", "price_book_ref", "price_book_version")
     other = SettlementEconomicIdentity.of(charge_dimension_key="another", **{name: parts[name] for name in names})
     with pytest.raises(ContractError) as refused:
-        _ = valid(events.SettlementInputCurrentChanged, settlement_economic_identity=other)
+        valid(events.SettlementInputCurrentChanged, settlement_economic_identity=other)
     assert refused.value.rule == "dimension"

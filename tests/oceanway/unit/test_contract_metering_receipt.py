@@ -1,7 +1,5 @@
 """Metering's receipt: which source, lane and state belong together (section 9.2)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest
@@ -61,12 +59,12 @@ def test_a_source_enters_its_own_lane_only() -> None:
     assert receipt(source=cost_source(), lane=cost_lane()).lane.kind == "provider_cost"
     for source in (valid(SourceExecutionEligibility), usage):
         with pytest.raises(ContractError, match="source kind must match the lane"):
-            _ = receipt(source=source, lane=cost_lane())
+            receipt(source=source, lane=cost_lane())
     with pytest.raises(ContractError, match="source kind must match the lane"):
-        _ = receipt(source=cost_source(), lane=eligibility_lane())
+        receipt(source=cost_source(), lane=eligibility_lane())
     for name in ("evidence_dimension_key", "gateway_deployment_id"):
         with pytest.raises(ContractError):
-            _ = receipt(source=cost_source(**{name: "another"}), lane=cost_lane())
+            receipt(source=cost_source(**{name: "another"}), lane=cost_lane())
 
 
 @pytest.mark.req("RCP-23", "RCP-24", "RCP-25", "RCP-26", "RCP-27", "RCP-28", "RCP-32", "RCP-36", "NEG-12")
@@ -135,7 +133,7 @@ def test_a_mixed_or_incomplete_state_is_refused(lane: Any, path: str, value: obj
     source = cost_source() if lane.kind == "provider_cost" else valid(SourceExecutionEligibility)
     document = changed(receipt(lane=lane, source=source), path, value)
     with pytest.raises(ContractError) as refused:
-        _ = MeteringInputProcessorConsumerReceipt.decode(document)
+        MeteringInputProcessorConsumerReceipt.decode(document)
     assert not isinstance(refused.value, DigestMismatch)
 
 
@@ -151,7 +149,7 @@ def test_applied_snapshots_are_sorted_and_counted() -> None:
     assert kind(**fields | {"settlement_input_snapshots": [first, later]})
     for wrong, rule in (([later, first], "not_sorted"), ([first, first], "duplicate")):
         with pytest.raises(ContractError) as refused:
-            _ = kind(**fields | {"settlement_input_snapshots": wrong})
+            kind(**fields | {"settlement_input_snapshots": wrong})
         assert refused.value.rule == rule
 
 
@@ -167,7 +165,7 @@ def test_the_work_is_that_of_the_latest_generation_and_trigger(lane: Any) -> Non
     made = receipt(lane=lane, source=source)
     for path, value in ((f"lane/{prefix}TriggerDigest", "0" * 64), (f"lane/{latest}", 2)):
         with pytest.raises(ContractError):
-            _ = MeteringInputProcessorConsumerReceipt.decode(changed(made, path, value))
+            MeteringInputProcessorConsumerReceipt.decode(changed(made, path, value))
 
 
 @pytest.mark.req("RCP-24")
@@ -177,4 +175,4 @@ def test_a_waiting_lane_cannot_have_finished_a_later_generation() -> None:
     state = valid(states.EligibilityWaiting, last_finished_work=last)
     assert receipt(lane=eligibility_lane(coordination_state=state, latest_eligibility_work_generation=2))
     with pytest.raises(ContractError, match="generation does not exist"):
-        _ = receipt(lane=eligibility_lane(coordination_state=state))
+        receipt(lane=eligibility_lane(coordination_state=state))

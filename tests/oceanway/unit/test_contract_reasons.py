@@ -1,7 +1,5 @@
 """Reason codes are closed, low in sensitivity, and of one form (REF-34)."""
 
-from __future__ import annotations
-
 import re
 from typing import get_args
 

@@ -1,7 +1,5 @@
 """The release definition: thirteen events, fourteen members, four consumers (SET-21 to SET-29, annex B)."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 
@@ -105,7 +103,7 @@ def test_the_digest_covers_members_receipts_and_the_projection_target() -> None:
     fields: Any = definition().to_json()
     fields["members"][0]["mandatory"] = False
     with pytest.raises(ContractError):
-        _ = DeliverySetDefinition.decode(fields, receipts=RECEIPTS)
+        DeliverySetDefinition.decode(fields, receipts=RECEIPTS)
 
 
 @pytest.mark.req("SET-22", "SET-39")
@@ -184,4 +182,4 @@ def test_a_release_that_sends_an_event_elsewhere_is_not_installed(
     monkeypatch.setattr(installing, "release", lambda: astray)
     steps = installing.prepare(tmp_path / "oceanway.toml", server=None, prefix="astray")
     with pytest.raises(ContractError, match="Unknown destination"):
-        _ = list(steps)
+        list(steps)

@@ -1,7 +1,5 @@
 """Works, their ends and their blocking records in metering and billing (MTR-10 to MTR-24, CAT-13 to CAT-16)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest
@@ -53,7 +51,7 @@ def changed(document: ContentAddressed, path: tuple[str, ...], value: object) ->
 def refuse(document: ContentAddressed, path: tuple[str, ...], value: object) -> None:
     """Require that the changed document is refused for what it says, not for its digest."""
     with pytest.raises(ContractError) as refused:
-        _ = type(document).decode(changed(document, path, value))
+        type(document).decode(changed(document, path, value))
     assert not isinstance(refused.value, DigestMismatch)
 
 
@@ -67,7 +65,7 @@ def test_a_lane_permits_its_own_causes_only(lane: str, cause: Any) -> None:  # n
         assert valid(metering.MeteringInputWorkAttemptBlocked, **fields).lane.kind == lane
         return
     with pytest.raises(ContractError, match="does not permit this cause"):
-        _ = valid(metering.MeteringInputWorkAttemptBlocked, **fields)
+        valid(metering.MeteringInputWorkAttemptBlocked, **fields)
 
 
 @pytest.mark.req("MTR-15", "MTR-25", "RCP-36", "NEG-12")
@@ -123,7 +121,7 @@ def test_the_stages_of_the_eligibility_lane_are_closed() -> None:
         assert valid(metering.EligibilityProcessingConflictEvidence, validation_stage=stage)
     for stage in ("provider_cost_mapping", "route_validation_receipt", "finalization"):
         with pytest.raises(ContractError):
-            _ = valid(metering.EligibilityProcessingConflictEvidence, validation_stage=stage)
+            valid(metering.EligibilityProcessingConflictEvidence, validation_stage=stage)
 
 
 @pytest.mark.req("MTR-10", "AMB-10")
@@ -132,14 +130,14 @@ def test_an_end_belongs_to_its_lane_and_is_superseded_by_a_later_generation_only
     kind = metering.MeteringInputWorkAttemptFinished
     for outcome in (metering.FinishedApplied, metering.FinishedWaiting):
         with pytest.raises(ContractError, match="another lane"):
-            _ = valid(kind, outcome=valid(outcome), lane=valid(metering.LaneProviderCost))
+            valid(kind, outcome=valid(outcome), lane=valid(metering.LaneProviderCost))
     with pytest.raises(ContractError, match="another lane"):
-        _ = valid(kind, outcome=valid(metering.FinishedAvailabilityProcessed), lane=metering.LaneEligibility())
+        valid(kind, outcome=valid(metering.FinishedAvailabilityProcessed), lane=metering.LaneEligibility())
     for lane in LANES:
         ended = valid(metering.FinishedSuperseded, kind=lane)
         assert valid(kind, outcome=ended).lane.kind == lane
         with pytest.raises(ContractError, match="later generation"):
-            _ = valid(kind, outcome=ended.model_copy(update={"superseded_by_work_generation": 1}))
+            valid(kind, outcome=ended.model_copy(update={"superseded_by_work_generation": 1}))
 
 
 @pytest.mark.req("MTR-13", "AMB-09")
@@ -170,10 +168,10 @@ def test_a_trigger_belongs_to_its_lane() -> None:
     """An eligibility trigger makes no cost work, and a cost trigger none of another dimension."""
     lane = valid(metering.LaneProviderCost)
     with pytest.raises(ContractError, match="another lane"):
-        _ = valid(metering.MeteringInputWork, lane=lane, lane_trigger=valid(metering.EligibilityTrigger))
+        valid(metering.MeteringInputWork, lane=lane, lane_trigger=valid(metering.EligibilityTrigger))
     other = valid(metering.ProviderCostTrigger, source_evidence_dimension_key="another")
     with pytest.raises(ContractError, match="another lane"):
-        _ = valid(metering.MeteringInputWork, lane=lane, lane_trigger=other)
+        valid(metering.MeteringInputWork, lane=lane, lane_trigger=other)
 
 
 @pytest.mark.req("MTR-31", "MTR-32", "MTR-33", "MTR-34", "NEG-15")
@@ -218,7 +216,7 @@ def test_a_blocked_catch_up_is_no_finish() -> None:
         refuse(blocked, (name,), "x")
     refuse(blocked, ("chargeDimensionKey",), None)
     with pytest.raises(ContractError):
-        _ = catch_up.BillingSettlementCatchUpWorkAttemptFinished.decode(blocked.canonical())
+        catch_up.BillingSettlementCatchUpWorkAttemptFinished.decode(blocked.canonical())
 
 
 @pytest.mark.req("CAT-19", "NEG-26")

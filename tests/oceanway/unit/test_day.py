@@ -1,7 +1,5 @@
 """The day of the demo as a value: the same for a seed, with everything in it that it promises, and its own sums."""
 
-from __future__ import annotations
-
 import itertools
 import json
 from collections import Counter

@@ -1,7 +1,5 @@
 """What a finalization work decides from answers: only those that are exactly what it asked for (REF-37, REF-38)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Keys of an installation: one pair for each workload, believed for that workload alone."""
 
-from __future__ import annotations
-
 import stat
 from pathlib import Path
 
@@ -32,11 +30,11 @@ def test_a_workload_cannot_speak_as_another_one() -> None:
     assert verifier.verify(token_of(honest)).workload == "serve.billing"
     for malformed in ("", "a.b.c", "W10.W10.W10", "!!.!!.!!", token_of(honest)[:-4]):
         with pytest.raises(InvalidToken):
-            _ = verifier.verify(malformed)
+            verifier.verify(malformed)
     for workload in ("work.metering", "serve.gateway"):
         liar = TokenSigner(mine, issuer=ISSUER, workload=workload)
         with pytest.raises(InvalidToken):
-            _ = verifier.verify(token_of(liar))
+            verifier.verify(token_of(liar))
 
 
 def test_keys_are_made_once_and_only_their_user_may_read_the_private_half(tmp_path: Path) -> None:
@@ -53,17 +51,17 @@ def test_keys_are_made_once_and_only_their_user_may_read_the_private_half(tmp_pa
 @pytest.mark.req("SEC-01", "REF-11")
 def test_only_dispatchers_may_deliver(tmp_path: Path) -> None:
     """What a receiver of deliveries believes: the dispatchers' keys and no other ones."""
-    _ = ensure_keys(tmp_path)
+    ensure_keys(tmp_path)
     verifier = load_verifier(tmp_path, issuer=ISSUER, kinds=frozenset({Kind.DISPATCH}))
     assert verifier.verify(token_of(load_signer(tmp_path, "dispatch.core", issuer=ISSUER)))
     with pytest.raises(InvalidToken):
-        _ = verifier.verify(token_of(load_signer(tmp_path, "work.metering", issuer=ISSUER)))
+        verifier.verify(token_of(load_signer(tmp_path, "work.metering", issuer=ISSUER)))
 
 
 def test_a_missing_key_is_a_mistake_of_the_settings(tmp_path: Path) -> None:
     """The refusal names the file and not the folder's secrets."""
     with pytest.raises(InvalidSetting, match=r"work\.metering\.pem"):
-        _ = load_signer(tmp_path, "work.metering", issuer=ISSUER)
+        load_signer(tmp_path, "work.metering", issuer=ISSUER)
 
 
 def test_the_layout_is_closed_and_consistent() -> None:

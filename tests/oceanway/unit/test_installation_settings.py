@@ -1,7 +1,5 @@
 """Settings of an installation: one file, variables that win over it, and refusals that never quote a value."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest
@@ -23,7 +21,7 @@ batch = 9
 def file(tmp_path: Path) -> Path:
     """Write a settings file."""
     path = tmp_path / "oceanway.toml"
-    _ = path.write_text(FILE)
+    path.write_text(FILE)
     return path
 
 
@@ -52,7 +50,7 @@ def test_no_secret_is_in_a_representation(file: Path) -> None:
     settings = load_settings(file, {})
     assert "hunter2" not in repr(settings)
     with pytest.raises(InvalidSetting) as refused:
-        _ = load_settings(file, {"OCEANWAY_WORK_BATCH": "hunter2"})
+        load_settings(file, {"OCEANWAY_WORK_BATCH": "hunter2"})
     assert "hunter2" not in str(refused.value)
     assert str(refused.value).startswith("work.batch: ")
 
@@ -70,16 +68,16 @@ def test_no_secret_is_in_a_representation(file: Path) -> None:
 def test_a_mistake_in_the_file_is_named_by_its_place(tmp_path: Path, text: str, place: str) -> None:
     """An unknown section, an unknown setting, a value out of range, a section that is none, and no TOML."""
     path = tmp_path / "oceanway.toml"
-    _ = path.write_text(text)
+    path.write_text(text)
     with pytest.raises(InvalidSetting, match=place):
-        _ = load_settings(path, {})
+        load_settings(path, {})
 
 
 def test_a_missing_file_an_unknown_variable_and_a_missing_database_are_mistakes(tmp_path: Path) -> None:
     """A file that was named must be there; a variable must name a setting; a database must be known when it is used."""
     with pytest.raises(InvalidSetting, match=r"other\.toml cannot be read"):
-        _ = load_settings(tmp_path / "other.toml", {})
+        load_settings(tmp_path / "other.toml", {})
     with pytest.raises(InvalidSetting, match="OCEANWAY_WORK_BACH"):
-        _ = load_settings(None, {"OCEANWAY_WORK_BACH": "1"})
+        load_settings(None, {"OCEANWAY_WORK_BACH": "1"})
     with pytest.raises(InvalidSetting, match=r"databases\.billing"):
-        _ = load_settings(None, {}).dsn(Database.BILLING)
+        load_settings(None, {}).dsn(Database.BILLING)

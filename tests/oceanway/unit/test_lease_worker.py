@@ -1,7 +1,5 @@
 """The step that all lease workers share: claim, evaluate, write, retry."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 import psycopg

@@ -1,7 +1,5 @@
 """Amounts: exact products, half-even rounding to the minor unit, one spelling; bookings that add up (REF-37)."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from fractions import Fraction
 

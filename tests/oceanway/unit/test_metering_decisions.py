@@ -1,7 +1,5 @@
 """Who is charged, and how a cost work ends: the decisions of the workers over documents alone."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 
@@ -128,7 +126,7 @@ def test_a_fact_that_does_not_fit_event_or_manifest_is_a_local_conflict() -> Non
     """Compared field by field before anything is derived from it."""
     attempt, other = new_attempt(), new_attempt()
     task = task_of(attempt, attempt.end())
-    _ = other.end()
+    other.end()
     fact = fact_of(attempt)
     bound = {**fact["disposition"], "gatewayDeploymentId": "deployment-2"}
     for wrong, reason in (
@@ -225,7 +223,7 @@ def test_a_snapshot_of_another_event_is_no_cost_source() -> None:
     """Identity first, whatever the state says."""
     attempt = new_attempt()
     task = task_of(attempt, attempt.report(COST, "spend", "pending"))
-    _ = attempt.report(COST, "spend", "available")
+    attempt.report(COST, "spend", "available")
     found = provider_cost.decide(task, body_of(attempt, COST, "spend"), MOMENT)
     assert isinstance(found, LocalConflict)
     assert (found.stage, found.reason) == ("source_identity", "identity_differs")

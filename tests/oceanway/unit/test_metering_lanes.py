@@ -1,7 +1,5 @@
 """What an event does to a lane, and what a work is about: decisions over values alone."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """The plan of blows: made from a seed, just to everybody, and aimed at whoever holds leases now and then."""
 
-from __future__ import annotations
-
 from collections import Counter
 from types import SimpleNamespace
 from typing import cast

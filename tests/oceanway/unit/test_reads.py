@@ -1,7 +1,5 @@
 """Owner reads: what a token must bind, who may ask what for, and what there is not."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import replace
@@ -73,7 +71,7 @@ def refusal_of(body: bytes, name: str = "readShip") -> CallRefused:
     """How the harbour refuses a call; its function must not have been asked."""
     harbour = Harbour()
     with pytest.raises(CallRefused) as refused:
-        _ = harbour.serving.answer(name, body)
+        harbour.serving.answer(name, body)
     assert harbour.asked == []
     return refused.value
 
@@ -189,7 +187,7 @@ def test_one_operation_for_two_purposes_lets_each_caller_ask_for_its_own_only() 
     inspector = local_reader(harbour.serving, workload="work.inspector")
     assert inspector.call(INSPECT_SHIP, [question()]) == [answer_of(question())]
     with pytest.raises(ReadRefused, match="not allowed to call this read operation"):
-        _ = inspector.call(READ_SHIP, [question()])
+        inspector.call(READ_SHIP, [question()])
 
 
 @pytest.mark.req("SEC-08", "NEG-11")
@@ -256,7 +254,7 @@ def test_a_failing_owner_is_unreadable_which_a_delivery_retries_without_counting
     harbour = Harbour()
     harbour.failure = RuntimeError("password=hunter2")
     with pytest.raises(OwnerUnreadable) as unreadable:
-        _ = local_reader(harbour.serving, workload=CALLER).call(READ_SHIP, [question()])
+        local_reader(harbour.serving, workload=CALLER).call(READ_SHIP, [question()])
     assert isinstance(unreadable.value, Retry)
     assert unreadable.value.code == "owner_unreadable"
     assert unreadable.value.code in UNCOUNTED_CODES
@@ -268,7 +266,7 @@ def test_an_owner_that_answers_too_few_questions_is_unreadable() -> None:
     serving = new_serving(OWNER)
     serving.register(READ_SHIP, lambda _caller, arguments: [answer_of(one) for one in arguments[1:]])
     with pytest.raises(OwnerUnreadable):
-        _ = local_reader(serving, workload=CALLER).call(READ_SHIP, [question(), question()])
+        local_reader(serving, workload=CALLER).call(READ_SHIP, [question(), question()])
 
 
 def test_an_answer_that_breaks_its_contract_is_unreadable() -> None:
@@ -276,7 +274,7 @@ def test_an_answer_that_breaks_its_contract_is_unreadable() -> None:
     serving = new_serving(OWNER)
     serving.register(READ_SHIP, lambda _caller, arguments: [b'{"answer":{"result":"maybe"}}' for _ in arguments])
     with pytest.raises(OwnerUnreadable, match="violates the contract"):
-        _ = local_reader(serving, workload=CALLER).call(READ_SHIP, [question()])
+        local_reader(serving, workload=CALLER).call(READ_SHIP, [question()])
 
 
 def test_a_token_of_a_whole_call_stands_in_no_representation() -> None:

@@ -1,7 +1,5 @@
 """What a newer input means for the money of a dimension: the arithmetic, for every state and every price."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 
 import pytest

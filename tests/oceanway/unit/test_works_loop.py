@@ -1,7 +1,5 @@
 """The work loop: it works until there is nothing, rests without sleeping through an order, and survives its steps."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 from threading import Event, Thread
@@ -151,7 +149,7 @@ def test_loops_of_one_process_run_beside_each_other() -> None:
 def test_a_pace_that_never_works_or_never_rests_is_refused(wrong: dict[str, float]) -> None:
     """Settings name their rule."""
     with pytest.raises(InvalidSetting):
-        _ = Pace(**wrong)  # pyright: ignore[reportArgumentType]
+        Pace(**wrong)  # pyright: ignore[reportArgumentType]
 
 
 async def _coroutine_step(_limit):

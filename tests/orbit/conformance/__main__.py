@@ -1,7 +1,5 @@
 """Runs the conformance suite against a server: `python -m tests.orbit.conformance --help`."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

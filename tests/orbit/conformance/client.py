@@ -1,7 +1,5 @@
 """A client that does what it is told, right or wrong, and holds every frame of the server against the schema."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncGenerator, Sequence

@@ -1,7 +1,5 @@
 """The list of exchanges, filled by the modules of `exchanges`."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """What exchanges need of a server: its address, three tokens, a queue; everything else is made over HTTP."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import AsyncGenerator

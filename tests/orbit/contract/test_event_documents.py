@@ -1,7 +1,5 @@
 """The published documents of `orbit.events.v1`: current, as the specification says, and true of the code."""
 
-from __future__ import annotations
-
 import json
 import re
 from importlib import import_module

@@ -1,7 +1,5 @@
 """The WebSocket below the session: close codes, pongs, limits, stops, and clients that do not read."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The manuals state what the specification says that they must, and claim nothing that they must not."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

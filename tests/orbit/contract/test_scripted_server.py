@@ -1,7 +1,5 @@
 """The scripted server itself: it plays what it is told, and notices clients that break the protocol."""
 
-from __future__ import annotations
-
 import pytest
 from websockets.exceptions import ConnectionClosed
 

@@ -1,7 +1,5 @@
 """The automatic consumer against a server that plays a script: T-E09, once for each SDK."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """How the automatic consumer comes back, gives up, and tells how it is: T-E09 against a server that plays a script."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

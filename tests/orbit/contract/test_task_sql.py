@@ -1,7 +1,5 @@
 """What the SQL of the task path must never name: other rooms' rows, advisory locks, a weaker commit (section 4)."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Final

@@ -5,8 +5,6 @@ update` and its kin, by `update` and `delete`, and the idempotency identity by i
 tested elsewhere; this finds a wrong order before anybody waits for it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import cache

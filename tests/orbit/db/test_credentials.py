@@ -1,7 +1,5 @@
 """What operators make, seen in the database: bootstrap, credentials and their ends, ids and times (OPS-01, OPS-04)."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import time
@@ -131,7 +129,7 @@ def test_a_rotation_keeps_the_rights_and_the_length_of_life(orbit_scene: Scene) 
     assert span == pytest.approx(3600, abs=5)
     assert _check(orbit_scene, old) is None
     short = orbit_scene.issue("short", expires_in_seconds=10)
-    _ = _rotate(orbit_scene, short, grace_seconds=3600)
+    _rotate(orbit_scene, short, grace_seconds=3600)
     ends = (
         "select expires_at <= clock_timestamp() + interval '10 seconds' from orbit.credentials where credential_id = %s"
     )
@@ -144,13 +142,13 @@ def test_a_credential_that_is_over_is_not_brought_back_by_a_rotation(orbit_scene
     """Rotating what was rotated, revoked or has ended would give its rights a new life."""
     credential = orbit_scene.issue("over")
     if how == "rotated":
-        _ = _rotate(orbit_scene, credential, grace_seconds=60)
+        _rotate(orbit_scene, credential, grace_seconds=60)
     elif how == "revoked":
         orbit_scene.rows("select orbit.credential_revoke_v1(%s)", credential.credential_id)
     else:
         orbit_scene.run("update orbit.credentials set expires_at = clock_timestamp() where name = 'over'")
     with pytest.raises(psycopg.Error) as caught:
-        _ = _rotate(orbit_scene, credential)
+        _rotate(orbit_scene, credential)
     assert caught.value.sqlstate == "OB026"
 
 

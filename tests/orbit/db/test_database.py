@@ -1,7 +1,5 @@
 """The pool of a part of Orbit: its sessions, and which errors it repeats, translates or lets through (LCK-11)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import psycopg
@@ -37,7 +35,7 @@ class Failing:
         self.ran += 1
         if self.ran <= self._times:
             block = f"do $$ begin raise exception using errcode = '{self._sqlstate}', message = 'lost'; end $$"
-            _ = await connection.execute(block.encode())
+            await connection.execute(block.encode())
         return self.ran
 
 
@@ -97,7 +95,7 @@ async def test_a_refusal_of_a_function_keeps_its_sentence_and_its_members(orbit_
     """SQLSTATE becomes the code, the message the detail, and the JSON of DETAIL the extension members."""
 
     async def refuse(connection: AsyncConnection[Any]) -> None:
-        _ = await call(
+        await call(
             connection,
             "do $$ begin raise exception using errcode = 'OB014', message = 'it has revision 3',"
             " detail = '{\"current_revision\":3}'; end $$",
@@ -121,7 +119,7 @@ async def test_a_pool_without_a_free_connection_is_busy_and_one_without_a_server
     async with Database(orbit_database.dsn, size_max=1) as database:
 
         async def hold(connection: AsyncConnection[Any]) -> ErrorCode:
-            _ = await connection.execute("select 1")
+            await connection.execute("select 1")
             with pytest.raises(OrbitError) as caught:
                 await _ask(database)
             return caught.value.code
@@ -142,7 +140,7 @@ async def test_a_connection_that_dies_under_a_call_is_not_repeated(orbit_databas
     async def die(connection: AsyncConnection[Any]) -> None:
         nonlocal ran
         ran += 1
-        _ = await connection.execute("select pg_terminate_backend(pg_backend_pid())")
+        await connection.execute("select pg_terminate_backend(pg_backend_pid())")
 
     async with Database(orbit_database.dsn) as database:
         with pytest.raises(OrbitError) as caught:

@@ -1,7 +1,5 @@
 """A delivery from the journal to its ACK: materialise, lease, acknowledge, recycle (sections 8 and 9)."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from datetime import timedelta

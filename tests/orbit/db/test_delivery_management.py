@@ -1,7 +1,5 @@
 """Pause, resume and manual retry, and what they answer when they are refused or repeated (sections 10 and 11)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any

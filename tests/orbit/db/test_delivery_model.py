@@ -1,7 +1,5 @@
 """The automata of sections 26.2 and 26.3 as a model beside the real database (T-P04); T-P02 and T-P03 at its end."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Generator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Plans made while the tables were empty serve 20,000 deliveries later (T-R25): no scan of a table, no wrong index."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """Results keep their exact text, and what is no single JSON value gets in nowhere (SRC-15, SRC-18 to SRC-20)."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from typing import Any

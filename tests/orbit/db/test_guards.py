@@ -1,7 +1,5 @@
 """What the database itself refuses from any role: facts, journal, snapshots, subscriptions, deliveries."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import contextmanager

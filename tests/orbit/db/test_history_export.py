@@ -1,7 +1,5 @@
 """The export of a history: what a database says, as lines that the checker reads, and what a damaged database says."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final, LiteralString
 

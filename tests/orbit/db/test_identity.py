@@ -1,7 +1,5 @@
 """The idempotency identity: its check value, its form, and that no two lists of parts share one (IDM-05, T-P07)."""
 
-from __future__ import annotations
-
 import hashlib
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The journal's own functions: sequence, head and stream row (JRN-03 to JRN-21)."""
 
-from __future__ import annotations
-
 import psycopg
 import pytest
 

@@ -1,7 +1,5 @@
 """The migrator: versions, checksums, the dirty marker, and what it refuses to go on with (MIG-08, MIG-19 to MIG-21)."""
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from hashlib import sha256

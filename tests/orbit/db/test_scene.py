@@ -1,7 +1,5 @@
 """The scene of the test kit over the real functions: from a task to an acknowledged delivery."""
 
-from __future__ import annotations
-
 from tests.orbit.kit.scene import Scene
 
 

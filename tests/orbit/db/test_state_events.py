@@ -1,7 +1,5 @@
 """State events beside the journal, and what a task says about repeating its work."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.orbit.kit.scene import Scene
@@ -12,7 +10,7 @@ def test_every_change_of_a_task_is_a_state_event_and_only_results_are_in_the_jou
     """Created, started, requeued, started, succeeded: five events; the journal has the last, under the same id."""
     task_id = orbit_scene.submit(policy="safe")
     (first,) = orbit_scene.claim()
-    _ = orbit_scene.confirm(first, outcome="failed", effect="none", retryable=True)
+    orbit_scene.confirm(first, outcome="failed", effect="none", retryable=True)
     orbit_scene.age_task(task_id)
     (second,) = orbit_scene.claim()
     receipt = orbit_scene.confirm(second, "1")
@@ -39,6 +37,6 @@ def test_work_of_unknown_effect_is_repeated_only_where_that_is_safe(
     """`unsafe` is what a task is when nobody says otherwise: repeating it might do harm."""
     task_id = orbit_scene.submit(policy=policy)
     (attempt,) = orbit_scene.claim()
-    _ = orbit_scene.confirm(attempt, outcome="failed", effect="unknown", retryable=True)
+    orbit_scene.confirm(attempt, outcome="failed", effect="unknown", retryable=True)
     found = orbit_scene.row("select effect_policy, state from orbit.tasks where task_id = %s", task_id)
     assert found == (policy or "unsafe", state)

@@ -1,7 +1,5 @@
 """What a new subscription is bound to, and what is refused before it exists (sections 5, 7, 13)."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

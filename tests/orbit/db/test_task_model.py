@@ -1,7 +1,5 @@
 """The task automaton of section 26.1 as a model beside the real database (T-P04 for tasks, T-P01)."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from contextlib import contextmanager
 from typing import Any, Final

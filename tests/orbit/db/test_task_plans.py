@@ -1,7 +1,5 @@
 """Plans made while the tables were empty still read few rows when they hold 20,000 (GEN-11, T-R25)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final, LiteralString
 

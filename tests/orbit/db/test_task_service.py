@@ -1,7 +1,5 @@
 """The service over the real functions: bodies, wake-ups, recovery before a claim, and the two ways to commit."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncGenerator

@@ -1,7 +1,5 @@
 """From version 12 to 13 with history in the database (MIG-05 to MIG-14, MIG-22, MIG-23)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

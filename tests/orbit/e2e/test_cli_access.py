@@ -1,7 +1,5 @@
 """`orbit bootstrap`, `credentials`, `queues`, `quotas`: what they make, what they leave alone, what they show once."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Callable
@@ -76,7 +74,7 @@ def test_a_token_is_shown_once_and_stored_as_its_digest(orbit_database: TestData
 @pytest.mark.req("orbit:OPS-07", "orbit:AUT-13")
 def test_a_credential_is_issued_with_exactly_what_was_named(command: Command) -> None:
     """Actions, queues and end are those of the command line; an unknown queue is refused with its code."""
-    _ = command(*BOOTSTRAP)
+    command(*BOOTSTRAP)
     issue = ("credentials", "issue", "--application", "web", "--name", "results")
     made = command(*issue, "--action", "events:manage", "--action", "events:consume", "--queue", "billing")
     assert made["actions"] == ["events:manage", "events:consume"]
@@ -100,12 +98,12 @@ def test_a_rotated_credential_does_not_see_what_its_predecessor_owns(orbit_scene
     query: LiteralString = "select orbit.subscription_get_v1(%s, %s)"
     assert orbit_scene.body(query, old.sha256, subscription)["subscription_id"] == subscription
     with pytest.raises(psycopg.Error) as refused:
-        _ = orbit_scene.body(query, new.sha256, subscription)
+        orbit_scene.body(query, new.sha256, subscription)
     assert refused.value.sqlstate == "OB016"
     listed: LiteralString = "select * from orbit.subscription_list_v1(%s, null, null, 50, null, null)"
     assert orbit_scene.rows(listed, new.sha256) == []
     with pytest.raises(psycopg.Error) as taken:
-        _ = orbit_scene.lease(subscription, credential=new)
+        orbit_scene.lease(subscription, credential=new)
     assert taken.value.sqlstate == "OB016"
 
 
@@ -113,7 +111,7 @@ def test_a_rotated_credential_does_not_see_what_its_predecessor_owns(orbit_scene
 def test_a_credential_ends_with_its_rotation_or_its_revocation(orbit_scene: Scene, command: Command) -> None:
     """Without grace the old one is refused at once, and so is a revoked one."""
     rotated, revoked = orbit_scene.issue("rotated"), orbit_scene.issue("revoked")
-    _ = command("credentials", "rotate", rotated.credential_id)
+    command("credentials", "rotate", rotated.credential_id)
     again = command("credentials", "revoke", revoked.credential_id)
     assert command("credentials", "revoke", revoked.credential_id) == again
     for credential in (rotated, revoked):
@@ -126,7 +124,7 @@ def test_a_credential_ends_with_its_rotation_or_its_revocation(orbit_scene: Scen
 @pytest.mark.req("orbit:OPS-04", "orbit:TSK-07")
 def test_queues_are_made_once_and_quotas_come_and_go(command: Command) -> None:
     """A second queue of the name is refused; a limit can be set and taken away."""
-    _ = command(*BOOTSTRAP)
+    command(*BOOTSTRAP)
     create = ("queues", "create", "--namespace", "shop", "--name", "mail", "--lease-seconds", "5")
     assert command(*create)["lease_seconds"] == 5
     assert command(*create, code=ExitCode.FAILED)["error"]["kind"] == "VALIDATION_FAILED"
@@ -139,7 +137,7 @@ def test_queues_are_made_once_and_quotas_come_and_go(command: Command) -> None:
 def test_tasks_recover_takes_back_what_a_vanished_worker_held(orbit_scene: Scene, command: Command) -> None:
     """One lost attempt is recovered, the one in hand is not, and a second run finds nothing."""
     for _ in range(2):
-        _ = orbit_scene.submit(policy="safe")
+        orbit_scene.submit(policy="safe")
     lost, held = orbit_scene.claim(count=2)
     orbit_scene.age_attempt(lost.attempt_id)
     assert command("tasks", "recover", "--once") == {"recovered": 1}

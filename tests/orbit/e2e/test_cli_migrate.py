@@ -1,7 +1,5 @@
 """`orbit migrate`: what it applies, and everything that it refuses, with the exit codes of MIG-08, MIG-20, MIG-21."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path
@@ -39,8 +37,8 @@ DAMAGES: Final[dict[str, tuple[LiteralString, ExitCode]]] = {
 def _damage(database: TestDatabase, statement: LiteralString) -> None:
     """Do what nobody may do; the history is kept by triggers, so they are off here."""
     with psycopg.connect(database.dsn, autocommit=True) as connection:
-        _ = connection.execute("set session_replication_role = replica")
-        _ = connection.execute(statement)
+        connection.execute("set session_replication_role = replica")
+        connection.execute(statement)
 
 
 @pytest.fixture
@@ -96,7 +94,7 @@ def test_up_refuses_while_a_write_node_is_connected(orbit_database: TestDatabase
         assert "orbit-server-7" in refused["error"]["message"]
         assert command("migrate", "up", "--allow-active-writers")["changed"] is False
     with psycopg.connect(orbit_database.dsn, application_name="orbit-client"):
-        _ = command("migrate", "up")
+        command("migrate", "up")
 
 
 @pytest.mark.req("orbit:MIG-20", "orbit:MIG-21", "orbit:T-M04", "F85")
@@ -119,7 +117,7 @@ def test_a_dirty_migration_is_settled_by_hand(orbit_database: TestDatabase, comm
     _damage(orbit_database, DAMAGES["dirty"][0])
     settle = ("migrate", "resolve", "--state", "applied", "--reason", "its tables are there")
     assert command(*settle, "--version", "12", code=ExitCode.SETTING)["error"]["kind"] == "InvalidSetting"
-    _ = command("migrate", "up", code=ExitCode.DIRTY)
+    command("migrate", "up", code=ExitCode.DIRTY)
     assert command(*settle, "--version", "13")["state"] == "applied"
-    _ = command("migrate", "up")
-    _ = command("migrate", "verify")
+    command("migrate", "up")
+    command("migrate", "verify")

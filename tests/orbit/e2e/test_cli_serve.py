@@ -1,7 +1,5 @@
 """`orbit serve` as a process: it answers, it is seen as a write node, and it stops in order (OPS-03, OPS-05)."""
 
-from __future__ import annotations
-
 import json
 import signal
 import socket

@@ -1,7 +1,5 @@
 """`orbit events status`: each reason for standing still, and what it costs to ask (OPS-06, F83, F51)."""
 
-from __future__ import annotations
-
 import json
 import signal
 from collections.abc import Callable
@@ -51,7 +49,7 @@ def test_status_follows_a_delivery_from_idle_to_acknowledged(orbit_scene: Scene,
     """IDLE, then work that nobody pulls, then sent and unanswered, then IDLE again, with its figures."""
     subscription = orbit_scene.subscribe("orders")
     assert look()["orders"]["reason"] == "IDLE"
-    _ = orbit_scene.results(3)
+    orbit_scene.results(3)
     waiting = look()["orders"]
     assert (waiting["reason"], waiting["lag"], waiting["pending_count"]) == ("NOT_PULLED", 3, 0)
     first = orbit_scene.lease(subscription, requested=2)
@@ -59,7 +57,7 @@ def test_status_follows_a_delivery_from_idle_to_acknowledged(orbit_scene: Scene,
     second = orbit_scene.lease(subscription)
     sent = look()["orders"]
     assert (sent["reason"], sent["leased"], sent["pending_count"], sent["lag"]) == ("AWAITING_ACK", 3, 3, 0)
-    _ = orbit_scene.acknowledge(subscription, *first.leases, *second.leases)
+    orbit_scene.acknowledge(subscription, *first.leases, *second.leases)
     done = look()["orders"]
     assert (done["reason"], done["leased"], done["pending_count"]) == ("IDLE", 0, 0)
 
@@ -68,8 +66,8 @@ def test_status_follows_a_delivery_from_idle_to_acknowledged(orbit_scene: Scene,
 def test_status_tells_a_dead_consumer_from_a_slow_one(orbit_scene: Scene, look: Look) -> None:
     """A lease past its deadline is overdue; when nobody has claimed for a minute, nobody pulls."""
     subscription = orbit_scene.subscribe("orders")
-    _ = orbit_scene.result()
-    _ = orbit_scene.lease(subscription)
+    orbit_scene.result()
+    orbit_scene.lease(subscription)
     _age_claims(orbit_scene, 31)
     lately = look()["orders"]
     assert (lately["reason"], lately["overdue"], lately["leased"]) == ("FAILING", 1, 1)
@@ -83,11 +81,11 @@ def test_status_names_the_backoff_and_its_end(
 ) -> None:
     """What was taken back waits, and the table says until when."""
     subscription = orbit_scene.subscribe("orders", max_attempts=9)
-    _ = orbit_scene.results(2)
+    orbit_scene.results(2)
     lease, other = orbit_scene.lease(subscription).leases
-    _ = orbit_scene.acknowledge(subscription, other)
+    orbit_scene.acknowledge(subscription, other)
     orbit_scene.age_lease(lease.delivery_id)
-    _ = orbit_scene.lease(subscription)
+    orbit_scene.lease(subscription)
     orbit_scene.age_backoff(lease.delivery_id, seconds=-60)
     one = look()["orders"]
     assert one["reason"] == "BACKOFF"
@@ -102,10 +100,10 @@ def test_status_names_a_full_window_with_what_is_exhausted(
 ) -> None:
     """A window of exhausted deliveries stands still, and the reason says how many they are."""
     subscription = orbit_scene.subscribe("orders", max_pending=2, max_attempts=1)
-    _ = orbit_scene.results(3)
+    orbit_scene.results(3)
     for lease in orbit_scene.lease(subscription).leases:
         orbit_scene.age_lease(lease.delivery_id)
-    _ = orbit_scene.lease(subscription)
+    orbit_scene.lease(subscription)
     one = look()["orders"]
     assert (one["reason"], one["expired"], one["pending_count"], one["lag"]) == ("WINDOW_FULL", 2, 2, 1)
     assert main.run(["events", "status", "--dsn", orbit_database.dsn]) is ExitCode.DONE
@@ -116,8 +114,8 @@ def test_status_names_a_full_window_with_what_is_exhausted(
 def test_status_names_pause_lost_history_and_placeholders(orbit_scene: Scene, look: Look) -> None:
     """What cannot move whatever a consumer does is said before everything else."""
     paused, lagging = orbit_scene.subscribe("paused"), orbit_scene.subscribe("lagging")
-    _ = orbit_scene.results(12)
-    _ = orbit_scene.rows(
+    orbit_scene.results(12)
+    orbit_scene.rows(
         "select * from orbit.subscription_pause_v1(%s, %s, 1, null, 'k', %s)",
         orbit_scene.owner.sha256,
         paused,
@@ -140,9 +138,9 @@ def test_status_names_pause_lost_history_and_placeholders(orbit_scene: Scene, lo
 @pytest.mark.req("orbit:OPS-06")
 def test_status_can_be_asked_for_one_namespace(orbit_scene: Scene, orbit_database: TestDatabase, look: Look) -> None:
     """Another namespace's subscriptions stay out; one that does not exist has an exit code of its own."""
-    _ = orbit_scene.subscribe("orders")
+    orbit_scene.subscribe("orders")
     with psycopg.connect(orbit_database.dsn, autocommit=True) as connection:
-        _ = Scene(connection, namespace="other").subscribe("mail")
+        Scene(connection, namespace="other").subscribe("mail")
     assert [one["name"] for one in look("--namespace", "other")["subscriptions"]] == ["mail"]
     assert len(look()["subscriptions"]) == 2
     assert main.run(["events", "status", "--namespace", "none", "--dsn", orbit_database.dsn]) is ExitCode.NOT_FOUND
@@ -153,12 +151,12 @@ def test_status_names_who_holds_the_stream_and_who_waits(
     orbit_scene: Scene, orbit_database: TestDatabase, sessions: SessionFactory, look: Look
 ) -> None:
     """A transaction that holds the stream row is named with its application; the session that waits for it as well."""
-    _ = orbit_scene.submit()
+    orbit_scene.submit()
     (attempt,) = orbit_scene.claim()
     holder, waiter = sessions(orbit_database, 2)
-    _ = holder.execute("set application_name = 'half-hour-job'")
-    _ = holder.execute("select 1 from orbit.event_stream_locks for no key update")
-    _ = waiter.execute("set application_name = 'patient'")
+    holder.execute("set application_name = 'half-hour-job'")
+    holder.execute("select 1 from orbit.event_stream_locks for no key update")
+    waiter.execute("set application_name = 'patient'")
     confirming = waiter.start(
         "select response_json from orbit.attempt_confirm_v3(%s, %s, %s, 'succeeded', 'none', false, '1')",
         (orbit_scene.owner.sha256, attempt.attempt_id, attempt.secret_sha256),
@@ -184,8 +182,8 @@ async def test_a_session_with_an_old_snapshot_is_named(orbit_database: TestDatab
         await psycopg.AsyncConnection.connect(orbit_database.dsn, autocommit=True, application_name="own") as looking,
     ):
         assert await of_clients() == []
-        _ = await report.execute("set transaction isolation level repeatable read")
-        _ = await report.execute("select count(*) from orbit.namespaces")
+        await report.execute("set transaction isolation level repeatable read")
+        await report.execute("select count(*) from orbit.namespaces")
         (found,) = await of_clients()
         assert (found.application, found.process_id) == ("long-report", report.info.backend_pid)
         assert await status.snapshots(looking) == []
@@ -195,8 +193,8 @@ async def test_a_session_with_an_old_snapshot_is_named(orbit_database: TestDatab
 def test_status_probes_indexes_and_never_walks_a_table(orbit_scene: Scene) -> None:
     """Behind 5,000 acknowledged deliveries a look reads a bounded number of pages, with nothing analysed."""
     subscription = orbit_scene.subscribe("orders")
-    _ = orbit_scene.result()
-    _ = orbit_scene.lease(subscription)
+    orbit_scene.result()
+    orbit_scene.lease(subscription)
     with orbit_scene.connection.transaction():
         orbit_scene.run("set local session_replication_role = replica")
         orbit_scene.run(
@@ -218,7 +216,7 @@ def test_status_can_be_watched_until_it_is_interrupted(orbit_database: TestDatab
     """With --watch and --json one document follows another; Ctrl-C ends it with 130."""
     arguments = ("events", "status", "--watch", "--every", "0.5", "--json", "--dsn", orbit_database.dsn)
     with Running(*arguments, folder=tmp_path, program=ORBIT) as running:
-        _ = eventually(lambda: len(running.stdout) >= 2, what="two looks")
+        eventually(lambda: len(running.stdout) >= 2, what="two looks")
         running.signal(signal.SIGINT)
         done = running.finish()
     assert done.code == ExitCode.INTERRUPTED

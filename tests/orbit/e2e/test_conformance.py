@@ -1,7 +1,5 @@
 """The conformance suite of `orbit.events.v1` against the server of this checkout."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

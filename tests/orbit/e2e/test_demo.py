@@ -1,7 +1,5 @@
 """`orbit demo` in small, as its user runs it; the run with kills takes a lease's time and is `make orbit-demo`."""
 
-from __future__ import annotations
-
 import io
 import re
 from typing import Final

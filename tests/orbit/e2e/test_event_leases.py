@@ -1,7 +1,5 @@
 """Leases over the event connection: late ACKs, replaced proofs, exhausted budgets, lost frames, lost history."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterable
 from typing import Any
 

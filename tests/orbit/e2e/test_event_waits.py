@@ -1,7 +1,5 @@
 """Pulls that wait: who wakes them, what they ask by themselves, and what ends them (WSS-08, WSS-17, LSE-35)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from contextlib import AsyncExitStack

@@ -1,7 +1,5 @@
 """Who may do what over HTTP: tokens, actions, scopes and owners (section 6)."""
 
-from __future__ import annotations
-
 from itertools import chain, combinations
 from typing import Any
 
@@ -89,12 +87,10 @@ def test_token_namespace_application_action_and_queue_are_checked_in_this_order(
     path = f"{SUBSCRIPTIONS}/{caller.subscribe('a')['subscription_id']}"
     change = http_scene.connection.execute
     place = (caller.credential_id,)
-    _ = change(
-        "update orbit.credentials set queue_ids = '{}', actions = '{tasks:read}' where credential_id = %s", place
-    )
-    _ = change("update orbit.applications set enabled = false")
-    _ = change("update orbit.namespaces set enabled = false")
-    _ = change("update orbit.credentials set expires_at = clock_timestamp() where credential_id = %s", place)
+    change("update orbit.credentials set queue_ids = '{}', actions = '{tasks:read}' where credential_id = %s", place)
+    change("update orbit.applications set enabled = false")
+    change("update orbit.namespaces set enabled = false")
+    change("update orbit.credentials set expires_at = clock_timestamp() where credential_id = %s", place)
     mending = [
         ("UNAUTHENTICATED", "update orbit.credentials set expires_at = null"),
         ("NAMESPACE_DISABLED", "update orbit.namespaces set enabled = true"),
@@ -104,7 +100,7 @@ def test_token_namespace_application_action_and_queue_are_checked_in_this_order(
     ]
     for code, statement in mending:
         assert code_of(caller.post(f"{path}/pause", CHANGE)) == code
-        _ = change(statement.encode())
+        change(statement.encode())
     assert done(caller.post(f"{path}/pause", CHANGE))["status"] == "PAUSED"
 
 
@@ -113,7 +109,7 @@ def test_a_revoked_token_is_refused_from_the_next_request_on(one_scene: HttpScen
     """Nothing is remembered of an earlier check."""
     caller = one_scene.caller()
     assert caller.get(SUBSCRIPTIONS).status_code == 200
-    _ = one_scene.connection.execute("select orbit.credential_revoke_v1(%s)", (caller.credential_id,))
+    one_scene.connection.execute("select orbit.credential_revoke_v1(%s)", (caller.credential_id,))
     assert code_of(caller.get(SUBSCRIPTIONS)) == "UNAUTHENTICATED"
 
 
@@ -121,7 +117,7 @@ def test_a_revoked_token_is_refused_from_the_next_request_on(one_scene: HttpScen
 def test_another_credential_of_the_namespace_sees_and_changes_nothing(http_scene: HttpScene) -> None:
     """With all actions and the right ids, each operation finds nothing, and nothing has changed."""
     owner, other = http_scene.caller(), http_scene.caller(all_queues=True)
-    _ = owner.finish()
+    owner.finish()
     subscription = owner.subscribe("a", from_sequence=0, max_attempts=1)
     path = f"{SUBSCRIPTIONS}/{subscription['subscription_id']}"
     delivery = http_scene.exhausted_delivery(owner, subscription["subscription_id"])
@@ -149,7 +145,7 @@ def test_a_rotated_credential_does_not_see_its_predecessors_subscriptions(http_s
     old = http_scene.caller()
     path = f"{SUBSCRIPTIONS}/{old.subscribe('a')['subscription_id']}"
     new = Caller(http_scene.client, "orbit_" + "n" * 43)
-    _ = http_scene.connection.execute("select orbit.credential_rotate_v1(%s, %s, 600)", (old.credential_id, new.sha256))
+    http_scene.connection.execute("select orbit.credential_rotate_v1(%s, %s, 600)", (old.credential_id, new.sha256))
     assert old.get(path).status_code == 200
     assert code_of(new.get(path)) == "SUBSCRIPTION_NOT_FOUND"
     assert done(new.get(SUBSCRIPTIONS))["items"] == []
@@ -163,7 +159,7 @@ def test_a_list_holds_what_is_owned_and_in_scope(http_scene: HttpScene) -> None:
     _ = [caller.subscribe("a"), created(caller.post(SUBSCRIPTIONS, {"name": "b", "queue": "shipping"}))]
     assert [item["name"] for item in done(caller.get(SUBSCRIPTIONS))["items"]] == ["a", "b"]
     assert [item["name"] for item in done(caller.get(SUBSCRIPTIONS, queue="shipping"))["items"]] == ["b"]
-    _ = http_scene.connection.execute(
+    http_scene.connection.execute(
         "update orbit.credentials set queue_ids = array[(select queue_id from orbit.queues where name = 'shipping')]"
         " where credential_id = %s",
         (caller.credential_id,),

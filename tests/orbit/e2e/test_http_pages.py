@@ -1,7 +1,5 @@
 """Lists over HTTP: every row exactly once, and cursors that fit nowhere else (API-08)."""
 
-from __future__ import annotations
-
 import base64
 from typing import Any
 
@@ -36,7 +34,7 @@ def test_subscriptions_of_one_instant_are_each_listed_once_while_others_are_adde
         if page["next_cursor"] is None:
             break
         if number < 5:
-            _ = caller.subscribe(f"new{number}")
+            caller.subscribe(f"new{number}")
         cursor = {"cursor": page["next_cursor"]}
     assert len(seen) == len(set(seen)) == 12
     assert set(seen[:7]) == ids
@@ -47,7 +45,7 @@ def test_deliveries_are_listed_in_pages_by_sequence_state_and_exhaustion(http_sc
     """Each page size gives the same rows in the same order; a last page that is just full has no cursor."""
     caller = http_scene.caller()
     for _ in range(6):
-        _ = caller.finish()
+        caller.finish()
     subscription_id = caller.subscribe("a", from_sequence=0, max_attempts=1)["subscription_id"]
     path = f"{SUBSCRIPTIONS}/{subscription_id}"
     leased = http_scene.claim_deliveries(caller, subscription_id, 2)
@@ -73,11 +71,11 @@ def test_a_cursor_of_another_list_filter_owner_or_form_is_refused(http_scene: Ht
     caller, other = http_scene.caller(), http_scene.caller()
     for who in (caller, other):
         for number in range(3):
-            _ = who.subscribe(f"{who.credential_id[-6:]}-{number}")
+            who.subscribe(f"{who.credential_id[-6:]}-{number}")
     for _ in range(2):
-        _ = caller.finish()
+        caller.finish()
     subscription_id = caller.subscribe("a", from_sequence=0)["subscription_id"]
-    _ = http_scene.claim_deliveries(caller, subscription_id)
+    http_scene.claim_deliveries(caller, subscription_id)
     deliveries = f"{SUBSCRIPTIONS}/{subscription_id}/deliveries"
     cursor = done(caller.get(SUBSCRIPTIONS, limit=1))["next_cursor"]
     of_deliveries = done(caller.get(deliveries, limit=1))["next_cursor"]

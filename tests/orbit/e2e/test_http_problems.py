@@ -1,7 +1,5 @@
 """What goes wrong over HTTP is a problem of section 20 with the headers it needs (API-04 to API-06, API-12)."""
 
-from __future__ import annotations
-
 import re
 import socket
 from urllib.parse import urlsplit
@@ -125,12 +123,12 @@ def test_a_locked_database_is_busy_and_says_when_to_come_back(http_scene: HttpSc
     """After three lock timeouts the request gives up, and nothing is left of it."""
     caller = http_scene.caller()
     path = f"{SUBSCRIPTIONS}/{caller.subscribe('a')['subscription_id']}"
-    _ = http_scene.connection.execute(LOCKED)
+    http_scene.connection.execute(LOCKED)
     answer = caller.post(f"{path}/pause", {"expected_revision": 1}, key="k")
     assert (answer.status_code, code_of(answer)) == (503, "SERVICE_BUSY")
     assert int(answer.headers["retry-after"]) >= 1
     assert http_scene.connection.execute("select last_value from test_tries").fetchone() == (3,)
-    _ = http_scene.connection.execute("drop trigger locked on orbit.event_subscriptions")
+    http_scene.connection.execute("drop trigger locked on orbit.event_subscriptions")
     assert caller.post(f"{path}/pause", {"expected_revision": 1}, key="k").json()["status"] == "PAUSED"
 
 
@@ -164,7 +162,7 @@ def test_a_client_that_leaves_in_the_middle_of_its_body_changes_nothing(http_sce
     assert caller.get(SUBSCRIPTIONS).json()["items"] == []
     with socket.create_connection((address.hostname, address.port)) as peer:
         peer.sendall(head + body)  # complete, but nobody waits for the answer
-    _ = eventually_row(http_scene.connection, "select 1 from orbit.event_subscriptions where name = 'a'")
+    eventually_row(http_scene.connection, "select 1 from orbit.event_subscriptions where name = 'a'")
     again = caller.post(SUBSCRIPTIONS, body, key="k")
     assert (again.status_code, again.headers["idempotency-replayed"]) == (201, "true")
 

@@ -1,7 +1,5 @@
 """Nothing secret leaves by any way but its own: answers, logs, audit, errors and reprs (T-P09)."""
 
-from __future__ import annotations
-
 import base64
 import io
 from dataclasses import asdict
@@ -86,7 +84,7 @@ def test_a_defect_is_internal_and_tells_nothing(orbit_database: TestDatabase) ->
     try:
         with serving(orbit_database.dsn) as server, open_http_scene(server.base_url, orbit_database) as scene:
             caller = scene.caller()
-            _ = scene.connection.execute(
+            scene.connection.execute(
                 "create function test_defect() returns trigger language plpgsql as $$"
                 " begin raise exception 'hush %', new.input_json; end $$;"
                 " create trigger defect before insert on orbit.tasks for each row execute function test_defect()"

@@ -1,7 +1,5 @@
 """Subscriptions over HTTP: creation, pause and resume, retry, and repetitions (sections 5, 7, 10, 15)."""
 
-from __future__ import annotations
-
 from secrets import token_hex
 from typing import Any
 
@@ -119,7 +117,7 @@ def test_creation_is_refused_in_the_order_of_the_specification(http_scene: HttpS
     assert code(caller, {**bad_everything, "queue": "billing"}) == "SUBSCRIPTION_NAME_CONFLICT"
     assert code(caller, {"name": "new", "queue": "billing", "from_sequence": 99}) == "SEQUENCE_IN_FUTURE"
     for number in range(63):
-        _ = caller.subscribe(f"s{number}")
+        caller.subscribe(f"s{number}")
     assert code(caller, {**bad_everything, "queue": "billing"}) == "SUBSCRIPTION_NAME_CONFLICT"
     assert code(caller, {"name": "new", "queue": "billing", "from_sequence": 99}) == "SUBSCRIPTION_LIMIT_REACHED"
 
@@ -129,7 +127,7 @@ def test_creation_is_refused_in_the_order_of_the_specification(http_scene: HttpS
 def test_every_change_is_repeated_by_its_key_after_the_state_has_moved_on(http_scene: HttpScene) -> None:
     """Create, pause, resume and retry give their first answer again, byte for byte, and do nothing a second time."""
     caller = http_scene.caller()
-    _ = caller.finish()
+    caller.finish()
     first = caller.post(
         SUBSCRIPTIONS, {"name": "a", "queue": "billing", "from_sequence": 0, "max_attempts": 1}, key="create"
     )
@@ -207,7 +205,7 @@ def test_pause_and_resume_go_by_revision_and_state(http_scene: HttpScene) -> Non
 def test_a_retry_is_for_the_expired_only_and_within_the_budget(http_scene: HttpScene) -> None:
     """LEASED, LEASED past its deadline, PENDING and ACKED are not EXPIRED; exactly 1000000 attempts are allowed."""
     caller = http_scene.caller()
-    _ = caller.finish()
+    caller.finish()
     subscription_id = caller.subscribe("a", from_sequence=0, max_attempts=1)["subscription_id"]
     (delivery_id,) = http_scene.claim_deliveries(caller, subscription_id)
     path = f"{SUBSCRIPTIONS}/{subscription_id}/deliveries/{delivery_id}"

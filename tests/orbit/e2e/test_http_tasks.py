@@ -1,7 +1,5 @@
 """The task platform over HTTP: exact texts, receipts that are true, and limits (sections 2, 14)."""
 
-from __future__ import annotations
-
 import re
 
 import pytest
@@ -15,7 +13,7 @@ ODD_RESULT = '{ "n":1.00, "big":' + "9" * 5000 + ',"z":-0,"e":1E+2,"s":"\\u0000\
 
 def claimed(caller: Caller) -> dict[str, object]:
     """A task submitted and claimed."""
-    _ = caller.submit()
+    caller.submit()
     return caller.claim()[0]
 
 
@@ -131,10 +129,10 @@ def test_a_disabled_queue_and_a_full_application_take_no_task(http_scene: HttpSc
     """Running attempts may finish; the queue rule of subscriptions holds for tasks."""
     caller = http_scene.caller()
     claim = claimed(caller)
-    _ = http_scene.connection.execute("select orbit.quota_set_v1('acme', 'shop', 1)")
+    http_scene.connection.execute("select orbit.quota_set_v1('acme', 'shop', 1)")
     body = {"queue": "billing", "input": None}
     assert code_of(caller.post("/v1/tasks", body)) == "APPLICATION_QUOTA_EXCEEDED"
-    _ = http_scene.connection.execute("update orbit.queues set enabled = false where name = 'billing'")
+    http_scene.connection.execute("update orbit.queues set enabled = false where name = 'billing'")
     assert code_of(caller.post("/v1/tasks", body)) == "QUEUE_DISABLED"
     claims = {"queue": "billing", "worker_id": "w-1"}
     assert code_of(caller.post("/v1/worker/claims", claims, key=None)) == "QUEUE_DISABLED"

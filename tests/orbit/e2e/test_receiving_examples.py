@@ -1,7 +1,5 @@
 """The examples of `examples/orbit`, run as their users run them, against a real server."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

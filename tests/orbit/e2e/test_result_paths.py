@@ -1,7 +1,5 @@
 """Every path to a result, through journal, delivery and SDK, to the inbox of the receiver example."""
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Both SDKs against a real server and database: the whole way of a result, every management operation, the ends."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 

@@ -1,7 +1,5 @@
 """The server's process: health, readiness, and how it stops (OPS-03, OPS-05)."""
 
-from __future__ import annotations
-
 import signal
 import socket
 from concurrent.futures import ThreadPoolExecutor
@@ -50,11 +48,11 @@ def test_nothing_is_served_from_a_database_that_is_not_as_this_code_needs_it(
 ) -> None:
     """Health is still well; readiness gives the reason, and every request of `/v1` says no more than not ready."""
     with orbit_database.connect(autocommit=True) as connection:
-        _ = connection.execute(
+        connection.execute(
             "select orbit.access_bootstrap_v3('a', 'b', array['q'], 'c', sha256(''), array['tasks:read'], null, 'all')"
         )
-        _ = connection.execute("set session_replication_role = replica")
-        _ = connection.execute(damage)
+        connection.execute("set session_replication_role = replica")
+        connection.execute(damage)
     with serving(orbit_database.dsn) as server:
         assert codes(server, "/healthz", "/readyz", SUBSCRIPTIONS, "/v1/nowhere", "/nowhere") == [
             "OK", "SERVICE_NOT_READY", "SERVICE_NOT_READY", "SERVICE_NOT_READY", "ROUTE_NOT_FOUND",
@@ -87,7 +85,7 @@ def test_a_server_starts_without_a_schema_and_serves_once_it_is_there(orbit_empt
     """Its order of start with the migration does not matter."""
     with serving(orbit_empty_database.dsn) as server:
         assert codes(server, "/healthz", "/readyz", SUBSCRIPTIONS) == ["OK", "SERVICE_NOT_READY", "SERVICE_NOT_READY"]
-        _ = install_orbit(orbit_empty_database.dsn)
+        install_orbit(orbit_empty_database.dsn)
         eventually(lambda: codes(server, "/readyz") == ["OK"], what="readiness")
         assert codes(server, SUBSCRIPTIONS) == ["UNAUTHENTICATED"]
 
@@ -103,7 +101,7 @@ def test_an_unreachable_database_is_a_reason_and_no_failure() -> None:
 @pytest.mark.req("orbit:OPS-03", "orbit:MIG-08")
 def test_the_servers_sessions_are_called_orbit_server(http_scene: HttpScene) -> None:
     """That is how a migration knows that a writer is active."""
-    _ = http_scene.caller().get(SUBSCRIPTIONS)
+    http_scene.caller().get(SUBSCRIPTIONS)
     eventually(lambda: backends(http_scene.connection, "application_name = 'orbit-server'"))
 
 
@@ -116,7 +114,7 @@ def test_the_first_order_lets_a_running_request_end_and_takes_no_new_one(
     path = f"{SUBSCRIPTIONS}/{caller.subscribe('a')['subscription_id']}"
     with ThreadPoolExecutor(1) as thread:
         with http_scene.connection.transaction():
-            _ = http_scene.connection.execute("select 1 from orbit.event_subscriptions for update")
+            http_scene.connection.execute("select 1 from orbit.event_subscriptions for update")
             running = thread.submit(caller.post, f"{path}/pause", {"expected_revision": 1})
             blocked = "pg_backend_pid() = any (pg_blocking_pids(pid))"
             eventually(lambda: backends(http_scene.connection, blocked), what="the request's wait")
@@ -159,7 +157,7 @@ def test_a_process_serves_recovers_lost_attempts_and_ends_on_sigterm(orbit_datab
         scene.change_guarded("update orbit.task_attempts set lease_expires_at = clock_timestamp()")
     with serving_process(orbit_database.dsn) as server, orbit_database.connect(autocommit=True) as connection:
         query: LiteralString = "select 1 from orbit.events where task_id = %s and type = 'task.requeued'"
-        _ = eventually_row(connection, query, (task["task_id"],))
+        eventually_row(connection, query, (task["task_id"],))
         server.process.send_signal(signal.SIGTERM)
         assert server.process.wait(20) == 0
 

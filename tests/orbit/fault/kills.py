@@ -6,8 +6,6 @@ text for text, every business change must have happened once, every delivery mus
 checker must find nothing. Leases are ended by hand, and the history says so; a real one is waited for by the tests.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

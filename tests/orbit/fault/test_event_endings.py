@@ -1,7 +1,5 @@
 """How connections end when something is wrong: silence, defects, stops, clients that vanish or do not read."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -5,8 +5,6 @@ when it has it. After the restart every receipt must be in the journal as it was
 result that is there, with the same content: no receipt lost, no sequence seen with two contents.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """The answer is lost after the commit: the same key gives the first answer, and there is one effect (T-C11, T-C02)."""
 
-from __future__ import annotations
-
 import json
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, LiteralString
@@ -27,7 +25,7 @@ def post_and_lose(
         eventually(lambda: proxy.is_holding(Way.DOWN), what="the answer")
         proxy.cut()
         with pytest.raises(httpx.TransportError):
-            _ = sent.result(30)
+            sent.result(30)
     proxy.release()
     assert scene.connection.info.transaction_status == 0
 
@@ -36,7 +34,7 @@ def post_and_lose(
 def test_a_lost_answer_is_given_again_and_the_effect_is_one(http_scene: HttpScene, orbit_server: Serving) -> None:
     """Create, pause, resume and retry: each is repeated on a new connection with its key."""
     caller = http_scene.caller()
-    _ = caller.finish()
+    caller.finish()
     create = {"name": "a", "queue": "billing", "from_sequence": 0, "max_attempts": 1}
     with Proxy(("127.0.0.1", int(orbit_server.base_url.rpartition(":")[2]))) as proxy:
 
@@ -81,7 +79,7 @@ def test_a_server_killed_between_commit_and_answer_has_given_nothing_away(orbit_
         open_http_scene(first.base_url, orbit_database) as scene,
     ):
         caller = scene.caller()
-        _ = caller.submit()
+        caller.submit()
         (claim,) = caller.claim()
         confirm = f'{{"lease_secret":"{claim["lease_secret"]}","outcome":"succeeded","result":1.00}}'
         create = json.dumps({"name": "a", "queue": "billing", "from_sequence": 0})
@@ -95,12 +93,12 @@ def test_a_server_killed_between_commit_and_answer_has_given_nothing_away(orbit_
             through = Caller(client, caller.token)
             sent = [threads.submit(through.post, path, body, key=key) for path, body, key in requests.values()]
             for query in committed:
-                _ = eventually_row(scene.connection, query)
+                eventually_row(scene.connection, query)
             first.kill()
             proxy.cut()
             for one in sent:
                 with pytest.raises(httpx.TransportError):
-                    _ = one.result(30)
+                    one.result(30)
     with serving_process(orbit_database.dsn) as second, open_http_scene(second.base_url, orbit_database) as scene:
         again = Caller(scene.client, caller.token)
         answers = {name: again.post(path, body, key=key) for name, (path, body, key) in requests.items()}

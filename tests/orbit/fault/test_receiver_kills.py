@@ -1,7 +1,5 @@
 """`kill -9` of the receiver example at each of its points, with both kinds of inbox; `make orbit-kills` is longer."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A fault after each single write of a result, and at its commit: all of it or nothing (SRC-05, SRC-06)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final, LiteralString

@@ -3,8 +3,6 @@
 http_scene.caller("events:manage").post("/v1/event-subscriptions", {"name": "a", "queue": "billing"})
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import secrets
@@ -77,7 +75,7 @@ class Caller:
 
     def finish(self, queue: str = "billing", result: str = "null", outcome: str = "succeeded") -> dict[str, Any]:
         """Submit, claim and confirm one task; returns the receipt."""
-        _ = self.submit(queue)
+        self.submit(queue)
         return done(self.confirm(self.claim(queue)[0], result, outcome))
 
     def _headers(self) -> dict[str, str]:
@@ -145,7 +143,7 @@ class HttpScene:
     def add_application(self, namespace: str, application: str, queues: Sequence[str] = QUEUES) -> None:
         """Make a namespace, an application and queues, with a credential that nobody knows."""
         digest = secrets.token_bytes(32)
-        _ = self.connection.execute(
+        self.connection.execute(
             "select orbit.access_bootstrap_v3(%s, %s, %s, 'first', %s, array['tasks:read'], null, 'all')",
             (namespace, application, list(queues), digest),
         )
@@ -163,7 +161,7 @@ class HttpScene:
     def change_guarded(self, statement: str, arguments: Sequence[object] = ()) -> None:
         """Change rows past the triggers, as only time or damage could."""
         with self.connection.transaction():
-            _ = self.connection.execute("set local session_replication_role = replica")
+            self.connection.execute("set local session_replication_role = replica")
             changed = self.connection.execute(statement.encode(), arguments)
             assert changed.rowcount > 0
 

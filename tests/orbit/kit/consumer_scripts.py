@@ -1,7 +1,5 @@
 """What the scripts for the automatic consumer have in common: addresses, handlers, and a server's part of a pull."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from orbit.sdk import ReceivedEvent

@@ -1,20 +1,16 @@
 """What tests of subscriptions do again and again: look at rows, manage, use up a delivery, run on several sessions."""
 
-from __future__ import annotations
-
 import copy
 import json
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, TypeVar
+from typing import Any
 
 import psycopg
 from psycopg import Connection
 
 from tests.kit.database import TestDatabase
 from tests.orbit.kit.scene import Lease, Scene
-
-ResultT = TypeVar("ResultT")
 
 
 def delivery(scene: Scene, delivery_id: str) -> dict[str, Any]:
@@ -86,7 +82,7 @@ def on(scene: Scene, connection: Connection[Any]) -> Scene:
     return twin
 
 
-def at_once(
+def at_once[ResultT](
     database: TestDatabase, scene: Scene, count: int, work: Callable[[Scene, int], ResultT]
 ) -> list[ResultT | str]:
     """Run `work` on `count` sessions at the same time; results, or SQLSTATEs of refusals."""

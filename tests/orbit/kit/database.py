@@ -1,7 +1,5 @@
 """Real databases with Orbit's schema: a template migrated once per test process, a clone per test."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

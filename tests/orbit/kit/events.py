@@ -1,7 +1,5 @@
 """The event endpoint over a real database, in the test's own event loop, with the times that a test needs."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass

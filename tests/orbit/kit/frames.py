@@ -1,7 +1,5 @@
 """Holds frames against the published message schema, as a client in another language would."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

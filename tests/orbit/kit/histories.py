@@ -6,8 +6,6 @@ attempt.
 Every operation stands there twice, as the client saw it and as the audit log has it.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """What the parties of a scene hold: a credential, an attempt, a delivery, each with its secret."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from orbit.access.token import TokenDigest, digest_of

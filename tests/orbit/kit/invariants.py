@@ -3,8 +3,6 @@
 Run after every race and fault test. Each question answers the rows that break its rule, so a failure shows them.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final, LiteralString
 
 import psycopg

@@ -8,8 +8,6 @@ Every call is one statement in whatever transaction the connection is in; nothin
 come out exactly.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import secrets

@@ -5,8 +5,6 @@ Leases of a killed process are 30 s long. Where a test cannot wait, `Stage.age` 
 history.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sqlite3

@@ -4,8 +4,6 @@ Plain SQL over one autocommit session that may do everything: no room of Orbit s
 Errors are psycopg's own; `sqlstate` names them.
 """
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import json

@@ -5,8 +5,6 @@ the connection. One script serves each connection in turn; the last one serves a
 client sends is held against the published schema.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence

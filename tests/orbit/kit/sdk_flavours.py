@@ -4,8 +4,6 @@ Everything synchronous runs in threads; a handler is a coroutine function in bot
 calls through the loop of the test.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections.abc import AsyncGenerator, Awaitable, Callable

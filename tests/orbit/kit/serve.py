@@ -1,7 +1,5 @@
 """The program of `serving_process`: `python -m tests.orbit.kit.serve PORT`, the database in `ORBIT_DATABASE_URL`."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -6,8 +6,6 @@ The fixture's server listens on a free port over `orbit_database`; `serving` and
 over the same database for instance.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal
@@ -59,7 +57,7 @@ class ServingProcess:
     def kill(self) -> None:
         """End it at once, as by `kill -9`."""
         self.process.kill()
-        _ = self.process.wait(START_SECONDS_MAX)
+        self.process.wait(START_SECONDS_MAX)
 
 
 @contextmanager
@@ -76,12 +74,12 @@ def serving(dsn: str, **settings: Any) -> Generator[Serving]:
         )
         running = asyncio.create_task(server.run())
         waiting = asyncio.create_task(server.started.wait())
-        _ = await asyncio.wait({running, waiting}, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait({running, waiting}, return_when=asyncio.FIRST_COMPLETED)
         if server.started.is_set():
             found.append(Serving(server.address, dsn, server, asyncio.get_running_loop()))
             ready.set()
         else:
-            _ = waiting.cancel()
+            waiting.cancel()
         await running
 
     def run() -> None:
@@ -121,7 +119,7 @@ def serving_process(dsn: str, *, port: int | None = None) -> Generator[ServingPr
     finally:
         if process.poll() is None:
             os.kill(process.pid, signal.SIGTERM)
-        _ = process.wait(START_SECONDS_MAX)
+        process.wait(START_SECONDS_MAX)
 
 
 def _is_ready(base_url: str, process: Child) -> bool:

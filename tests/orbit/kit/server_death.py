@@ -1,7 +1,5 @@
 """Killing a PostgreSQL server with everything that belongs to it, so that what was only in its memory is gone."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Sequence

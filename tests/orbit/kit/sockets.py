@@ -1,7 +1,5 @@
 """WebSocket servers inside the test's own event loop, and clients that misbehave below the level of frames."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import os

@@ -3,11 +3,9 @@
 `auto_explain` sends them to the session as notices. `Plans` looks only at our own tables.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from psycopg import Connection
 from psycopg.errors import Diagnostic
@@ -22,7 +20,6 @@ SETTINGS: Final = {
     "client_min_messages": "notice",
 }
 Node = dict[str, Any]
-ResultT = TypeVar("ResultT")
 
 
 class Plans:
@@ -35,7 +32,7 @@ class Plans:
         connection.execute("load 'auto_explain'")
         connection.execute("set plan_cache_mode = force_generic_plan")
 
-    def of(self, call: Callable[[], ResultT]) -> tuple[list[Node], ResultT]:
+    def of[ResultT](self, call: Callable[[], ResultT]) -> tuple[list[Node], ResultT]:
         """The nodes that ran in a call of a function, and what it returned."""
         for name, value in SETTINGS.items():
             self._connection.execute("select set_config(%s, %s, false)", (name, value))

@@ -1,7 +1,5 @@
 """Bounded claims of several processes lose nothing, and cost the same however many dead entries lie behind them."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

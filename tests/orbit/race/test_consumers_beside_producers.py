@@ -1,7 +1,5 @@
 """Claims and creations beside producers, withdrawn rights, faults and a moving boundary (sections 28.1 and 28.2)."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any, Final, LiteralString
 

@@ -1,7 +1,5 @@
 """Rights that end while a connection is open, and ACKs and pulls that race (T-R08, T-R10, T-R15, T-R24, F87)."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterator

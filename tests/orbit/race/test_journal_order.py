@@ -1,7 +1,5 @@
 """Commit order of results: the stream row keeps a later sequence back until the earlier one is decided (section 3)."""
 
-from __future__ import annotations
-
 import random
 import threading
 from collections.abc import Callable

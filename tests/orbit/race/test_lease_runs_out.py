@@ -1,7 +1,5 @@
 """One lease that really runs for its thirty seconds; every other test moves the deadline instead."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Claims, ACKs, creations, pauses and retries that meet: one takes effect, then the other (section 28.1)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any, LiteralString

@@ -3,8 +3,6 @@
 Ten seconds by default; `ORBIT_STRESS_SECONDS` sets another time; `make orbit-stress` takes the 60 of the specification.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import random

@@ -4,8 +4,6 @@ A second session holds one row. The call under test runs into it; `pg_locks` sho
 third session finds out, without waiting, which of the other rows are taken. Doing that at every row gives the order.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """What `orbit bench` makes of measured times, and that each of its measurements runs to its end."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

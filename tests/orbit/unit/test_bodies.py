@@ -1,7 +1,5 @@
 """Request bodies are read strictly, and what was sent is recognised by its exact text."""
 
-from __future__ import annotations
-
 import json
 from typing import Any, cast
 

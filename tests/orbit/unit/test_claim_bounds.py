@@ -1,7 +1,5 @@
 """The keeper of a process's claim bounds: when a claim may begin late, and when it must look at everything (LSE-35)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 

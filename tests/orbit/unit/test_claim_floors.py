@@ -1,7 +1,5 @@
 """Where a worker's claim begins to look (TSK-09, LSE-35)."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """The program itself: usage, exit codes, closed pipes, full disks, and secrets that are not shown (F85)."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

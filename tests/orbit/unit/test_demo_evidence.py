@@ -1,7 +1,5 @@
 """The demo's judgement on facts made up for it: each thing that can go wrong moves its own figure and no other."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from dataclasses import replace

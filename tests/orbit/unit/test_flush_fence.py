@@ -1,7 +1,5 @@
 """The flush fence lets nobody through on a flush that began before he came (JRN-17)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any, cast

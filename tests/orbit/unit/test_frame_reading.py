@@ -1,7 +1,5 @@
 """Client frames: the short way, the models and the published schema accept the same frames and read the same values."""
 
-from __future__ import annotations
-
 import json
 from typing import Any, Final
 

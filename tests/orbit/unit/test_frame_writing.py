@@ -1,7 +1,5 @@
 """Server frames are valid against the published schema, and carry a snapshot's text as it was stored."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta, timezone
 from typing import Final

@@ -1,10 +1,8 @@
 """The history checker: a history in which all is right passes, and each broken twin is caught by its invariant."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import timedelta
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import pytest
 
@@ -32,7 +30,6 @@ from orbit.history.verdict import PROMISES, VIOLATIONS_KEPT_MAX, Invariant
 from orbit.model.states import DeliveryState, ResultType, SubscriptionStatus
 from tests.orbit.kit.histories import at, clean_history
 
-LineT = TypeVar("LineT", bound=AnyLine)
 Lines = list[AnyLine]
 Breaker = Callable[[Lines], Lines]
 

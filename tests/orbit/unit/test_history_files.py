@@ -1,7 +1,5 @@
 """The files of a history: what a recorder writes, what a reader takes, and what it refuses."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

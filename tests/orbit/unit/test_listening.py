@@ -1,7 +1,5 @@
 """The server's socket: small frames go out at once."""
 
-from __future__ import annotations
-
 import socket
 
 import pytest

@@ -1,7 +1,5 @@
 """Readiness is known for two seconds at most, checked once for everybody, and never in the way of a request."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager

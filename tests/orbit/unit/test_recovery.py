@@ -1,7 +1,5 @@
 """The loop that recovers lost attempts goes on, whatever a round does (TSK-12)."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """The values of the SDK: frozen, and silent about their secret."""
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 import json

@@ -1,7 +1,5 @@
 """Wake-ups inside a process: who hears them, what is kept, and that nothing stays behind (WSS-17)."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

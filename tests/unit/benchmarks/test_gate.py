@@ -1,7 +1,5 @@
 """The counters gate fails on what got worse and on what is missing, and says which."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

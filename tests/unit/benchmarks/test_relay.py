@@ -1,7 +1,5 @@
 """Round trips are counted by the protocol's own words, however they are cut into packets."""
 
-from __future__ import annotations
-
 import struct
 
 import pytest

@@ -1,7 +1,5 @@
 """The report names absent systems, missed goals and figures that did not converge."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """From exceptions to exit codes: each kind has one, and the message is one line without a traceback."""
 
-from __future__ import annotations
-
 import psycopg
 import pytest
 

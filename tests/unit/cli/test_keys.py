@@ -1,7 +1,5 @@
 """The workload key pair: made once, private to its owner, completed after an interruption, never replaced."""
 
-from __future__ import annotations
-
 import stat
 from pathlib import Path
 
@@ -35,7 +33,7 @@ def test_a_pair_is_made_once_and_belongs_together(tmp_path: Path) -> None:
 def test_an_interrupted_run_is_completed(tmp_path: Path) -> None:
     """A missing public half comes from the private one; one that lies alone is replaced."""
     private, public = tmp_path / "private.pem", tmp_path / "public.pem"
-    _ = ensure_pair(private, public)
+    ensure_pair(private, public)
     public.unlink()
     assert ensure_pair(private, public) == [public]
     assert _verifies(private, public)
@@ -49,6 +47,6 @@ def test_a_foreign_file_is_never_overwritten(tmp_path: Path) -> None:
     private, public = tmp_path / "private.pem", tmp_path / "public.pem"
     private.write_text("no key", encoding="utf-8")
     with pytest.raises(InvalidSetting, match="Ed25519"):
-        _ = ensure_pair(private, public)
+        ensure_pair(private, public)
     assert private.read_text(encoding="utf-8") == "no key"
     assert not public.exists()

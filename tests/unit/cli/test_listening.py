@@ -1,7 +1,5 @@
 """Where a dispatcher listens: at the server itself, whatever way its statements take."""
 
-from __future__ import annotations
-
 import pytest
 from pydantic import SecretStr
 

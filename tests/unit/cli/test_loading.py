@@ -1,7 +1,5 @@
 """`module:attribute`: what may stand there, and what is said when something else does."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The program itself: usage, exit codes, closed pipes, full disks, and the commands that must not exist."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

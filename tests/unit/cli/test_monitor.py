@@ -1,7 +1,5 @@
 """The dispatcher's monitor: alive means progress, and metrics come in the Prometheus format."""
 
-from __future__ import annotations
-
 import json
 import math
 import socket

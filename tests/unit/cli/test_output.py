@@ -1,7 +1,5 @@
 """Output: inert for eyes, pure JSON for machines, and every way in which writing can fail."""
 
-from __future__ import annotations
-
 import io
 import json
 import sys

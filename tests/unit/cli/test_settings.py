@@ -1,7 +1,5 @@
 """Settings: three layers, one typed object, validated once, and refusals that name the field and not the value."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

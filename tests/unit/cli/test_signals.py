@@ -1,7 +1,5 @@
 """The order to stop: the first signal drains, the second urges, the third gives up."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal
@@ -17,7 +15,7 @@ async def _cancelled() -> None:
         await asyncio.Event().wait()
     task = asyncio.current_task()
     assert task is not None
-    _ = task.uncancel()
+    task.uncancel()
 
 
 @pytest.mark.req("F16")

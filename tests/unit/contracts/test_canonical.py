@@ -1,7 +1,5 @@
 """Canonical JSON: equal documents, equal bytes; everything else refused with its place."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from enum import IntEnum, StrEnum
@@ -50,7 +48,7 @@ documents = st.recursive(scalars, lambda inner: st.lists(inner) | st.dictionarie
 def refusal(call: Callable[[], object]) -> ContractError:
     """The error that the call raises."""
     with pytest.raises(ContractError) as caught:
-        _ = call()
+        call()
     return caught.value
 
 

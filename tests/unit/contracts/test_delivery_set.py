@@ -1,7 +1,5 @@
 """The delivery set definition: closed, sorted, counted, digested; one vector for each way to break it."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable
@@ -47,7 +45,7 @@ def _decode(document: Document) -> DeliverySetDefinition:
 
 def _refusal(document: Document) -> ContractError:
     with pytest.raises(ContractError) as caught:
-        _ = _decode(document)
+        _decode(document)
     return caught.value
 
 
@@ -267,7 +265,7 @@ def test_one_version_never_means_two_contents() -> None:
         first.require_same(definition(member("search", "search")))
     forged = _document() | {DIGEST: "0" * 64}
     with pytest.raises(DigestMismatch) as caught:
-        _ = _decode(forged)
+        _decode(forged)
     assert caught.value.pointer == f"/{DIGEST}"
 
 
@@ -302,7 +300,7 @@ def test_a_derived_definition_does_not_depend_on_the_order_of_its_routes(
 def test_routes_that_bind_a_destination_twice_are_refused() -> None:
     """One event cannot go to two consumers of one destination; the error names the destination."""
     with pytest.raises(ContractError, match="billing") as caught:
-        _ = derive("1", [member("billing", "one"), member("billing", "two")])
+        derive("1", [member("billing", "one"), member("billing", "two")])
     assert caught.value.rule == "rebound_destination"
 
 
@@ -332,4 +330,4 @@ def test_a_reader_that_only_looks_needs_no_receipt_types() -> None:
     document = _document()
     assert DeliverySetDefinition.decode(document, receipts=None).to_json() == document
     with pytest.raises(UnknownContract):
-        _ = DeliverySetDefinition.decode(document)
+        DeliverySetDefinition.decode(document)

@@ -1,7 +1,5 @@
 """The envelope: written once, read strictly, and the same bytes for the same facts."""
 
-from __future__ import annotations
-
 import json
 from datetime import datetime, timedelta, timezone
 from typing import Any
@@ -105,20 +103,20 @@ def test_what_is_not_said_has_a_written_default() -> None:
 def test_an_event_id_of_another_version_is_refused() -> None:
     """A random UUID would scatter the index of every table keyed by event id."""
     with pytest.raises(ContractError) as caught:
-        _ = prepared(event_id=uuid4())
+        prepared(event_id=uuid4())
     assert caught.value.pointer == "/eventId"
     with pytest.raises(ContractError):
-        _ = prepared(event_id=UUID(int=0))
+        prepared(event_id=UUID(int=0))
 
 
 @pytest.mark.req("F04", "F06")
 def test_a_payload_without_canonical_form_is_refused_at_append() -> None:
     """The pointer leads into the payload, so the producer finds the value; nothing reaches the database."""
     with pytest.raises(CanonicalError) as caught:
-        _ = prepared({"lines": [{"name": "x\x00y"}]})
+        prepared({"lines": [{"name": "x\x00y"}]})
     assert caught.value.pointer == "/payload/lines/0/name"
     with pytest.raises(CanonicalError) as caught:
-        _ = prepared({"n": 2**53})
+        prepared({"n": 2**53})
     assert (caught.value.pointer, caught.value.rule) == ("/payload/n", "integer_range")
 
 
@@ -203,10 +201,10 @@ def test_a_broken_envelope_is_refused_by_reader_and_contract_alike(
     document = {name: value for name, value in {**_document(), **change}.items() if value is not ...}
     text = encode(document)
     with pytest.raises(ContractError) as caught:
-        _ = read_envelope(text)
+        read_envelope(text)
     assert (caught.value.pointer, caught.value.rule) == (pointer, rule)
     with pytest.raises(ContractError) as published:
-        _ = CanonicalEventEnvelope.decode(text)
+        CanonicalEventEnvelope.decode(text)
     assert published.value.pointer == pointer
 
 
@@ -223,6 +221,6 @@ def test_only_the_canonical_bytes_are_an_envelope(damage: bytes) -> None:
     """A re-encoded body is refused as bytes, though its canonical value still has the sender's digest."""
     text = prepared().envelope
     with pytest.raises(CanonicalError) as caught:
-        _ = read_envelope(text + damage)
+        read_envelope(text + damage)
     assert caught.value.rule == "not_canonical"
     assert encode(parse(text + damage)) == text

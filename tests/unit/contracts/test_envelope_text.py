@@ -1,7 +1,5 @@
 """The reader that knows the usual envelope by its shape takes nothing that the exact reader would read otherwise."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 
@@ -99,7 +97,7 @@ def _assert_one_verdict(text: bytes) -> None:
         assert to_envelope(open_envelope(text)) == exact
     else:
         with pytest.raises(ContractError) as caught:
-            _ = open_envelope(text)
+            open_envelope(text)
         assert caught.value.rule == exact
 
 

@@ -1,7 +1,5 @@
 """Event classes and the registry that reads payloads by their exact pair."""
 
-from __future__ import annotations
-
 import pytest
 
 from seapost.contracts.events import Event, EventRegistry
@@ -39,7 +37,7 @@ def test_a_wrong_keyword_fails_where_the_class_is_written(keywords: dict[str, st
         assert type("Made", (Event,), {"__module__": __name__}, **keywords).aggregate_kind == "a"
         return
     with pytest.raises(ContractError) as caught:
-        _ = type("Made", (Event,), {"__module__": __name__}, **keywords)
+        type("Made", (Event,), {"__module__": __name__}, **keywords)
     assert caught.value.pointer == pointer
 
 
@@ -52,7 +50,7 @@ def test_a_payload_is_read_by_its_exact_pair() -> None:
     assert list(registry) == [OrderPlaced, OrderPlacedLater]
     assert ("order.placed@1", "1") in registry
     with pytest.raises(ContractError):
-        _ = registry.decode("order.placed@1", "1", {"order_id": "17", "count": 1, "more": 2})
+        registry.decode("order.placed@1", "1", {"order_id": "17", "count": 1, "more": 2})
 
 
 @pytest.mark.req("SET-39", "NEG-06")
@@ -70,7 +68,7 @@ def test_a_payload_is_read_by_its_exact_pair() -> None:
 def test_a_similar_pair_is_unknown(pair: tuple[str, str]) -> None:
     """No prefix, newer version, other case or near name is ever tried."""
     with pytest.raises(UnknownContract) as caught:
-        _ = EventRegistry(OrderPlaced, OrderPlacedLater).decode(*pair, {"order_id": "17", "count": 1})
+        EventRegistry(OrderPlaced, OrderPlacedLater).decode(*pair, {"order_id": "17", "count": 1})
     assert caught.value.rule == "unknown_event"
 
 
@@ -81,7 +79,7 @@ def test_two_classes_cannot_share_a_pair() -> None:
     assert len(registry) == 1
     twin: type[Event] = type("Twin", (Event,), {"__module__": __name__}, type="order.placed@1")
     with pytest.raises(ContractError) as caught:
-        _ = registry.register(twin)
+        registry.register(twin)
     assert caught.value.rule == "registered_twice"
     with pytest.raises(ContractError, match='type="'):
-        _ = registry.register(Event)
+        registry.register(Event)

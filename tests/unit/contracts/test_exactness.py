@@ -6,7 +6,7 @@ from collections import OrderedDict
 from datetime import UTC, datetime
 from decimal import Decimal
 from functools import reduce
-from typing import Annotated, Any, Generic, NewType, TypeAliasType, TypeVar
+from typing import Annotated, Any, NewType, TypeAliasType
 from uuid import UUID, uuid4
 
 import pydantic
@@ -23,7 +23,6 @@ from tests.kit.event_models import RIVALS, Level, Payment, Refund, define, gener
 
 pytestmark = pytest.mark.req("APP-03")
 
-T = TypeVar("T")
 MEMBER = re.compile(r"<(Payment|Refund|Level)\.")
 Either = Payment | Refund
 Row = define({"x": Either}, base=EventPart)
@@ -31,7 +30,7 @@ Paid = define({"x": Payment}, base=EventPart)
 OPTIONAL = {"a": str | None, "b": str | None}, {"a": None, "b": None}
 
 
-class Box(BaseModel, Generic[T]):
+class Box[T](BaseModel):
     """A plain generic model."""
 
     x: T

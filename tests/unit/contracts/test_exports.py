@@ -1,7 +1,5 @@
 """JSON Schema and TypeScript come from the same classes that read and write the documents."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import datetime

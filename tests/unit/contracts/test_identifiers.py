@@ -1,7 +1,5 @@
 """Names and identifiers: one written alphabet, refused and never repaired."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta, timezone
 from uuid import UUID, uuid4
 
@@ -65,7 +63,7 @@ def test_a_lookalike_is_refused_at_every_door(value: str) -> None:
     ]
     for door in doors:
         with pytest.raises(ContractError) as caught:
-            _ = door()
+            door()
         assert caught.value.rule == "identifier"
         assert caught.value.pointer.count("/") == 2
 
@@ -82,7 +80,7 @@ def test_a_version_is_a_string_of_digits_and_points(value: str) -> None:
 def test_anything_else_is_no_version(value: object) -> None:
     """A number in place of a version is refused: canonical JSON would turn `2.0` into `2`."""
     with pytest.raises(ContractError) as caught:
-        _ = identifiers.check_version(value)  # pyright: ignore[reportArgumentType]
+        identifiers.check_version(value)  # pyright: ignore[reportArgumentType]
     assert caught.value.rule in {"schema_version", "wrong_type"}
 
 
@@ -98,7 +96,7 @@ def test_an_event_type_is_an_exact_literal(value: str) -> None:
 def test_anything_else_is_no_event_type(value: str) -> None:
     """No capitals, wildcards, white space or letters of other scripts."""
     with pytest.raises(ContractError) as caught:
-        _ = identifiers.check_event_type(value)
+        identifiers.check_event_type(value)
     assert caught.value.rule == "event_type"
 
 
@@ -112,7 +110,7 @@ def test_an_event_id_is_a_uuid_of_version_7_in_one_spelling() -> None:
     assert identifiers.check_event_id(text) == ids[0]
     for spelling in (text.upper(), text.replace("-", ""), f"{{{text}}}", str(uuid4()), "", 7):
         with pytest.raises(ContractError) as caught:
-            _ = identifiers.check_event_id(spelling)  # pyright: ignore[reportArgumentType]
+            identifiers.check_event_id(spelling)  # pyright: ignore[reportArgumentType]
         assert caught.value.rule == "event_id"
 
 
@@ -131,10 +129,10 @@ def test_a_moment_has_one_spelling() -> None:
 def test_a_time_without_zone_is_refused() -> None:
     """Whose clock it was is never guessed."""
     with pytest.raises(ContractError) as caught:
-        _ = identifiers.write_timestamp(datetime(2026, 3, 29, 2, 30))  # noqa: DTZ001 - the point of the test
+        identifiers.write_timestamp(datetime(2026, 3, 29, 2, 30))  # noqa: DTZ001 - the point of the test
     assert caught.value.rule == "time_without_zone"
     with pytest.raises(ContractError):
-        _ = identifiers.write_timestamp(datetime(1, 1, 1, tzinfo=timezone(timedelta(hours=2))))
+        identifiers.write_timestamp(datetime(1, 1, 1, tzinfo=timezone(timedelta(hours=2))))
 
 
 @pytest.mark.req("F12")
@@ -154,7 +152,7 @@ def test_a_time_without_zone_is_refused() -> None:
 def test_another_spelling_of_a_moment_is_refused(text: object) -> None:
     """No offset, no missing decimals, no date that does not exist, no seconds since 1970."""
     with pytest.raises(ContractError) as caught:
-        _ = identifiers.read_timestamp(text)  # pyright: ignore[reportArgumentType]
+        identifiers.read_timestamp(text)  # pyright: ignore[reportArgumentType]
     assert caught.value.rule == "timestamp"
 
 
@@ -179,5 +177,5 @@ def test_a_traceparent_follows_w3c_trace_context(value: str, *, valid: bool) -> 
 def test_a_revision_counts_from_one(revision: object) -> None:
     """A revision is a positive safe integer; a boolean or a string is none."""
     with pytest.raises(ContractError) as caught:
-        _ = Aggregate("order", "17", revision)  # pyright: ignore[reportArgumentType]
+        Aggregate("order", "17", revision)  # pyright: ignore[reportArgumentType]
     assert (caught.value.rule, caught.value.pointer) == ("revision", "/aggregate/revision")

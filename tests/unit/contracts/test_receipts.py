@@ -1,7 +1,5 @@
 """Receipts, their registry, and the acknowledgement that names one of them."""
 
-from __future__ import annotations
-
 import json
 from typing import Any, Literal
 
@@ -73,10 +71,10 @@ def test_a_candidate_takes_only_the_fields_outside_it(
 ) -> None:
     """A field on the wrong side of the digest, a missing or an unknown one is refused."""
     with pytest.raises(ContractError) as caught:
-        _ = ConsumerReceipt.from_candidate(encode(receipt().candidate() | added), **outside)
+        ConsumerReceipt.from_candidate(encode(receipt().candidate() | added), **outside)
     assert caught.value.rule == rule
     with pytest.raises(ContractError) as caught:
-        _ = ConsumerReceipt.from_candidate(b"[]", **outside)
+        ConsumerReceipt.from_candidate(b"[]", **outside)
     assert caught.value.rule == "wrong_type"
 
 
@@ -85,21 +83,21 @@ def test_a_forged_receipt_does_not_decode() -> None:
     """Decoding recomputes the digest from the content, so a changed field is found before anything is compared."""
     forged = receipt().to_json() | {"destination": "audit"}
     with pytest.raises(DigestMismatch) as caught:
-        _ = ConsumerReceipt.decode(forged)
+        ConsumerReceipt.decode(forged)
     assert caught.value.pointer == "/consumerReceiptDigest"
     with pytest.raises(DigestMismatch):
         receipt().model_copy(update={"destination": "audit"}).verify()
     with pytest.raises(CanonicalError):
-        _ = ConsumerReceipt.decode(b'"ok"\x00')
+        ConsumerReceipt.decode(b'"ok"\x00')
     with pytest.raises(ContractError):
-        _ = ConsumerReceipt.decode(b'"ok"')
+        ConsumerReceipt.decode(b'"ok"')
 
 
 @pytest.mark.req("REF-03")
 def test_a_content_addressed_class_must_declare_its_quad() -> None:
     """A class without the four fields its prefix promises is refused when it is made."""
     with pytest.raises(TypeError, match="halfDigest"):
-        _ = type("Half", (ContentAddressed,), {"__module__": __name__}, prefix="half")
+        type("Half", (ContentAddressed,), {"__module__": __name__}, prefix="half")
 
 
 @pytest.mark.req("AMB-38")
@@ -113,13 +111,13 @@ def test_receipt_types_are_registered_before_the_start_and_never_after() -> None
         "stampReceipt",
         False,
     )
-    _ = registry.close()
+    registry.close()
     assert registry.register(StampReceipt, ack_kind="stamp") == entry
     with pytest.raises(ContractError) as caught:
-        _ = registry.register(SearchReceipt, ack_kind="search")
+        registry.register(SearchReceipt, ack_kind="search")
     assert caught.value.rule == "registry_closed"
     with pytest.raises(ContractError):
-        _ = DEFAULT_RECEIPTS.register(SearchReceipt, ack_kind="search")
+        DEFAULT_RECEIPTS.register(SearchReceipt, ack_kind="search")
 
 
 @pytest.mark.req("AMB-38")
@@ -127,15 +125,15 @@ def test_a_name_or_kind_means_one_receipt_type() -> None:
     """A second type of one kind is refused; an exact name and version is found, a near one is not."""
     registry = receipt_registry()
     with pytest.raises(ContractError) as caught:
-        _ = registry.register(StampReceipt, ack_kind="search")
+        registry.register(StampReceipt, ack_kind="search")
     assert caught.value.rule == "registered_twice"
     assert registry.get("SearchReceipt", "1").is_projection
     assert not registry.get("ConsumerReceipt", "1").is_projection
     for pair in (("ConsumerReceipt", "2"), ("consumerReceipt", "1"), ("ConsumerReceipt", "1.0")):
         with pytest.raises(UnknownContract):
-            _ = registry.get(*pair)
+            registry.get(*pair)
     with pytest.raises(UnknownContract):
-        _ = kernel_receipts().of(search_receipt())
+        kernel_receipts().of(search_receipt())
 
 
 @pytest.mark.req("DLV-06")
@@ -185,7 +183,7 @@ def _ack(**changes: Any) -> dict[str, Any]:
 def test_anything_else_is_no_acknowledgement(document: bytes | dict[str, JSONValue], pointer: str) -> None:
     """A free string, a bare status, a mixed or unknown branch and an incomplete quad are refused at their place."""
     with pytest.raises(ContractError) as caught:
-        _ = decode_ack(receipt_registry(), document)
+        decode_ack(receipt_registry(), document)
     assert caught.value.pointer == pointer
 
 
@@ -193,5 +191,5 @@ def test_anything_else_is_no_acknowledgement(document: bytes | dict[str, JSONVal
 def test_the_union_is_closed_over_the_registered_kinds() -> None:
     """An acknowledgement of a type that this application did not register is refused."""
     with pytest.raises(ContractError):
-        _ = decode_ack(DEFAULT_RECEIPTS, ack(search_receipt()))
+        decode_ack(DEFAULT_RECEIPTS, ack(search_receipt()))
     assert decode_ack(DEFAULT_RECEIPTS, ack(receipt())).receipt_type.ack_kind == "consumer_receipt"

@@ -7,7 +7,7 @@ from dataclasses import asdict, replace
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from functools import cached_property
-from typing import Annotated, Any, Generic, TypeVar
+from typing import Annotated, Any
 from uuid import UUID, uuid4
 from zoneinfo import ZoneInfo
 
@@ -26,7 +26,6 @@ from tests.kit.event_models import ANYTHING, KEY, define, generated, models, ope
 
 pytestmark = pytest.mark.req("APP-03")
 
-T = TypeVar("T")
 Part = define({"n": int}, base=EventPart)
 Plain = define({"x": int})
 DOUBLE = {"double": pydantic.computed_field(property(lambda self: 2 * self.x), return_type=int)}
@@ -165,7 +164,7 @@ def test_state_that_is_no_field_is_not_compared():
 def test_a_subclass_without_a_type_is_read_as_its_parent_unless_it_is_registered():
     """Its additional fields would be unknown to the consumers of the inherited event type."""
 
-    class Boxed(Event, Generic[T], type="test.boxed@1"):
+    class Boxed[T](Event, type="test.boxed@1"):
         x: T
 
     wider = define({"more": int}, base=Plain)

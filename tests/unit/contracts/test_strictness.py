@@ -1,7 +1,5 @@
 """Validation accepts or refuses; it never rewrites (F12)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
@@ -110,7 +108,7 @@ def test_what_is_accepted(text: str, value: object) -> None:
 def test_what_is_refused(text: str, pointer: str, rule: str) -> None:
     """No text becomes a number, no number a moment, no unknown field is dropped; the error names field and rule."""
     with pytest.raises(ContractError) as caught:
-        _ = Everything.decode(text)
+        Everything.decode(text)
     assert (caught.value.pointer, caught.value.rule) == (pointer, rule)
     assert "Everything" in caught.value.message
 
@@ -120,7 +118,7 @@ def test_what_is_refused(text: str, pointer: str, rule: str) -> None:
 def test_a_number_that_would_be_rounded_or_is_none_never_reaches_the_contract(text: str) -> None:
     """Even a float field takes no integer that a double cannot hold, and no NaN."""
     with pytest.raises(CanonicalError) as caught:
-        _ = Everything.decode(text)
+        Everything.decode(text)
     assert caught.value.pointer == "/weight"
 
 
@@ -128,7 +126,7 @@ def test_a_number_that_would_be_rounded_or_is_none_never_reaches_the_contract(te
 def test_an_error_repeats_no_value_of_the_payload() -> None:
     """A payload may hold what a log must not, so the message names the place and the rule only."""
     with pytest.raises(ContractError) as caught:
-        _ = Everything.decode({"count": "hunter2"})
+        Everything.decode({"count": "hunter2"})
     assert "hunter2" not in str(caught.value)
     assert caught.value.__cause__ is None
 
@@ -147,7 +145,7 @@ def test_an_error_repeats_no_value_of_the_payload() -> None:
 def test_a_producer_is_told_in_the_same_way(fields: dict[str, Any], pointer: str) -> None:
     """A wrong value in Python is a `ContractError` too, with the field's pointer, never a traceback of pydantic."""
     with pytest.raises(ContractError) as caught:
-        _ = Everything(**fields)
+        Everything(**fields)
     assert caught.value.pointer == pointer
 
 
@@ -195,7 +193,7 @@ class Plain:
 def test_a_nested_structure_must_be_as_strict_as_its_event(nested: object) -> None:
     """A field that would bring laxer rules is refused when the class is made, with the remedy."""
     with pytest.raises(TypeError, match="EventPart"):
-        _ = type("Holder", (Event,), {"__annotations__": {"inner": nested}, "__module__": __name__})
+        type("Holder", (Event,), {"__annotations__": {"inner": nested}, "__module__": __name__})
 
 
 @pytest.mark.req("F12")

@@ -1,7 +1,5 @@
 """A delivery is acknowledged only by a receipt that matches the frozen member and the stored event."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -44,7 +42,7 @@ def _verify(of: Claim, given: Receipt, acknowledgement: bytes | None = None) -> 
 
 def _rule(of: Claim, given: Receipt, acknowledgement: bytes | None = None) -> str:
     with pytest.raises(ContractError) as caught:
-        _ = _verify(of, given, acknowledgement)
+        _verify(of, given, acknowledgement)
     return caught.value.rule
 
 
@@ -119,9 +117,9 @@ def test_the_receipts_own_coordinates_are_never_the_expected_ones() -> None:
 def test_a_receipt_of_another_type_is_refused() -> None:
     """Neither a projection receipt for an ordinary member nor an ordinary one for a projection is even readable."""
     with pytest.raises(ContractError):
-        _ = _verify(claim(), search_receipt(destination="billing", consumer_name="billing"))
+        _verify(claim(), search_receipt(destination="billing", consumer_name="billing"))
     with pytest.raises(ContractError):
-        _ = _verify(claim(SEARCH), receipt(destination="search", consumer_name="search_projector"))
+        _verify(claim(SEARCH), receipt(destination="search", consumer_name="search_projector"))
 
 
 @pytest.mark.req("DLV-07", "DLV-08", "NEG-08")
@@ -159,9 +157,9 @@ def test_a_free_string_or_a_bare_status_proves_nothing(document: bytes) -> None:
     """Neither in place of the receipt nor in place of the acknowledgement."""
     given = receipt()
     with pytest.raises(ContractError):
-        _ = verify_acknowledgement(receipt_registry(), claim(), Acknowledged(document, ack(given)))
+        verify_acknowledgement(receipt_registry(), claim(), Acknowledged(document, ack(given)))
     with pytest.raises(ContractError):
-        _ = verify_acknowledgement(receipt_registry(), claim(), Acknowledged(given.canonical(), document))
+        verify_acknowledgement(receipt_registry(), claim(), Acknowledged(given.canonical(), document))
 
 
 @pytest.mark.req("DLV-08", "DLV-19")
@@ -169,7 +167,7 @@ def test_a_receipt_with_a_borrowed_digest_is_refused() -> None:
     """The digest is recomputed from the body, so a self-reported one is worth nothing."""
     forged = receipt().to_json() | {"consumerReceiptDigest": receipt(destination="audit").digest()}
     with pytest.raises(DigestMismatch):
-        _ = verify_acknowledgement(receipt_registry(), claim(), Acknowledged(encode(forged), ack(receipt())))
+        verify_acknowledgement(receipt_registry(), claim(), Acknowledged(encode(forged), ack(receipt())))
 
 
 @pytest.mark.req("DLV-07", "F35", "NEG-08")
@@ -185,10 +183,10 @@ def test_a_member_that_expects_an_unknown_type_is_never_satisfied() -> None:
     of = claim()
     foreign = replace(of, member=replace(of.member, receipt_type="OtherReceipt"))
     with pytest.raises(UnknownContract):
-        _ = _verify(foreign, receipt())
+        _verify(foreign, receipt())
     newer = replace(of, member=replace(of.member, receipt_schema_version="2"))
     with pytest.raises(UnknownContract):
-        _ = _verify(newer, receipt())
+        _verify(newer, receipt())
     torn = replace(claim(SEARCH), member=replace(claim(SEARCH).member, projection=None))
     assert _rule(torn, search_receipt()) == "member_branch"
 
@@ -204,7 +202,7 @@ def test_a_receipt_type_can_compare_its_own_business_identity() -> None:
             raise ContractError("another count", rule="receipt_business_identity")
 
     registry = ReceiptRegistry()
-    _ = registry.register(ConsumerReceipt, ack_kind="consumer_receipt", compare=compare)
+    registry.register(ConsumerReceipt, ack_kind="consumer_receipt", compare=compare)
     given = receipt()
     answer = Acknowledged(given.canonical(), ack(given))
     assert verify_acknowledgement(registry, claim(), answer).ref == "billing-1"
@@ -212,7 +210,7 @@ def test_a_receipt_type_can_compare_its_own_business_identity() -> None:
     other = prepared({"order_id": "17", "count": 2})
     of = replace(claim(), envelope=other.envelope)
     with pytest.raises(ContractError, match="another count"):
-        _ = verify_acknowledgement(registry, of, answer)
+        verify_acknowledgement(registry, of, answer)
 
 
 def _both_verdicts(of: Claim, answer: Acknowledged) -> tuple[object, object]:
@@ -304,7 +302,7 @@ def test_a_local_receipt_proves_only_its_own_delivery() -> None:
     ):
         assert LocalVerifier(registry).verify(other, outcome) is None
         with pytest.raises(ContractError):
-            _ = verify_by_contract(registry, other, outcome)
+            verify_by_contract(registry, other, outcome)
 
 
 @pytest.mark.req("DLV-07", "DLV-11", "SET-32")
@@ -329,4 +327,4 @@ def test_a_local_projection_receipt_proves_only_its_own_delivery() -> None:
     ):
         assert verifier.verify(other, outcome) is None
         with pytest.raises(ContractError):
-            _ = verify_by_contract(DEFAULT_RECEIPTS, other, outcome)
+            verify_by_contract(DEFAULT_RECEIPTS, other, outcome)

@@ -1,7 +1,5 @@
 """The breaker stops calls to a consumer that is down, probes it with one delivery, and ramps up."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 
@@ -49,7 +47,7 @@ def test_one_probe_goes_out_after_the_pause() -> None:
     clock.advance(15.0)
     assert breaker.state is BreakerState.HALF_OPEN
     assert breaker.allowance() == 1
-    _ = breaker.begin()
+    breaker.begin()
     assert breaker.allowance() == 0
     assert breaker.wait_seconds() == float("inf")
 

@@ -1,7 +1,5 @@
 """The low-water hint is followed, and a sweep without it comes within a bounded time (AMB-48)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

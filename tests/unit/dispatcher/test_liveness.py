@@ -1,7 +1,5 @@
 """Alive means that each loop turns, not that the process is up."""
 
-from __future__ import annotations
-
 from seapost.dispatcher.liveness import SLACK_SECONDS, LoopHeartbeat
 from tests.kit.monotonic import ManualClock
 

@@ -1,7 +1,5 @@
 """What an outcome leads to: a delay within its limits, or quarantine; never an exception."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

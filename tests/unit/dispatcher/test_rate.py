@@ -1,7 +1,5 @@
 """The token bucket lets at most so many deliveries go, whatever the rhythm of asking."""
 
-from __future__ import annotations
-
 import pytest
 
 from seapost.dispatcher.rate import TokenBucket

@@ -1,7 +1,5 @@
 """Which errors of the database pass by themselves, and how long to wait before asking again."""
 
-from __future__ import annotations
-
 import random
 
 import psycopg

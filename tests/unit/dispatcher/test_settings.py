@@ -1,7 +1,5 @@
 """Settings refuse themselves, naming the field and the rule."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

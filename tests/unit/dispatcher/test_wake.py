@@ -1,7 +1,5 @@
 """The sleep protocol: declare, claim once more, then wait in stages; the answer is always read."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

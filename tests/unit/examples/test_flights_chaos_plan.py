@@ -1,7 +1,5 @@
 """The plan of the chaos: the same for a seed, enough for a month, and fair to everybody."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

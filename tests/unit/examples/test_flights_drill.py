@@ -1,7 +1,5 @@
 """What the drill of the demo calls equal: everything on both sides, or it says how much is not."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

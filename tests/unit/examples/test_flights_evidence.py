@@ -1,7 +1,5 @@
 """The judgement, on facts made up for it: each thing that can go wrong moves its own figure and no other."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """What the demo expects of the flights, worked out on lines that can be added up by hand."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

@@ -1,7 +1,5 @@
 """What a deciding inbox and a projection refuse when they are declared, before any event came."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import pytest

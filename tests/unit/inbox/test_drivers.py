@@ -1,7 +1,5 @@
 """An inbox over another library: handlers have its colour, and when it is down that is no event's fault."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from contextlib import AbstractAsyncContextManager, AbstractContextManager

@@ -1,7 +1,5 @@
 """What an exception means for its event: the class decides, never the text."""
 
-from __future__ import annotations
-
 from types import FunctionType
 from typing import Any
 

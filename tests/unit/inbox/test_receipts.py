@@ -1,7 +1,5 @@
 """The templates of receipts write exactly what the contracts write."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta, timezone
 
 import pytest

@@ -1,7 +1,5 @@
 """Handlers are registered once, for exact events, with the arguments a handler takes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

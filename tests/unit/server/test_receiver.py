@@ -1,7 +1,5 @@
 """The receiver's own errors: each is a problem document with a stable type, and none reaches an inbox."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """What reaches Python's `logging`, and through it Sentry."""
 
-from __future__ import annotations
-
 import io
 import json
 import logging as standard

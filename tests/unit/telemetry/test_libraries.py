@@ -1,7 +1,5 @@
 """What the database driver logs becomes a record of our own form, without its text."""
 
-from __future__ import annotations
-
 import io
 import json
 import logging as standard

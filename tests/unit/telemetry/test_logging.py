@@ -1,7 +1,5 @@
 """Log records are one line of JSON each, bounded, and free of payloads and secrets."""
 
-from __future__ import annotations
-
 import io
 import json
 from collections.abc import Iterator

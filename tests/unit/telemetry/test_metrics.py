@@ -1,7 +1,5 @@
 """Metrics keep the names of the catalog and a bounded number of series, whatever is counted."""
 
-from __future__ import annotations
-
 import re
 import threading
 

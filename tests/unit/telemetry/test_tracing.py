@@ -1,7 +1,5 @@
 """Trace context is carried from envelope to handler, and never stops an event."""
 
-from __future__ import annotations
-
 import pytest
 from opentelemetry import trace
 

@@ -1,7 +1,5 @@
 """Where the transport connects to: decided on the address of each connection, never on the text of a URL."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import threading

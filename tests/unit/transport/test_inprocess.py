@@ -1,7 +1,5 @@
 """The in-process transport: a receiver can do what it likes, the dispatcher gets outcomes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import Any, cast

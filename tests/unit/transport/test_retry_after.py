@@ -1,7 +1,5 @@
 """The Retry-After field: seconds or an HTTP date, anything else is ignored."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """TLS is checked against the name in the URL, whatever address the connection goes to."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

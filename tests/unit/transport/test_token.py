@@ -1,7 +1,5 @@
 """Workload tokens: what is accepted, what is refused and with which words."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

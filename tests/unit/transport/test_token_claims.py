@@ -1,7 +1,5 @@
 """Well-signed tokens with unusual claims, and altered tokens."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 
@@ -78,4 +76,4 @@ def test_another_key_is_not_believed_under_a_known_header() -> None:
     assert [both.verify(token).issuer for token in tokens] == ["house", "house"]
     mixed = ".".join([tokens[0].split(".")[0], *tokens[1].split(".")[1:]])
     with pytest.raises(InvalidToken, match="signature"):
-        _ = both.verify(mixed)
+        both.verify(mixed)

@@ -1,7 +1,5 @@
 """The wire format: what goes in comes out, and nothing else is read."""
 
-from __future__ import annotations
-
 import json
 from hashlib import sha256
 from uuid import UUID

@@ -1,7 +1,5 @@
 """What an old row is: the same answer in every run, and a declaration that says nothing wrong."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -87,7 +85,7 @@ def test_a_mistake_in_convert_sets_nothing_aside(changes: dict[str, Any]) -> Non
             return replace(fields, **changes)
 
     with pytest.raises(InvalidSetting, match="convert: row 7"):
-        _ = _judged(Mistaken())
+        _judged(Mistaken())
 
 
 def test_a_time_without_zone_needs_a_declared_one() -> None:
@@ -117,13 +115,13 @@ def test_a_time_without_zone_needs_a_declared_one() -> None:
 def test_a_wrong_declaration_names_the_attribute(change: dict[str, Any], words: str) -> None:
     """It is refused before any row is read."""
     with pytest.raises(InvalidSetting, match=words):
-        _ = type("Wrong", (scene.declared(),), change)()
+        type("Wrong", (scene.declared(),), change)()
 
 
 def test_an_empty_declaration_says_what_is_missing() -> None:
     """The first attribute that nobody can guess is named."""
     with pytest.raises(InvalidSetting, match=r"LegacyOutbox\.name: must be set"):
-        _ = LegacyOutbox()
+        LegacyOutbox()
 
 
 @pytest.mark.req("BOOT-06")

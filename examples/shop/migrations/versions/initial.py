@@ -1,7 +1,5 @@
 """Orders."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """The routes for accounts, payments and statements."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Annotated, Final
 

@@ -1,7 +1,5 @@
 """What all routes share: authentication, problem responses and query parameters."""
 
-from __future__ import annotations
-
 import re
 from typing import Annotated, Final
 

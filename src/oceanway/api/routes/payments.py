@@ -1,7 +1,5 @@
 """The routes for chargebacks and the payments from Stripe."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from fastapi import Response

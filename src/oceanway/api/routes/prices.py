@@ -1,7 +1,5 @@
 """The routes for price books."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import Annotated, Final
 

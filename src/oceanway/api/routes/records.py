@@ -1,7 +1,5 @@
 """The routes for past usage and imports."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from fastapi import Response

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import datetime
 from decimal import Decimal
-from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 from pydantic import BaseModel
@@ -21,7 +21,6 @@ from seapost.internal import Fields, Output, Table, write_stdout
 if TYPE_CHECKING:
     from oceanway.client import Client
 
-ResultT = TypeVar("ResultT")
 
 account_app = typer.Typer(help="Manage accounts and their funds through the API.", no_args_is_help=True)
 period_app = typer.Typer(help="Close months through the API.", no_args_is_help=True)
@@ -273,7 +272,7 @@ def statement(
     return ExitCode.DONE
 
 
-def _send(request: Callable[[Client], ResultT]) -> ResultT:
+def _send[ResultT](request: Callable[[Client], ResultT]) -> ResultT:
     from oceanway.client import Client
 
     with Client() as client:

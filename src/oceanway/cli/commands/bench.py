@@ -1,7 +1,5 @@
 """`oceanway bench`: what a run costs, measured on an embedded server."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated

@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import json
 import os
+from collections.abc import Generator
 from contextlib import contextmanager
 from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
+from psycopg import Connection
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
@@ -22,10 +24,6 @@ from oceanway.installation.settings import load_settings
 from seapost.internal import Fields, Output
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
-
-    from psycopg import Connection
-
     from oceanway.contracts.facts.resolution import InvestigationEvidenceReference
 
 CaseArgument = Annotated[str, typer.Argument(metavar="CASE", help="Full case reference.")]
@@ -122,8 +120,8 @@ def case_resolve(
     from oceanway.pipeline.operations import commands  # noqa: PLC0415 - for this command alone
 
     with _session(config) as connection:
-        _ = commands.prepare_candidate(connection, case_ref)
-        _ = commands.decide(connection, case_ref, verdict="granted")
+        commands.prepare_candidate(connection, case_ref)
+        commands.decide(connection, case_ref, verdict="granted")
         granted = commands.mint_grant(connection, case_ref, key=_key(key, config), bound_workload=workload)
     documents = {
         "request": granted.request.to_json(),

@@ -1,8 +1,6 @@
 """`oceanway console`, and the console of `oceanway up`."""
 # ruff: noqa: PLC0415
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager, nullcontext
 from typing import Annotated, Final
 

@@ -1,7 +1,5 @@
 """`oceanway demo`: settles sample runs while killing workers, then audits the ledger."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from typing import Annotated
 

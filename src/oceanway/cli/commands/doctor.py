@@ -1,7 +1,5 @@
 """`oceanway doctor`: checks the schemas, the data and the server of every database."""
 
-from __future__ import annotations
-
 import asyncio
 
 from oceanway.cli.exit_codes import ExitCode

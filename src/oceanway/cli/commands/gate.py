@@ -1,13 +1,13 @@
 """`oceanway gate` switches case creation on and off; `oceanway apply` submits a signed grant to billing."""
 
-from __future__ import annotations
-
 import json
+from collections.abc import Generator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, cast
+from typing import Annotated, Any, cast
 
 import typer
+from psycopg import Connection
 
 from oceanway.cli.exit_codes import ExitCode
 from oceanway.cli.options import ConfigOption, JsonOption
@@ -15,11 +15,6 @@ from oceanway.installation.layout import COMMAND_GATEWAY, Database, Kind, proces
 from oceanway.installation.settings import load_settings
 from seapost.errors import InvalidSetting
 from seapost.internal import Fields, Output
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
-
-    from psycopg import Connection
 
 FILE_BYTES_MAX = 1_000_000
 

@@ -1,7 +1,5 @@
 """`oceanway init`: creates five databases, their roles, the active release and a key for each workload."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated

@@ -1,7 +1,5 @@
 """`oceanway key`: API keys."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated, Any
 

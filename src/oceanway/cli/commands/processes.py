@@ -4,8 +4,6 @@ The first SIGTERM or SIGINT stops a process gracefully; the exit code is 0 unles
 signal stops it without waiting, and its leases expire.
 """
 
-from __future__ import annotations
-
 import asyncio
 from enum import StrEnum
 from typing import Annotated

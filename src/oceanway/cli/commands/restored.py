@@ -1,7 +1,5 @@
 """`oceanway restored`: says whether the five restored databases are production or a copy."""
 
-from __future__ import annotations
-
 from pydantic import SecretStr
 
 from oceanway.cli.exit_codes import ExitCode

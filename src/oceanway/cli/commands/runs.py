@@ -1,8 +1,6 @@
 """`oceanway runs`, a client of the API."""
 # ruff: noqa: PLC0415
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Annotated, Final

@@ -1,7 +1,5 @@
 """`oceanway timeline`: the operations record of one run, looked up by an exact identifier."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Annotated, Any, cast
 

@@ -1,8 +1,6 @@
 """`oceanway up` and `oceanway api`."""
 # ruff: noqa: PLC0415
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Coroutine

@@ -1,7 +1,5 @@
 """The payloads of the thirteen event types."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from oceanway.contracts.events.base import OwnerEvent

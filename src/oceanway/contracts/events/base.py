@@ -1,7 +1,5 @@
 """The base class of payloads, which use camelCase and refer to the record that they announce (AMB-41)."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from pydantic import ConfigDict

@@ -1,7 +1,5 @@
 """Billing's payloads for run finalization and its reconciliation cases (annex B, 3, 10 and 11)."""
 
-from __future__ import annotations
-
 from oceanway.contracts.events.base import OwnerEvent
 from oceanway.contracts.facts.cases import CaseCauseFields, CaseRequestFields
 from oceanway.contracts.facts.finalization import ClosureEventFields, FinalizedMoney

@@ -1,7 +1,5 @@
 """Core's payloads: a run was created, and funds were reserved for it (REF-15)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from pydantic import Field

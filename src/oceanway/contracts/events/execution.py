@@ -1,7 +1,5 @@
 """The payloads of execution: an attempt ended, and a run was closed (annex B, 8 and 9)."""
 
-from __future__ import annotations
-
 from typing import Literal, Self
 
 from pydantic import model_validator

@@ -1,7 +1,5 @@
 """The payload of the gateway: the current availability of a chain changed (annex B, 12)."""
 
-from __future__ import annotations
-
 from oceanway.contracts.events.base import OwnerEvent
 from oceanway.contracts.facts.gateway import EvidenceChain
 from oceanway.contracts.quads import AttemptExecutionManifestQuad, AttemptRouteBindingQuad, GatewayRouteSnapshotQuad

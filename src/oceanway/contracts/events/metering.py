@@ -1,7 +1,5 @@
 """The payload of metering: the settlement input of a dimension changed (annex B, 13)."""
 
-from __future__ import annotations
-
 from typing import Self
 
 from pydantic import model_validator

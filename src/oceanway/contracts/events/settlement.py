@@ -1,7 +1,5 @@
 """The payloads of billing about one dimension after the finalization (annex B, 4 to 7; CASE-28)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator

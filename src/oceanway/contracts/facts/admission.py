@@ -1,7 +1,5 @@
 """The manifest of a run that core admitted (REF-17)."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """The reserved identity of a finalization case, and its pending successor (CASE-02, CASE-09)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator

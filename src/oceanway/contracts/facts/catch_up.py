@@ -1,7 +1,5 @@
 """The catch-up fence of one dimension, as billing reports it (REF-46)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from pydantic import Field

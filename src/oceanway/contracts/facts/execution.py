@@ -1,7 +1,5 @@
 """Execution's records of attempts and run closure (REF-18 to REF-21)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator

@@ -1,7 +1,5 @@
 """Billing's finalization decision for a run, and the amounts it settles (REF-35, REF-37)."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import Annotated, Literal, Self
 

@@ -1,7 +1,5 @@
 """The gateway's records of routes and of the evidence that providers report (REF-22 to REF-24)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator

@@ -1,7 +1,5 @@
 """The records that metering derives from those of execution and the gateway (REF-29 to REF-31)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator

@@ -4,8 +4,6 @@ The steps are request, approval with its preview, candidate, decision, grant and
 by its quad. None can carry an amount, a ledger entry, another snapshot or an instruction to ignore the conflict.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Final, Literal, Self
 
 from pydantic import Field, model_validator

@@ -1,7 +1,5 @@
 """The settlement inputs that metering sends to billing, and billing's records of their use (REF-32, REF-33)."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import Annotated, Final, Literal, Self
 

@@ -1,7 +1,5 @@
 """Billing's records for one dimension after finalization: transitions, exposures and late commands (REF-50)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator

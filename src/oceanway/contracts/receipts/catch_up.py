@@ -1,7 +1,5 @@
 """The receipt of billing's settlement catch-up (RCP-49 to RCP-55)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator

@@ -1,7 +1,5 @@
 """The receipt of billing's finalization coordinator (RCP-37 to RCP-48)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator

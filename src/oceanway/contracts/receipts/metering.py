@@ -1,7 +1,5 @@
 """The receipt of metering's input processor (RCP-12 to RCP-36)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator

@@ -1,7 +1,5 @@
 """The coordination states of metering's lanes, as recorded in its receipts (RCP-22 to RCP-32)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator

@@ -1,7 +1,5 @@
 """The receipt of the operations projector (RCP-01)."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from oceanway.contracts.quads_billing import OperationsProjectionAppliedReceiptQuad

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from oceanway.contracts.receipts.catch_up import BillingSettlementCatchUpConsumerReceipt
@@ -12,8 +13,6 @@ from oceanway.contracts.receipts.sourced import require_payload
 from seapost import ReceiptRegistry
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from seapost.contracts import Envelope, Receipt
 
 _OF_THE_BRANCH: Final = frozenset({"kind", "eventType", "eventSchemaVersion"})
@@ -58,16 +57,16 @@ def compare_settlement_input(receipt: Receipt, envelope: Envelope) -> None:
 def oceanway_receipts() -> ReceiptRegistry:
     """A new, closed registry of the four receipt types."""
     registry = ReceiptRegistry()
-    _ = registry.register(OperationsProjectionAppliedReceipt, ack_kind="operations_projection")
-    _ = registry.register(
+    registry.register(OperationsProjectionAppliedReceipt, ack_kind="operations_projection")
+    registry.register(
         MeteringInputProcessorConsumerReceipt, ack_kind="metering_input_processor", compare=compare_source
     )
-    _ = registry.register(
+    registry.register(
         BillingFinalizationCoordinatorConsumerReceipt,
         ack_kind="billing_finalization_coordinator",
         compare=compare_source,
     )
-    _ = registry.register(
+    registry.register(
         BillingSettlementCatchUpConsumerReceipt,
         ack_kind="billing_settlement_catch_up",
         compare=compare_settlement_input,

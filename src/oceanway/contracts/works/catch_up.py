@@ -1,7 +1,5 @@
 """Billing's catch-up work items for one dimension, and their outcomes (CAT-13 to CAT-20, REF-46, REF-47)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator

@@ -1,7 +1,5 @@
 """Billing's finalization work items, their triggers and their outcomes (REF-35, REF-36)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal, Self
 
 from pydantic import Field, model_validator

@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
+from psycopg import Connection
+
 from oceanway.contracts.errors import InvalidValue
 from oceanway.contracts.money import parse_amount, parse_currency, parse_identifier, parse_price
 from oceanway.pipeline.billing import store_finalization as store
@@ -18,8 +20,6 @@ from oceanway.pipeline.billing.finalization.schedule import first_generation
 from oceanway.pipeline.billing.store_finalization import Account, PriceKey
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from oceanway.contracts.facts.admission import RunAdmissionManifest
     from oceanway.contracts.facts.execution import ChargeDimension
 
@@ -124,6 +124,6 @@ def enter_price(connection: Connection[Any], key: PriceKey, unit_price: Decimal)
         OwnerConflict: the version already has a different price for this unit.
     """
     for field in ("price_book_ref", "price_book_version", "quantity_unit"):
-        _ = parse_identifier(getattr(key, field), field)
-    _ = parse_currency(key.currency)
+        parse_identifier(getattr(key, field), field)
+    parse_currency(key.currency)
     return store.enter_price(connection, key, parse_price(unit_price))

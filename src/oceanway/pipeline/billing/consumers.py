@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 from oceanway.pipeline.billing.catch_up.consumer import build_catch_up_inbox
 from oceanway.pipeline.billing.finalization.coordinator import build_coordinator_inbox
+from seapost import DecidingInbox
 
 if TYPE_CHECKING:
     from oceanway.pipeline.reads.client import Reader
-    from seapost import DecidingInbox
 
 
 def build_inboxes(reader: Reader) -> list[DecidingInbox]:

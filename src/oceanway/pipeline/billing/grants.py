@@ -10,7 +10,7 @@ import hmac
 import time
 from collections.abc import Iterable, Mapping
 from hashlib import sha256
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import jwt
 
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from seapost.contracts import ContentAddressed
     from seapost.transport import TokenSigner, TokenVerifier
 
-G = TypeVar("G", bound="ContentAddressed")
 
 GRANT_LENGTH_MAX: Final = 8_192
 
@@ -62,7 +61,7 @@ def _presenting(grant: str) -> dict[str, Any]:
     return {"audience": "billing", "scope": "oceanway.command", "purpose": "apply_grant", "bindings": bindings}
 
 
-def verify_grant(
+def verify_grant[G: ContentAddressed](
     token: str,
     keys: Iterable[Ed25519PublicKey],
     *,
@@ -94,7 +93,7 @@ def verify_grant(
     return stated
 
 
-def read_grant(token: str, keys: Iterable[Ed25519PublicKey], *, contract: type[G]) -> G:
+def read_grant[G: ContentAddressed](token: str, keys: Iterable[Ed25519PublicKey], *, contract: type[G]) -> G:
     """Return the claims of an authentic grant without checking its expiry. Raises `InvalidToken`."""
     if len(token) > GRANT_LENGTH_MAX:
         raise InvalidToken("The grant is too long")

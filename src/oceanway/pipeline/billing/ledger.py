@@ -1,15 +1,11 @@
 """Computes charges, and rounds them for statements (REF-37)."""
 
-from __future__ import annotations
-
+from collections.abc import Mapping
 from decimal import ROUND_HALF_EVEN, Context, Decimal
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from oceanway.contracts.money import exact, text
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 __all__ = ["MINOR_UNITS", "MINOR_UNITS_DEFAULT", "price_of", "rounded", "text"]
 

@@ -13,7 +13,7 @@ from oceanway.contracts.facts.cases import CaseRequestFields, FinalizationReconc
 from oceanway.contracts.facts.finalization import BillingFinalizationDecision, DecisionReconciliationRequired
 from oceanway.contracts.facts.resolution import FinalizationReconciliationResolutionApplied
 from oceanway.contracts.identity import quad_of
-from oceanway.contracts.reads import Conflicting, NotFound
+from oceanway.contracts.reads import Conflicting, NotFound, ReadOperation
 from oceanway.contracts.reads_billing import (
     READ_BILLING_FINALIZATION_COORDINATOR_CONSUMER_RECEIPT,
     READ_BILLING_FINALIZATION_DECISION_FOR_OPERATIONS,
@@ -38,7 +38,6 @@ from seapost import read_decided
 from seapost.internal import durable_read
 
 if TYPE_CHECKING:
-    from oceanway.contracts.reads import ReadOperation
     from oceanway.pipeline.reads.call import Caller
     from oceanway.pipeline.reads.server import Serving
     from seapost.internal import SyncPool

@@ -33,11 +33,11 @@ from oceanway.pipeline.billing import store_settlement as store
 from oceanway.pipeline.billing.catch_up.consumer import build_receipt_inbox
 from oceanway.pipeline.billing.catch_up.documents import PLACE, SUBJECT
 from oceanway.pipeline.billing.catch_up.watermark import QUINT
+from oceanway.pipeline.billing.store_settlement import ChainLink
 from seapost import read_decided
 from seapost.internal import durable_read
 
 if TYPE_CHECKING:
-    from oceanway.pipeline.billing.store_settlement import ChainLink
     from oceanway.pipeline.reads.call import Caller
     from oceanway.pipeline.reads.server import Serving
     from seapost.internal import SyncPool

@@ -9,6 +9,7 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any, LiteralString
 from uuid import UUID
 
+from psycopg import Connection
 from psycopg.rows import class_row
 from psycopg.types.json import Jsonb
 
@@ -16,8 +17,6 @@ from oceanway.contracts.errors import translating
 from seapost.internal import ByteaArray, Int8Array
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from seapost.contracts import JSONValue
 
 Json = Mapping[str, Any]
@@ -192,7 +191,7 @@ def admit(connection: Connection[Any], admissions: Sequence[Admission]) -> int:
 
 def hold_fences(connection: Connection[Any], reservations: Sequence[str]) -> None:
     """Lock the fences and settlement watermarks of several reservations in a fixed order."""
-    _ = _value(connection, "select billing.finalization_fence_hold_v1(%s::text[])", (list(reservations),))
+    _value(connection, "select billing.finalization_fence_hold_v1(%s::text[])", (list(reservations),))
 
 
 def lock_fences(connection: Connection[Any], reservations: Sequence[str]) -> dict[str, Json]:
@@ -219,14 +218,14 @@ def apply_closures(connection: Connection[Any], closures: Sequence[Closure]) -> 
         ByteaArray(one.superseded for one in closures),
         Jsonb([dict(one.receipt) for one in closures]),
     )
-    _ = _value(connection, query, columns)
+    _value(connection, query, columns)
 
 
 def apply_resolution_watermark(
     connection: Connection[Any], *, expected_revision: int, trigger: bytes, work: bytes
 ) -> None:
     """Apply the resolution of the current case (TX-23)."""
-    _ = _value(connection, "select billing.coordinator_resolution_v1(%s, %s, %s)", (expected_revision, trigger, work))
+    _value(connection, "select billing.coordinator_resolution_v1(%s, %s, %s)", (expected_revision, trigger, work))
 
 
 def claim_works(connection: Connection[Any], owner: str, limit: int, lease: timedelta) -> list[ClaimedRow]:
@@ -305,7 +304,7 @@ def read_gate(connection: Connection[Any]) -> Gate:
 def set_gate(connection: Connection[Any], *, enabled: bool, command_chain: Iterable[str], actor: str) -> None:
     """Open or close the gate."""
     query = "select billing.reconciliation_gate_set_v1(%s, %s::text[], %s)"
-    _ = _value(connection, query, (enabled, sorted(command_chain), actor))
+    _value(connection, query, (enabled, sorted(command_chain), actor))
 
 
 def apply_resolution(connection: Connection[Any], *, fact: bytes, envelope: bytes) -> bytes:

@@ -1,7 +1,5 @@
 """The query behind billing's gauge."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

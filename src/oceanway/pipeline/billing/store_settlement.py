@@ -1,20 +1,16 @@
 """Thin wrappers of the SQL functions for settlement after finalization. They run in the caller's transaction."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, LiteralString, Protocol
+from typing import Any, LiteralString, Protocol
 
+from psycopg import Connection
 from psycopg.rows import class_row
 from psycopg.types.json import Jsonb
 
 from oceanway.contracts.errors import translating
 from seapost.internal import ByteaArray, Int8Array, TextArray
-
-if TYPE_CHECKING:
-    from psycopg import Connection
 
 Json = Mapping[str, Any]
 """A JSON document built by a SQL function."""
@@ -162,7 +158,7 @@ def advance(connection: Connection[Any], changes: Sequence[Advance]) -> None:
         ByteaArray(one.work for one in changes),
         ByteaArray(one.superseded for one in changes),
     )
-    _ = _value(connection, query, columns)
+    _value(connection, query, columns)
 
 
 def claim_works(connection: Connection[Any], owner: str, limit: int, lease: timedelta) -> list[ClaimedRow]:
@@ -260,7 +256,7 @@ def covered_cases(connection: Connection[Any], limit: int) -> list[tuple[str, st
 def collect_debt(connection: Connection[Any], *, result: bytes, exposure: bytes, envelopes: Sequence[bytes]) -> None:
     """Charge an exposure by command. Raises `NotCovered` unless the balance covers it."""
     query = "select billing.late_command_collect_v1(%s, %s, %s::bytea[])"
-    _ = _value(connection, query, (result, exposure, list(envelopes)))
+    _value(connection, query, (result, exposure, list(envelopes)))
 
 
 def read_chains(connection: Connection[Any], questions: Sequence[tuple[str, int, int]]) -> list[ChainLink]:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
+from uuid import UUID
 
 from oceanway.contracts.envelopes import envelope_of
 from oceanway.contracts.errors import InvalidValue
@@ -13,14 +15,10 @@ from oceanway.contracts.identity import det, quad_fields
 from oceanway.contracts.money import parse_amount, parse_currency, text
 from oceanway.contracts.subject import RunFields
 from oceanway.pipeline.core import store
+from seapost import PreparedEvent
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-    from uuid import UUID
-
     from psycopg import Connection
-
-    from seapost import PreparedEvent
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,7 @@ References are derived from the business key, so every process gives a record th
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from oceanway.contracts.errors import InvalidArgument
@@ -27,14 +28,12 @@ from oceanway.contracts.facts.execution import (
 )
 from oceanway.contracts.identity import ALGORITHM, det, quad_fields, quad_of
 from oceanway.contracts.quints import Absent
+from oceanway.contracts.reasons import ConflictKind, ConflictReason
 from oceanway.contracts.subject import AttemptFields, RunFields
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
     from oceanway.contracts.facts.admission import RunAdmissionManifest
     from oceanway.contracts.facts.gateway import AttemptRouteBinding
-    from oceanway.contracts.reasons import ConflictKind, ConflictReason
 
 _RUN = tuple(RunFields.model_fields)
 _ATTEMPT = tuple(AttemptFields.model_fields)

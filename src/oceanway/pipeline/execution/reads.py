@@ -7,6 +7,7 @@ match. For an open conflict, only the quad of the conflict fact is returned (FIN
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from oceanway.contracts.base import repeats
@@ -42,8 +43,6 @@ from oceanway.pipeline.execution import store
 from seapost.internal import durable_read
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from oceanway.pipeline.reads.call import Caller
     from oceanway.pipeline.reads.server import Serving
     from seapost.internal import SyncPool

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, Final
+from uuid import UUID
 
 from oceanway.contracts.errors import translating
 from seapost.internal import ByteaArray, TextArray, call
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from uuid import UUID
-
     from psycopg import Connection
 
     Finalized = tuple[bytes, UUID, bool]

@@ -2,34 +2,30 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
+from uuid import UUID
 
 from oceanway.contracts.envelopes import envelope_of
 from oceanway.contracts.errors import AlreadyClosed, NotFound
 from oceanway.contracts.events.execution import AttemptEligibilityFinalized, RunFinalizationClosed
 from oceanway.contracts.facts.admission import RunAdmissionManifest
 from oceanway.contracts.facts.execution import (
+    AttemptExecutionManifest,
     AttemptSetItem,
+    ExecutionEligibilityConflictFact,
     ExecutionEligibilityFact,
     RunAttemptSetManifest,
+    RunExecutionFinalizationConflictFact,
     RunExecutionFinalizationFact,
 )
 from oceanway.contracts.identity import quad_fields, quad_of
 from oceanway.pipeline.execution import documents, store
+from seapost import PreparedEvent
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-    from uuid import UUID
-
     from psycopg import Connection
-
-    from oceanway.contracts.facts.execution import (
-        AttemptExecutionManifest,
-        ExecutionEligibilityConflictFact,
-        RunExecutionFinalizationConflictFact,
-    )
-    from seapost import PreparedEvent
 
 
 @dataclass(frozen=True, slots=True)

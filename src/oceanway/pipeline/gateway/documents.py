@@ -5,6 +5,7 @@ References are derived from the business key, so every process gives a record th
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
@@ -28,12 +29,10 @@ from oceanway.contracts.facts.gateway import (
 from oceanway.contracts.identity import ALGORITHM, Quint, det, digest_of, quad_fields, quad_of
 from oceanway.contracts.money import parse_amount, parse_quantity, text
 from oceanway.contracts.quints import Absent
+from oceanway.contracts.reasons import AvailabilityReason, ConflictKind, ConflictReason
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from oceanway.contracts.facts.execution import AttemptExecutionManifest
-    from oceanway.contracts.reasons import AvailabilityReason, ConflictKind, ConflictReason
 
 Report = (
     GatewayEvidence

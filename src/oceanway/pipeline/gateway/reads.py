@@ -7,6 +7,7 @@ match. For an open conflict, only the quad of the conflict fact is returned (SEC
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
@@ -47,8 +48,6 @@ from oceanway.pipeline.gateway import store
 from seapost.internal import durable_read, encode, write_timestamp
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
     from oceanway.pipeline.reads.call import Caller
     from oceanway.pipeline.reads.server import Serving
     from seapost.internal import SyncPool

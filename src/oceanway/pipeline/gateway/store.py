@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Final
+from uuid import UUID
 
 from oceanway.contracts.errors import translating
 from oceanway.contracts.identity import Quint
 from seapost.internal import ByteaArray, TextArray, call
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-    from uuid import UUID
-
     from psycopg import Connection
 
     Chain = tuple[str, str, str, str]

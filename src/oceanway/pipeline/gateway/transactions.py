@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -9,26 +10,21 @@ from oceanway.contracts.envelopes import envelope_of
 from oceanway.contracts.errors import InvalidValue
 from oceanway.contracts.events.gateway import GatewayEvidenceAvailabilityCurrentChanged
 from oceanway.contracts.facts.gateway import (
+    AttemptRouteBinding,
+    GatewayBindingConflictFact,
     GatewayEvidence,
     GatewayEvidenceAvailabilitySnapshot,
     GatewayEvidenceConflictFact,
+    GatewayRouteSnapshot,
+    ProviderEvidenceKind,
 )
 from oceanway.contracts.identity import Quint, quad_fields, quad_of
 from oceanway.pipeline.gateway import documents, store
+from oceanway.pipeline.gateway.documents import Statement
+from seapost import PreparedEvent
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from psycopg import Connection
-
-    from oceanway.contracts.facts.gateway import (
-        AttemptRouteBinding,
-        GatewayBindingConflictFact,
-        GatewayRouteSnapshot,
-        ProviderEvidenceKind,
-    )
-    from oceanway.pipeline.gateway.documents import Statement
-    from seapost import PreparedEvent
 
     Chain = tuple[str, str, str, str]
 

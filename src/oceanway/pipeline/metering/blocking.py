@@ -1,9 +1,6 @@
 """Builds the documents of a blocked attempt at a work item (MTR-15 to MTR-24)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from oceanway.contracts.identity import ALGORITHM, det, digest_of
 from oceanway.contracts.works.metering import (
@@ -13,11 +10,8 @@ from oceanway.contracts.works.metering import (
 )
 from oceanway.pipeline.metering.documents import PLACE, Document, Sealed, named, part, quad, quint, seal
 from oceanway.pipeline.metering.lanes import COST, active, attempt_fields, work_fields
-from oceanway.pipeline.metering.outcomes import LocalConflict, OwnerConflicting, Task
+from oceanway.pipeline.metering.outcomes import Conflict, LocalConflict, OwnerConflicting, Task
 from oceanway.pipeline.metering.provider_cost import source_event
-
-if TYPE_CHECKING:
-    from oceanway.pipeline.metering.outcomes import Conflict
 
 _OWNERS = {
     "executionEligibilityConflictFactRef": "execution_eligibility_owner_conflict",

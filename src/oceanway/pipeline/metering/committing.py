@@ -2,22 +2,28 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from oceanway.pipeline.metering import store
 from oceanway.pipeline.metering.blocking import block
 from oceanway.pipeline.metering.documents import Document, Sealed, named
 from oceanway.pipeline.metering.lanes import COST, ELIGIBILITY, NO_WORK, finish, work_fields
-from oceanway.pipeline.metering.outcomes import Applied, LocalConflict, OwnerConflicting, Processed, Task, Waiting
+from oceanway.pipeline.metering.outcomes import (
+    Applied,
+    LocalConflict,
+    Outcome,
+    OwnerConflicting,
+    Processed,
+    Task,
+    Waiting,
+)
 from oceanway.pipeline.metering.store import Ended
 from seapost.internal import encode
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from psycopg import Connection
 
-    from oceanway.pipeline.metering.outcomes import Outcome
     from oceanway.pipeline.works.loop import Backoff
 
 _WAITING_STATES = {

@@ -7,7 +7,10 @@ transaction locks the fence and the lane, compares the event with its watermark,
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final, override
+
+from psycopg import Connection
 
 from oceanway.contracts.events import AttemptEligibilityFinalized, GatewayEvidenceAvailabilityCurrentChanged
 from oceanway.contracts.receipts.metering import MeteringInputProcessorConsumerReceipt
@@ -18,15 +21,11 @@ from oceanway.pipeline.metering.manifests import KnownManifest, Manifests
 from oceanway.pipeline.metering.receipts import frozen_lane, receipt_of
 from oceanway.pipeline.works.isolation import isolating
 from seapost import Arrived, DecidingInbox
+from seapost.contracts import Receipt
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from psycopg import Connection
-
     from oceanway.pipeline.reads.client import Reader
     from seapost import Deciding, Event
-    from seapost.contracts import Receipt
 
 CONSUMER: Final = "metering_input_processor_consumer"
 DESTINATION: Final = "metering_input_processor"
@@ -66,8 +65,8 @@ def build_inbox(reader: Reader) -> DecidingInbox:
     """Return the inbox with its handlers, which read manifests through `reader`."""
     inbox = new_inbox()
     manifests = Manifests(reader)
-    _ = inbox.consumer(AttemptEligibilityFinalized, prepare=isolating(manifests.for_eligibility))(accept)
-    _ = inbox.consumer(GatewayEvidenceAvailabilityCurrentChanged, prepare=isolating(manifests.for_availability))(accept)
+    inbox.consumer(AttemptEligibilityFinalized, prepare=isolating(manifests.for_eligibility))(accept)
+    inbox.consumer(GatewayEvidenceAvailabilityCurrentChanged, prepare=isolating(manifests.for_availability))(accept)
     return inbox
 
 

@@ -4,10 +4,9 @@ A new document is built once, given its digest and validated against its contrac
 is not converted to objects on the way.
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any
 
 import orjson
 from pydantic import ValidationError
@@ -16,11 +15,7 @@ from oceanway.contracts.identity import ALGORITHM, Quad
 from seapost.contracts import ContentAddressed
 from seapost.internal import encode, refusal, sha256_hex
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
 Document = dict[str, Any]
-ObjectT = TypeVar("ObjectT", bound=ContentAddressed)
 
 QUAD: tuple[str, ...] = ("Ref", "SchemaVersion", "DigestAlgorithmVersion", "Digest")
 QUINT: tuple[str, ...] = (*QUAD, "StateVersion")
@@ -53,7 +48,7 @@ def seal(kind: type[ContentAddressed], fields: Mapping[str, Any]) -> Sealed:
     return seal_object(kind, fields)[0]
 
 
-def seal_object(kind: type[ObjectT], fields: Mapping[str, Any]) -> tuple[Sealed, ObjectT]:
+def seal_object[ObjectT: ContentAddressed](kind: type[ObjectT], fields: Mapping[str, Any]) -> tuple[Sealed, ObjectT]:
     """Like `seal`, but also return the validated object. Its digest needs no second check."""
     addressing = kind.addressing
     document: Document = {

@@ -13,8 +13,6 @@ A conflict takes precedence over waiting, and waiting over a decision. With `pol
 attempt that has a report for every usage dimension is treated as successful.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final

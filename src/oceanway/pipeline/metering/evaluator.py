@@ -1,17 +1,13 @@
 """Evaluates metering's work items in stages, with one batched owner read for each stage. Writes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from oceanway.pipeline.metering import eligibility, provider_cost, settlement
 from oceanway.pipeline.metering.documents import Sealed
 from oceanway.pipeline.metering.outcomes import LocalConflict, Outcome, OwnerConflicting, Task, Unavailable, Validation
 from oceanway.pipeline.metering.owners import Owners, Refused
 from oceanway.pipeline.reads.errors import OwnerUnreadable
-
-ValueT = TypeVar("ValueT")
 
 
 class EligibilityEvaluator:
@@ -87,7 +83,7 @@ def _validate(owners: Owners, groups: Sequence[Sequence[Validation]]) -> list[li
     return [_complete([next(answers) for _ in group]) for group in groups]
 
 
-def _complete(answers: Sequence[ValueT | Refused]) -> list[ValueT] | Refused:
+def _complete[ValueT](answers: Sequence[ValueT | Refused]) -> list[ValueT] | Refused:
     """Return all answers, or else one refusal. A conflict takes precedence over a temporary failure."""
     refused = [one for one in answers if isinstance(one, Unavailable | LocalConflict | OwnerConflicting)]
     if refused:
@@ -95,7 +91,7 @@ def _complete(answers: Sequence[ValueT | Refused]) -> list[ValueT] | Refused:
     return [one for one in answers if not isinstance(one, Unavailable | LocalConflict | OwnerConflicting)]
 
 
-def _ask(question: Callable[[], Sequence[ValueT]], count: int) -> Sequence[ValueT | Unavailable]:
+def _ask[ValueT](question: Callable[[], Sequence[ValueT]], count: int) -> Sequence[ValueT | Unavailable]:
     """Run a batched read. If the owner is down, every item is `Unavailable`."""
     if not count:
         return []

@@ -10,10 +10,12 @@ from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
+from uuid import UUID
 
 from oceanway.contracts.errors import OwnerConflict, Stale
 from oceanway.pipeline.metering import lanes, store
 from oceanway.pipeline.metering.documents import Document, read
+from oceanway.pipeline.metering.lanes import Advance, Source
 from oceanway.pipeline.metering.manifests import KnownManifest
 from seapost.errors import Reject, Retry
 from seapost.inbox import Round
@@ -21,11 +23,8 @@ from seapost.internal import encode
 from seapost.model import ErrorCode
 
 if TYPE_CHECKING:
-    from uuid import UUID
-
     from psycopg import Connection
 
-    from oceanway.pipeline.metering.lanes import Advance, Source
     from seapost import Arrived
 
 

@@ -8,18 +8,14 @@
 | equal, other event or digest | conflict (MTR-07) |
 """
 
-from __future__ import annotations
-
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final, Literal
+from typing import Any, Final, Literal
 
 from oceanway.contracts.errors import OwnerConflict
 from oceanway.contracts.identity import ALGORITHM, det, digest_of
 from oceanway.contracts.works.metering import MeteringInputWork, MeteringInputWorkAttemptFinished
 from oceanway.pipeline.metering.documents import QUAD, TENANT, Document, Sealed, part, quad, read, seal
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
 
 ELIGIBILITY: Final = "eligibility_and_settlement_input"
 COST: Final = "provider_cost"

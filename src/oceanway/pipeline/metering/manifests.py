@@ -85,7 +85,7 @@ class Manifests:
         with self._lock:
             self._kept[document["attemptExecutionManifestDigest"]] = known
             while len(self._kept) > KEPT_MAX:
-                _ = self._kept.popitem(last=False)
+                self._kept.popitem(last=False)
         return known
 
 

@@ -1,7 +1,5 @@
 """A leased work item and the possible outcomes of evaluating it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any, Literal
 

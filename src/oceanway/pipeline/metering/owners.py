@@ -37,6 +37,7 @@ from oceanway.contracts.reads_gateway import (
 from oceanway.pipeline.metering.documents import ATTEMPT, QUAD, QUINT, Document, Sealed, part, quad
 from oceanway.pipeline.metering.outcomes import LocalConflict, OwnerConflicting, Task, Unavailable, Validation
 from oceanway.pipeline.metering.provider_cost import ROUTE
+from seapost.contracts import ContentAddressed
 from seapost.errors import DigestMismatch, Reject, Retry
 from seapost.internal import ALGORITHM, encode, sha256_hex
 from seapost.model import ErrorCode
@@ -44,7 +45,6 @@ from seapost.model import ErrorCode
 if TYPE_CHECKING:
     from oceanway.pipeline.reads.client import Reader
     from seapost import Arrived
-    from seapost.contracts import ContentAddressed
 
 Refused = Unavailable | LocalConflict | OwnerConflicting
 

@@ -4,8 +4,6 @@ Missing evidence is never a cost of zero. A cost fact needs available evidence, 
 availability and its route as current.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final

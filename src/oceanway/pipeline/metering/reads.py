@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from oceanway.contracts.facts.metering import CurrentValidationReceipt
 from oceanway.contracts.identity import det, quad_of
-from oceanway.contracts.reads import Conflicting, NotFound
+from oceanway.contracts.reads import Conflicting, NotFound, ReadOperation
 from oceanway.contracts.reads_metering import (
     READ_METERING_INPUT_PROCESSOR_CONSUMER_RECEIPT,
     READ_SETTLEMENT_INPUT_FOR_BILLING,
@@ -29,14 +29,12 @@ from oceanway.contracts.receipts.metering import MeteringInputProcessorConsumerR
 from oceanway.pipeline.metering import store_reads
 from oceanway.pipeline.metering.consumer import new_inbox
 from oceanway.pipeline.metering.documents import ATTEMPT, QUAD, Document, Sealed, part, quad, read, seal
-from seapost import read_decided
+from seapost import DecidingInbox, read_decided
 from seapost.internal import ALGORITHM, durable_read, encode, write_timestamp
 
 if TYPE_CHECKING:
-    from oceanway.contracts.reads import ReadOperation
     from oceanway.pipeline.reads.call import Caller
     from oceanway.pipeline.reads.server import Serving
-    from seapost import DecidingInbox
     from seapost.internal import SyncPool
 
 _DIMENSION: Final = (*ATTEMPT, "chargeDimensionKey", "settlementDimensionId")

@@ -1,15 +1,11 @@
 """The metering consumer's receipt: the accepted input and its lane's state at that time (RCP-12, RCP-22)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
 from oceanway.contracts.receipts.metering import MeteringInputProcessorConsumerReceipt
 from oceanway.pipeline.metering.documents import ATTEMPT, QUAD, QUINT, Document, part, seal_object
 from oceanway.pipeline.metering.lanes import COST, ELIGIBILITY_SOURCE, Outcome, Source, lane_of
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 _EXECUTION = (
     *ATTEMPT,

@@ -43,7 +43,7 @@ def issue(connection: Connection[Any], *, dimensions: Sequence[str], documents: 
 def declare_conflict(connection: Connection[Any], *, dimension: str, document: bytes) -> None:
     """Open a conflict of a dimension."""
     with translating():
-        _ = call(connection, _DECLARE, (dimension, document))
+        call(connection, _DECLARE, (dimension, document))
 
 
 def repair(connection: Connection[Any], *, dimension: str) -> bool:

@@ -126,7 +126,7 @@ class Runner(LeaseWorker[Task, Evaluated]):
         """Write the Finish of a superseded work item, unless the consumer has already written it (MTR-12)."""
         finish = superseded(task.work, task.attempt_number, task.token, _now())
         with self._pool.connection() as connection, connection.transaction():
-            _ = store.superseded(connection, finish=finish.data)
+            store.superseded(connection, finish=finish.data)
 
 
 def build_runners(

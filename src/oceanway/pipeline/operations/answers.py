@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
-from oceanway.contracts.reads import A, R, ReadOperation
+from oceanway.contracts.base import Contract
+from oceanway.contracts.reads import ReadOperation
 from oceanway.pipeline.operations import store_sources
 from oceanway.pipeline.reads.errors import OwnerUnreadable
 
 if TYPE_CHECKING:
-    from contextlib import AbstractContextManager
-
     from psycopg import Connection
 
     from seapost.contracts import Quad
@@ -58,7 +58,7 @@ class KeptAnswers:
     def __init__(self, sessions: Sessions) -> None:
         self._sessions = sessions
 
-    def call(self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
+    def call[A: Contract, R: Contract](self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
         """One stored result for each of the arguments, in order.
 
         Raises:

@@ -1,7 +1,5 @@
 """Builds the read requests, checks and documents for finalization case events (CASE-06, CASE-09, CASE-22)."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from oceanway.contracts.events import (

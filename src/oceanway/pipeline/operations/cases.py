@@ -13,8 +13,6 @@ A resolution after a gap stays pending, like a request. The result does not depe
 most one open case.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Literal

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import jwt
 
@@ -26,8 +26,6 @@ if TYPE_CHECKING:
     from psycopg import Connection
 
 ATTEMPTS_MAX: Final = 100
-
-T = TypeVar("T", bound=ContentAddressed)
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +44,7 @@ class Chain:
         """Whether this step is recorded."""
         return name in self.documents
 
-    def step(self, name: str, kind: type[T]) -> T:
+    def step[T: ContentAddressed](self, name: str, kind: type[T]) -> T:
         """Return a recorded step.
 
         Raises:
@@ -76,7 +74,7 @@ def current(connection: Connection[Any], operation_id: str, is_over: Callable[[C
     raise OwnerConflict(f"This operation has reached its limit of {ATTEMPTS_MAX} unsuccessful approval chains.")
 
 
-def record(
+def record[T: ContentAddressed](
     connection: Connection[Any],
     chain: Chain,
     step: tuple[int, str],

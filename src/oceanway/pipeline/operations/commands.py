@@ -7,6 +7,7 @@ amount, a ledger entry or an instruction to ignore the conflict: the only action
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Final, Literal
@@ -32,8 +33,6 @@ from oceanway.pipeline.operations.chain import Chain, time_or_now
 from seapost.internal import barrier, check_canonical, write_timestamp
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
     from psycopg import Connection
 

@@ -6,6 +6,7 @@ identity, so an identity that was reserved for a superseded work item is reused 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from oceanway.contracts.facts.cases import FinalizationReconciliationCaseIdentityReservation
@@ -21,8 +22,6 @@ from oceanway.contracts.reads_operations import (
 from oceanway.pipeline.operations import store_identity as store
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from psycopg import Connection
 
 

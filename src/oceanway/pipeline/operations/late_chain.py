@@ -4,8 +4,6 @@ A case's reference is derived from the revision that opened it, so the request n
 covers the steps from the state before the opening to the step that resolved the case.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from oceanway.contracts.events import CaseResolutionApplied

@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+from psycopg import Connection
+
 from oceanway.contracts.events import (
     BillingFinalizationCommitted,
     CaseResolutionApplied,
@@ -33,8 +35,6 @@ from seapost import Projection
 from seapost.projections import CheckResult
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from oceanway.pipeline.reads.client import Reader
     from seapost import Deciding
     from seapost.projections import SemanticCheck
@@ -52,18 +52,16 @@ def build_projection(reader: Reader, *, version: str = PROJECTION[1]) -> Project
     """
     projection = new_projection(version)
     plain = Handlers(version)
-    _ = projection.on(RunCreated)(plain.run_created)
-    _ = projection.on(WalletReserved)(plain.wallet_reserved)
-    _ = projection.on(BillingFinalizationCommitted)(plain.finalization_committed)
-    _ = projection.on(SettlementTransitionCommitted)(plain.transition_committed)
-    _ = projection.on(LateSettlementCaseRequested)(plain.late_case_requested)
-    _ = projection.on(LateSettlementCommandResultCommitted)(plain.late_result_committed)
+    projection.on(RunCreated)(plain.run_created)
+    projection.on(WalletReserved)(plain.wallet_reserved)
+    projection.on(BillingFinalizationCommitted)(plain.finalization_committed)
+    projection.on(SettlementTransitionCommitted)(plain.transition_committed)
+    projection.on(LateSettlementCaseRequested)(plain.late_case_requested)
+    projection.on(LateSettlementCommandResultCommitted)(plain.late_result_committed)
     cases = CaseHandlers(version, reader)
-    _ = projection.on(CaseResolutionApplied, prepare=cases.read_chains)(cases.late_case_resolved)
-    _ = projection.on(FinalizationReconciliationCaseRequested, prepare=cases.read_decisions)(cases.case_requested)
-    _ = projection.on(FinalizationReconciliationResolutionAppliedEvent, prepare=cases.read_resolutions)(
-        cases.case_resolved
-    )
+    projection.on(CaseResolutionApplied, prepare=cases.read_chains)(cases.late_case_resolved)
+    projection.on(FinalizationReconciliationCaseRequested, prepare=cases.read_decisions)(cases.case_requested)
+    projection.on(FinalizationReconciliationResolutionAppliedEvent, prepare=cases.read_resolutions)(cases.case_resolved)
     return projection
 
 

@@ -5,9 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
+from psycopg import Connection
+
+from oceanway.contracts.base import Contract
+from oceanway.contracts.events import (
+    CaseResolutionApplied,
+    FinalizationReconciliationCaseRequested,
+    FinalizationReconciliationResolutionAppliedEvent,
+)
 from oceanway.contracts.facts.cases import CasePredecessorDirect, FinalizationReconciliationCaseIdentityReservation
 from oceanway.contracts.identity import Quad, quad_of
-from oceanway.contracts.reads import A, NotFound, R, ReadOperation
+from oceanway.contracts.reads import NotFound, ReadOperation
 from oceanway.contracts.reads_billing import (
     READ_BILLING_FINALIZATION_DECISION_FOR_OPERATIONS,
     READ_LATE_SETTLEMENT_EXPOSURE_CHAIN_FOR_OPERATIONS,
@@ -27,17 +35,10 @@ from seapost.errors import Reject, Retry
 from seapost.model import ErrorCode
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
-    from oceanway.contracts.events import (
-        CaseResolutionApplied,
-        FinalizationReconciliationCaseRequested,
-        FinalizationReconciliationResolutionAppliedEvent,
-    )
     from oceanway.pipeline.reads.client import Reader
     from seapost import Arrived, Deciding
 
-Verify = Callable[[Any, A, Any], Quad]
+type Verify[A: Contract] = Callable[[Any, A, Any], Quad]
 """Checks that a read's result matches the event, and returns the quad of the record."""
 
 
@@ -142,7 +143,7 @@ class CaseHandlers:
                 answered=context.prepared,
             )
 
-    def _ask(
+    def _ask[A: Contract, R: Contract](
         self,
         items: Sequence[Arrived],
         operation: ReadOperation[A, R],
@@ -164,7 +165,7 @@ class CaseHandlers:
         ]
 
 
-def _answered(
+def _answered[A: Contract, R: Contract](
     operation: ReadOperation[A, R], event: object, question: A, answer: R, verify: Verify[A]
 ) -> Answered | Reject | Retry:
     found: Any = getattr(answer, "answer")  # noqa: B009 - every answer of a read has this one field

@@ -6,6 +6,8 @@ from collections.abc import Sequence
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, Final
 
+from psycopg import Connection
+
 from oceanway.contracts.events import EVENTS
 from oceanway.contracts.identity import quad_of
 from oceanway.contracts.reads import Conflicting, EventBinding, NotFound
@@ -30,8 +32,6 @@ from seapost import read_decided
 from seapost.internal import durable_read
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from oceanway.pipeline.reads.call import Caller
     from oceanway.pipeline.reads.server import Serving
     from seapost.internal import SyncPool

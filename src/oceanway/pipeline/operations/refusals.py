@@ -1,7 +1,5 @@
 """Permanently rejects an event that contradicts stored data, with the code `identity_conflict`."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from contextlib import contextmanager
 

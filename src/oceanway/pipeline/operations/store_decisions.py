@@ -61,4 +61,4 @@ def issue_grant(
         OwnerConflict: the chain has a different grant.
     """
     with translating():
-        _ = call(connection, _ISSUE, (chain_id, grant_jti, grant_digest, expires_at))
+        call(connection, _ISSUE, (chain_id, grant_jti, grant_digest, expires_at))

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 from oceanway.contracts.errors import translating
 from seapost.internal import Int8Array, TextArray, call
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from psycopg import Connection
 
 Reserved = tuple[Literal["reserved", "existing", "conflicting"], "bytes | None"]

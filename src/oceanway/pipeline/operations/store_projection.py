@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, LiteralString
 from uuid import UUID
 
+from psycopg import Connection
 from psycopg.types.json import Jsonb
 
 from oceanway.contracts.errors import translating
 from seapost.internal import Row, call
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from psycopg import Connection
-
     from oceanway.pipeline.operations.answers import Answered
 
 _RUN_CREATED: Final = "select operations.run_created_v1(%t, %b)"
@@ -49,29 +47,29 @@ def _call(connection: Connection[Any], query: LiteralString, arguments: Sequence
 
 def run_created(connection: Connection[Any], *, version: str, envelope: bytes) -> None:
     """Apply a run event (OPS-13)."""
-    _ = _call(connection, _RUN_CREATED, (version, envelope))
+    _call(connection, _RUN_CREATED, (version, envelope))
 
 
 def wallet_reserved(connection: Connection[Any], *, version: str, envelope: bytes) -> None:
     """Apply a wallet event (OPS-14)."""
-    _ = _call(connection, _WALLET_RESERVED, (version, envelope))
+    _call(connection, _WALLET_RESERVED, (version, envelope))
 
 
 def finalization_committed(connection: Connection[Any], *, version: str, envelope: bytes) -> None:
     """Apply a finalization (AMB-50)."""
-    _ = _call(connection, _FINALIZATION_COMMITTED, (version, envelope))
+    _call(connection, _FINALIZATION_COMMITTED, (version, envelope))
 
 
 def settlement_advance(
     connection: Connection[Any], *, version: str, envelope: bytes, change: Mapping[str, Any]
 ) -> None:
     """Apply a transition or a late result (CASE-31)."""
-    _ = _call(connection, _SETTLEMENT_ADVANCE, (version, envelope, Jsonb(change)))
+    _call(connection, _SETTLEMENT_ADVANCE, (version, envelope, Jsonb(change)))
 
 
 def late_requested(connection: Connection[Any], *, version: str, envelope: bytes, case: Mapping[str, Any]) -> None:
     """Apply the request of a late case (CASE-26)."""
-    _ = _call(connection, _LATE_REQUESTED, (version, envelope, Jsonb(case)))
+    _call(connection, _LATE_REQUESTED, (version, envelope, Jsonb(case)))
 
 
 def late_resolved(
@@ -79,7 +77,7 @@ def late_resolved(
 ) -> None:
     """Apply the resolution of a late case whose chain was verified (CASE-29)."""
     arguments = (version, envelope, Jsonb(case), Jsonb(answered.identity()), answered.arguments, answered.answer)
-    _ = _call(connection, _LATE_RESOLVED, arguments)
+    _call(connection, _LATE_RESOLVED, arguments)
 
 
 def case_known(connection: Connection[Any], *, version: str, envelope: bytes) -> list[KnownGeneration]:
@@ -100,7 +98,7 @@ def case_request(
     """Store a case request and the resulting cases (TX-33, TX-34)."""
     identity = Jsonb(answered.identity())
     arguments = (version, envelope, successor, receipt_ref, Jsonb(cases), identity, answered.arguments, answered.answer)
-    _ = _call(connection, _CASE_REQUEST, arguments)
+    _call(connection, _CASE_REQUEST, arguments)
 
 
 def case_resolution(
@@ -114,4 +112,4 @@ def case_resolution(
     """Store a resolution and the resulting cases (TX-34)."""
     identity = Jsonb(answered.identity())
     arguments = (version, envelope, Jsonb(cases), identity, answered.arguments, answered.answer)
-    _ = _call(connection, _CASE_RESOLUTION, arguments)
+    _call(connection, _CASE_RESOLUTION, arguments)

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from oceanway.contracts.errors import translating
 from seapost.internal import ByteaArray, call
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from psycopg import Connection
 
 _READ_RESULTS: Final = "select * from operations.query_read_result_v1(%t, %t, %b)"

@@ -5,11 +5,10 @@ A call's token is bound to its operation, its item count and the items' exact te
 reformat them.
 """
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from dataclasses import dataclass
 from hashlib import sha256
-from typing import TYPE_CHECKING, Annotated, Final, Literal, TypeVar
+from typing import Annotated, Final, Literal
 
 from pydantic import Field, ValidationError
 
@@ -18,9 +17,6 @@ from oceanway.contracts.reads import ReadOperation
 from seapost.errors import ContractError
 from seapost.internal import TOKEN_LENGTH_MAX, Bindings, Limits, parse, refusal, write_plain
 from seapost.transport import TokenSigner
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 PROTOCOL: Final = "oceanway.read.v1"
 PATH: Final = "/oceanway/v1/reads"
@@ -32,9 +28,6 @@ ARGUMENTS_CHARACTERS_MAX: Final = 65_536
 ANSWER_CHARACTERS_MAX: Final = 1_048_576
 REQUEST_BYTES_MAX: Final = 8_388_608
 RESPONSE_BYTES_MAX: Final = 67_108_864
-
-A = TypeVar("A", bound=Contract)
-R = TypeVar("R", bound=Contract)
 
 
 class ReadRequest(Contract):
@@ -72,7 +65,9 @@ def call_bindings(operation: str, items: Sequence[str]) -> Bindings:
     return {"operation": operation, "itemCount": len(items), "itemsSha256": digest.hexdigest()}
 
 
-def encode_request(operation: ReadOperation[A, R], arguments: Sequence[A], signer: TokenSigner) -> bytes:
+def encode_request[A: Contract, R: Contract](
+    operation: ReadOperation[A, R], arguments: Sequence[A], signer: TokenSigner
+) -> bytes:
     """The request body for these arguments, with a token that is bound to this call."""
     items = [one.canonical().decode() for one in arguments]
     token = signer.mint(
@@ -98,7 +93,7 @@ def encode_response(answers: Sequence[bytes]) -> bytes:
     return write_plain({"protocol": PROTOCOL, "answers": [answer.decode() for answer in answers]})
 
 
-def decode_response(operation: ReadOperation[A, R], body: bytes, count: int) -> list[R]:
+def decode_response[A: Contract, R: Contract](operation: ReadOperation[A, R], body: bytes, count: int) -> list[R]:
     """Decode the results of `count` items.
 
     Raises:

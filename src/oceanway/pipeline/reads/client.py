@@ -1,10 +1,8 @@
 """The `Reader` protocol, through which services read from each other, and its in-process implementation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import islice
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import psycopg
 
@@ -19,8 +17,6 @@ from seapost.transport import TokenSigner
 
 __all__ = ["LocalReader", "OwnerUnreadable", "ReadRefused", "Reader"]
 
-A = TypeVar("A", bound=Contract)
-R = TypeVar("R", bound=Contract)
 
 _log = get_logger("oceanway.pipeline.reads.client")
 
@@ -28,7 +24,7 @@ _log = get_logger("oceanway.pipeline.reads.client")
 class Reader(Protocol):
     """Reads from other services. It is thread-safe."""
 
-    def call(self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
+    def call[A: Contract, R: Contract](self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
         """One result for each of the arguments, in order. Without arguments, no call is made.
 
         Raises:
@@ -50,7 +46,7 @@ class LocalReader:
         self._servings = {serving.owner: serving for serving in servings}
         self._signer = signer
 
-    def call(self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
+    def call[A: Contract, R: Contract](self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
         """See `Reader`."""
         serving = self._servings.get(operation.audience)
         if serving is None:
@@ -58,7 +54,9 @@ class LocalReader:
         return [answer for part in parts_of(arguments) for answer in _ask(serving, operation, part, self._signer)]
 
 
-def _ask(serving: Serving, operation: ReadOperation[A, R], arguments: Sequence[A], signer: TokenSigner) -> list[R]:
+def _ask[A: Contract, R: Contract](
+    serving: Serving, operation: ReadOperation[A, R], arguments: Sequence[A], signer: TokenSigner
+) -> list[R]:
     owner, name = operation.audience, operation.name
     body = encode_request(operation, arguments, signer)
     try:
@@ -73,7 +71,7 @@ def _ask(serving: Serving, operation: ReadOperation[A, R], arguments: Sequence[A
     return answers_of(operation, answer, len(arguments))
 
 
-def answers_of(operation: ReadOperation[A, R], body: bytes, count: int) -> list[R]:
+def answers_of[A: Contract, R: Contract](operation: ReadOperation[A, R], body: bytes, count: int) -> list[R]:
     """Decode the results in a response. A result that violates its contract fails the call."""
     try:
         return decode_response(operation, body, count)
@@ -82,7 +80,7 @@ def answers_of(operation: ReadOperation[A, R], body: bytes, count: int) -> list[
         raise OwnerUnreadable(operation.audience, operation.name, reason, is_outage=False) from None
 
 
-def parts_of(arguments: Sequence[A], size: int = ITEMS_MAX) -> Iterable[list[A]]:
+def parts_of[A: Contract](arguments: Sequence[A], size: int = ITEMS_MAX) -> Iterable[list[A]]:
     """Split the arguments into batches of at most `size` items."""
     rest = iter(arguments)
     while part := list(islice(rest, size)):

@@ -1,7 +1,5 @@
 """The errors of reads between services."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from seapost.errors import Retry

@@ -1,7 +1,5 @@
 """Reads over HTTP, with one POST per batch on persistent connections. Only a complete 200 response is accepted."""
 
-from __future__ import annotations
-
 import json
 import ssl
 from collections.abc import Mapping, Sequence
@@ -9,7 +7,7 @@ from contextlib import closing
 from dataclasses import dataclass
 from http import HTTPStatus
 from types import MappingProxyType
-from typing import Final, Self, TypeVar
+from typing import Final, Self
 
 import httpx2
 
@@ -22,9 +20,6 @@ from oceanway.pipeline.reads.errors import ITEM_STATUSES, OwnerUnreadable, ReadR
 from seapost.errors import InvalidSetting
 from seapost.internal import network_cause
 from seapost.transport import TokenSigner
-
-A = TypeVar("A", bound=Contract)
-R = TypeVar("R", bound=Contract)
 
 REASON_CHARACTERS_MAX: Final = 300
 PROBLEM_BYTES_MAX: Final = 65_536
@@ -85,7 +80,7 @@ class HttpReader:
         """Close every connection."""
         self._pools.get().close()
 
-    def call(self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
+    def call[A: Contract, R: Contract](self, operation: ReadOperation[A, R], arguments: Sequence[A]) -> list[R]:
         """See `Reader`."""
         base = self._owners.get(operation.audience)
         if base is None:
@@ -97,7 +92,7 @@ class HttpReader:
             answers += answers_of(operation, self._post(operation, url, body), len(part))
         return answers
 
-    def _post(self, operation: ReadOperation[A, R], url: str, body: bytes) -> bytes:
+    def _post[A: Contract, R: Contract](self, operation: ReadOperation[A, R], url: str, body: bytes) -> bytes:
         owner, name = operation.audience, operation.name
         request = httpx2.Request(
             "POST",

@@ -5,11 +5,9 @@ audience, scope and purpose, and is bound to this call; its workload may call th
 Only then is the database queried. There are no listing, "latest" or administrative reads (SEC-08).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from http import HTTPStatus
-from typing import Any, TypeVar
+from typing import Any
 
 from oceanway.contracts.base import Contract
 from oceanway.contracts.reads import ReadOperation
@@ -18,10 +16,7 @@ from oceanway.pipeline.reads.errors import CallRefused
 from seapost.errors import ContractError, InvalidSetting, InvalidToken
 from seapost.transport import TokenVerifier
 
-A = TypeVar("A", bound=Contract)
-R = TypeVar("R", bound=Contract)
-
-ReadFunction = Callable[[Caller, Sequence[A]], Sequence[R | bytes]]
+type ReadFunction[A: Contract, R: Contract] = Callable[[Caller, Sequence[A]], Sequence[R | bytes]]
 """Answers a batch in order. Each result is a contract, or its canonical text assembled from stored bytes."""
 
 _Registered = tuple[ReadOperation[Any, Any], ReadFunction[Any, Any]]
@@ -49,7 +44,7 @@ class Serving:
         """Whether an operation of this name is registered, for any purpose."""
         return name in self._registered
 
-    def register(self, operation: ReadOperation[A, R], function: ReadFunction[A, R]) -> None:
+    def register[A: Contract, R: Contract](self, operation: ReadOperation[A, R], function: ReadFunction[A, R]) -> None:
         """Register the function that implements an operation.
 
         Raises:

@@ -1,7 +1,5 @@
 """Lets work loops poll rarely while the process that creates their work items receives nothing."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from threading import Condition

@@ -1,18 +1,10 @@
 """Keeps one failing work item from delaying the rest of its batch."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, TypeVar
+from collections.abc import Callable, Iterable, Sequence
 
 import psycopg
 
 from oceanway.pipeline.reads.errors import OwnerUnreadable
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
-
-ItemT = TypeVar("ItemT")
-ResultT = TypeVar("ResultT")
 
 
 def is_connection_lost(error: Exception) -> bool:
@@ -22,7 +14,7 @@ def is_connection_lost(error: Exception) -> bool:
     return isinstance(error, psycopg.OperationalError) and (error.sqlstate or "08").startswith(("08", "57P"))
 
 
-def isolated(
+def isolated[ItemT, ResultT](
     items: Sequence[ItemT],
     process: Callable[[Sequence[ItemT]], Iterable[ResultT]],
     on_failure: Callable[[ItemT, Exception], ResultT],
@@ -47,7 +39,9 @@ def isolated(
     return [result for part in halves for result in isolated(part, process, on_failure, is_fatal=is_fatal)]
 
 
-def isolating(prepare: Callable[[Sequence[ItemT]], Sequence[object]]) -> Callable[[Sequence[ItemT]], list[object]]:
+def isolating[ItemT](
+    prepare: Callable[[Sequence[ItemT]], Sequence[object]],
+) -> Callable[[Sequence[ItemT]], list[object]]:
     """Wrap a consumer's `prepare`, so that a read which fails for one event retries only that event."""
 
     def process(items: Sequence[ItemT]) -> Sequence[object]:

@@ -5,8 +5,6 @@ with exponential backoff while the step finds nothing or raises. A stop interrup
 first. A process that is killed loses nothing, because its leases expire (AMB-45).
 """
 
-from __future__ import annotations
-
 import os
 import random
 import socket
@@ -17,16 +15,13 @@ from collections.abc import Callable, Coroutine, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from threading import Event, Thread
-from typing import Final, Generic, NamedTuple, TypeVar, cast
+from typing import Final, NamedTuple, cast
 
 from oceanway.pipeline.reads.errors import OwnerUnreadable
 from oceanway.pipeline.works.activity import Activity
 from oceanway.pipeline.works.isolation import is_connection_lost, isolated
 from seapost.errors import InvalidSetting, Retry
 from seapost.internal import LoopHeartbeat, Reading, get_logger, metrics, write_timestamp
-
-WorkT = TypeVar("WorkT")
-OutcomeT = TypeVar("OutcomeT")
 
 LEASE: Final = timedelta(seconds=30)
 JITTER: Final = 0.25
@@ -48,14 +43,14 @@ class Backoff(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Later(Generic[WorkT]):
+class Later[WorkT]:
     """A work item that cannot finish now. Nothing is written for it, and it is retried after a backoff."""
 
     work: WorkT
     reason: str
 
 
-class LeaseWorker(ABC, Generic[WorkT, OutcomeT]):
+class LeaseWorker[WorkT, OutcomeT](ABC):
     """Processes leased work items in batches. A batch that fails is split until the failing items are alone.
 
     Attributes:
@@ -125,7 +120,7 @@ class LeaseWorker(ABC, Generic[WorkT, OutcomeT]):
                 errors.append(unhandled)
 
         for batch in self.batches([one for one in outcomes if not isinstance(one, Later)]):
-            _ = isolated(batch, write, failed, is_fatal=self.is_outage)
+            isolated(batch, write, failed, is_fatal=self.is_outage)
         if later:
             self.waiting.update(one.reason for one in later)
             self.retry(later)
@@ -133,7 +128,7 @@ class LeaseWorker(ABC, Generic[WorkT, OutcomeT]):
             raise errors[0]
 
 
-def _not_evaluated(work: WorkT, error: Exception) -> Later[WorkT]:
+def _not_evaluated[WorkT](work: WorkT, error: Exception) -> Later[WorkT]:
     _log.error("work_item_failed", exc_info=error)
     return Later(work, "owner_unreadable" if isinstance(error, OwnerUnreadable) else "processing_failed")
 
@@ -212,7 +207,7 @@ class WorkLoop:
             count = self._try_step()
             self.is_failing = count is None
             if count is None:
-                _ = stop.wait(_jittered(failing))
+                stop.wait(_jittered(failing))
                 failing = min(pace.failure_seconds_max, failing * 2)
                 continue
             failing = pace.failure_seconds_min
@@ -222,13 +217,13 @@ class WorkLoop:
                 if activity is not None:
                     activity.note()
                 if count < pace.batch:
-                    _ = stop.wait(pace.linger_seconds)
+                    stop.wait(pace.linger_seconds)
                 continue
             if activity is not None and activity.is_quiet and not stop.is_set():
                 if activity.rest(_jittered(rest)):
                     idle = pace.idle_seconds_min
                 continue
-            _ = stop.wait(_jittered(idle))
+            stop.wait(_jittered(idle))
             idle = min(pace.idle_seconds_max, idle * 2)
 
     def _try_step(self) -> int | None:

@@ -3,8 +3,6 @@
 A run's result also carries those of earlier runs, and its usage those of the agents that share it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import accumulate
 from typing import Any, Final, cast

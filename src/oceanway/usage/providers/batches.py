@@ -3,8 +3,6 @@
 That finding travels as a note (see `notes`), so a record keeps the identity that it has without it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from http import HTTPStatus
 from typing import Any, Final, NamedTuple, cast

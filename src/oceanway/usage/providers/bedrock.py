@@ -1,7 +1,5 @@
 """Reads the usage of Amazon Bedrock's Converse API. Cache counts are additional to the input count."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from oceanway.contracts.errors import InvalidValue

@@ -4,8 +4,6 @@ The client collects it in the member `NAME`. Only reading rules 3 bill its count
 separately.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any, Final

@@ -4,8 +4,6 @@ Gateways mix the fields of these formats, so they share a reader. Cache counts a
 Anthropic's top-level ones in an object that has no `prompt_tokens`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Reads Cohere's `usage` or `meta`. Cohere charges for `billed_units`, and only informs about the other counts."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from oceanway.contracts.errors import InvalidValue

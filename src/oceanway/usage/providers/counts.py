@@ -3,8 +3,6 @@
 Readers add and subtract inside `money.exact()`, which `oceanway.usage.reading.parse` enters.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field

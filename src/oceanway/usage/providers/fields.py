@@ -1,7 +1,5 @@
 """Reads the fields of a usage object, and finds the counts that no reader asked for."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from decimal import Decimal

@@ -3,8 +3,6 @@
 The prompt count includes cached tokens. Thoughts and the prompts of tools are additional to the other counts.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from typing import Any, Final

@@ -3,8 +3,6 @@
 The notes are members of `beside.NAME`, so they are no part of a record's identity.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 

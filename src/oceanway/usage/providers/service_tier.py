@@ -1,7 +1,5 @@
 """Reads the service tier that a usage object names."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final, cast

@@ -4,8 +4,6 @@ These are the reading rules 1, of release 0.2.0. Stored fingerprints and the IDs
 them, so the results must never change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final, cast
 

@@ -1,7 +1,5 @@
 """Refuses responses and streams whose last usage object is not that of the whole call."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Final, cast

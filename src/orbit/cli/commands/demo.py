@@ -1,7 +1,5 @@
 """`orbit demo`: run a sample workload under fault injection and verify that nothing was lost."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """`orbit dev`: a local server with its own PostgreSQL and a token."""
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 import tempfile

@@ -1,7 +1,5 @@
 """`orbit doctor`: checks the schema, the data and the server."""
 
-from __future__ import annotations
-
 import asyncio
 
 from orbit.cli.exit_codes import ExitCode

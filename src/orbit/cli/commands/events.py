@@ -1,7 +1,5 @@
 """`orbit events`: show the status of streams and subscriptions, and verify recorded histories."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
@@ -215,6 +213,6 @@ def _whole(seconds: float | None) -> int | None:
     return None if seconds is None else round(seconds)
 
 
-_ = app.command("cleanup")(retention.cleanup)
-_ = app.command("verify")(history.verify)
-_ = app.command("export")(history.export)
+app.command("cleanup")(retention.cleanup)
+app.command("verify")(history.verify)
+app.command("export")(history.export)

@@ -1,7 +1,5 @@
 """`orbit events verify` and `orbit events export`: check a recorded history against the delivery guarantees."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """`orbit retention` and `orbit events cleanup`."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from dataclasses import asdict

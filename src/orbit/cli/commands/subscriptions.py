@@ -1,7 +1,5 @@
 """`orbit subscriptions`: manage subscriptions without the credentials that own them."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """`orbit applications` and `orbit namespaces`."""
 
-from __future__ import annotations
-
 import typer
 
 from orbit.cli.exit_codes import ExitCode

@@ -1,7 +1,5 @@
 """Converts a handler's result or error to a response; framework error bodies are never sent (API-05, API-12)."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

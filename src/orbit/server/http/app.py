@@ -1,7 +1,5 @@
 """The ASGI application: routes for `OPERATIONS`, and problem details for all else (sections 14, 15, 19, 20)."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """The endpoints that submit, confirm or rerun several tasks in one request (TSK-11)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Reads a request body, enforcing limits on its media type, size and duration before any parsing."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

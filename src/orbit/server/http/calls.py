@@ -4,10 +4,8 @@ The token is authenticated and authorized inside the transaction that does the w
 here, so that a request without a well-formed token costs no transaction.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import Generic, TypedDict, TypeVar
+from typing import TypedDict
 
 from fastapi import Request
 
@@ -18,8 +16,6 @@ from orbit.server.http.query import read_query
 from orbit.wire.bodies import RequestBody
 from orbit.wire.strict_body import Given, read_request
 
-BodyT_co = TypeVar("BodyT_co", bound=RequestBody, covariant=True)
-
 
 class Identity(TypedDict):
     """The values that identify a repeated request (IDM-07, IDM-10)."""
@@ -29,33 +25,33 @@ class Identity(TypedDict):
 
 
 @dataclass(frozen=True, slots=True)
-class HttpCall(Generic[BodyT_co]):
+class HttpCall[BodyT: RequestBody]:
     """A call without an idempotency key."""
 
     token: TokenDigest
-    body: BodyT_co
+    body: BodyT
 
 
 @dataclass(frozen=True, slots=True)
-class KeyedCall(Generic[BodyT_co]):
+class KeyedCall[BodyT: RequestBody]:
     """A call with an idempotency key."""
 
     token: TokenDigest
-    body: BodyT_co
+    body: BodyT
     identity: Identity
-    given: Given[BodyT_co]
+    given: Given[BodyT]
 
 
-async def read_call(request: Request, model: type[BodyT_co]) -> HttpCall[BodyT_co]:
+async def read_call[BodyT: RequestBody](request: Request, model: type[BodyT]) -> HttpCall[BodyT]:
     """Read a call with a body."""
-    _ = read_query(request, ())
+    read_query(request, ())
     given = read_request(model, await read_body(request, bytes_max=model.bytes_max))
     return HttpCall(bearer(request), given.body)
 
 
-async def read_keyed_call(request: Request, model: type[BodyT_co]) -> KeyedCall[BodyT_co]:
+async def read_keyed_call[BodyT: RequestBody](request: Request, model: type[BodyT]) -> KeyedCall[BodyT]:
     """Read a call with a body and an idempotency key."""
-    _ = read_query(request, ())
+    read_query(request, ())
     given = read_request(model, await read_body(request, bytes_max=model.bytes_max))
     token = bearer(request)
     key = idempotency_key(request)
@@ -65,5 +61,5 @@ async def read_keyed_call(request: Request, model: type[BodyT_co]) -> KeyedCall[
 def read_caller(request: Request) -> TokenDigest:
     """Read a call without body and without query parameters."""
     token = bearer(request)
-    _ = read_query(request, ())
+    read_query(request, ())
     return token

@@ -5,8 +5,6 @@ the digest of the caller's token. A cursor of another list, filter, caller or fo
 caller who forges one can only select another position in its own list.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import hmac

@@ -3,8 +3,6 @@
 The log names the route, never the URL, whose query string may contain secrets (AUT-14, F87).
 """
 
-from __future__ import annotations
-
 from time import perf_counter
 from typing import Final
 

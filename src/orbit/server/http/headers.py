@@ -1,7 +1,5 @@
 """Reads the bearer token and the idempotency key from request headers (API-03, AUT-14, IDM-07)."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

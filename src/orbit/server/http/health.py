@@ -1,7 +1,5 @@
 """Health and readiness (OPS-05)."""
 
-from __future__ import annotations
-
 from fastapi import Request, Response
 
 from orbit.model.codes import ErrorCode

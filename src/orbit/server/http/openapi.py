@@ -4,8 +4,6 @@ The schemas of bodies, responses and problems, including their limits, come from
 operation lists its possible error codes.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from functools import cache

@@ -1,7 +1,5 @@
 """The description of one HTTP operation, and the error codes that follow from it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

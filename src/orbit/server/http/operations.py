@@ -1,7 +1,5 @@
 """The table of HTTP operations, from which the routes, checks and OpenAPI document are generated."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from orbit.model.codes import ErrorCode

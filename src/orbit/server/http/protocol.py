@@ -3,8 +3,6 @@
 Such a request never reaches the application. It has no path to name, so `instance` is `/`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from typing import override

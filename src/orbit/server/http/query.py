@@ -4,8 +4,6 @@ Error messages never echo an unknown name or a value, because clients may mistak
 accepted only in the header (AUT-14, F87).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """The endpoints of subscriptions and their deliveries (section 15)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from fastapi import Request, Response
@@ -63,7 +61,7 @@ class SubscriptionEndpoints:
         try:
             after = None if cursor is None else read_time_key(scope, cursor)
         except OrbitError:
-            _ = await self._subscriptions.list(token, status=status, queue=queue, limit=1, after=None)
+            await self._subscriptions.list(token, status=status, queue=queue, limit=1, after=None)
             raise
         page = await self._subscriptions.list(token, status=status, queue=queue, limit=limit, after=after)
         created_at, subscription_id = page.last or (None, "")
@@ -159,7 +157,7 @@ class SubscriptionEndpoints:
         try:
             after = None if cursor is None else read_sequence_key(scope, cursor)
         except OrbitError:
-            _ = await page(1, None)  # an authorization error takes precedence
+            await page(1, None)  # an authorization error takes precedence
             raise
         found = await page(limit, after)
         return page_response(found.items, scope.write(*found.last) if found.more and found.last else None)

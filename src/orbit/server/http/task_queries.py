@@ -1,7 +1,5 @@
 """The endpoints that list and inspect tasks."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial

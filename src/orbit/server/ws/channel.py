@@ -4,8 +4,6 @@ Works on any ASGI server. If the server offers the `orbit.batch` extension (`pro
 one write and the session is notified of a server shutdown.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, MutableMapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """State shared by the tasks of one session: its client, its transaction lock and its reason for closing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """How a connection ends: a last frame, if any, and a close code (section 16)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The endpoint `GET /v1/events/connect`: handshake, then a session (section 16)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 from typing import Final

@@ -4,8 +4,6 @@ In order: the service is ready, the subprotocol is offered, the Origin (if any) 
 has the action. The token is read only from the header; the query string is ignored.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Generator
 from urllib.parse import urlsplit
 

@@ -1,7 +1,5 @@
 """The uvicorn options for `orbit.events.v1`, required by every server that hosts the event endpoint."""
 
-from __future__ import annotations
-
 from typing import TypedDict
 
 from orbit.model.limits import CLIENT_FRAME_BYTES_MAX, PING_INTERVAL_SECONDS, PONG_SECONDS

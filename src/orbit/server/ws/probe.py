@@ -1,23 +1,19 @@
 """One periodic query on behalf of all of a server's connections (WSS-08, F87)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Generator, Sequence
 from contextlib import contextmanager
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.server.catalog import LogEvent
 from seapost.internal import get_logger
 
-KeyT = TypeVar("KeyT")
-
 _log: Final = get_logger("orbit.server", database_messages=False)
 
 
-class Probe(Generic[KeyT]):
+class Probe[KeyT]:
     """Passes its watchers' keys to `select` every `seconds`, and wakes those whose key it returns."""
 
     def __init__(self, select: Callable[[Sequence[KeyT]], Awaitable[Sequence[KeyT]]], seconds: float) -> None:

@@ -14,8 +14,6 @@ The application learns of a shutdown by one more message, `websocket.shutdown`, 
 message, `orbit.send`; the scope announces both under `extensions`, so that the endpoint also runs on other servers.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import secrets
@@ -220,7 +218,7 @@ class EventSocketProtocol(asyncio.Protocol):
             case "websocket.http.response.start":
                 status = HTTPStatus(message["status"])
                 fields = Headers(headers, Date=self._response.headers["Date"])
-                _ = fields.setdefault("Connection", "close")
+                fields.setdefault("Connection", "close")
                 self._response = Response(status.value, status.phrase, fields, b"")
             case "websocket.http.response.body":
                 self._response.body += message.get("body", b"")

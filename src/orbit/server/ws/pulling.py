@@ -5,8 +5,6 @@ processed. A waiting pull claims again when it is woken, by a commit of this pro
 connection's lock is not held while frames are sent, so ACKs can be processed meanwhile.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Sequence
 

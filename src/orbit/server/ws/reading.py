@@ -5,8 +5,6 @@ property test compares both with the published schema. Before schema validation,
 unique members, valid Unicode and no NaN or Infinity.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any, Final, Never, cast

@@ -9,8 +9,6 @@ before it sends the last frame and the close code. The first reason to close app
 lost authorization, a server shutdown or an internal error.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from datetime import UTC, datetime

@@ -5,8 +5,6 @@ Responses are sent in the order of the frames. A batch is formed once the connec
 last batch. Received ACKs are processed even if the client has disconnected, so they need not be sent again.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence

@@ -4,8 +4,6 @@ IDs, codes and times need no JSON escaping (client IDs were validated by pattern
 snapshot is inserted unchanged and never parsed (WSS-09).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from functools import lru_cache

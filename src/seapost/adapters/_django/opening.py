@@ -6,8 +6,6 @@ refusals, and replaces each closed connection whether or not the worker may have
 # pyright: basic
 # Django has no types of its own.
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Callable, Generator
 from contextlib import contextmanager

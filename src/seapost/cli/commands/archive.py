@@ -1,7 +1,5 @@
 """`seapost archive`: exports, verifies and test-restores archives."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from contextlib import ExitStack, contextmanager
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """`seapost backpressure`: sets and lists backlog limits, and what append does when one is reached."""
 
-from __future__ import annotations
-
 import asyncio
 from enum import StrEnum
 from typing import Annotated

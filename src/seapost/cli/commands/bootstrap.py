@@ -3,8 +3,6 @@
 Every command is safe to run again. `run` resumes; `run --finish` verifies everything and writes the report.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Generator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """`seapost console`: serves the web console."""
 
-from __future__ import annotations
-
 from seapost import console as web
 from seapost.console.command import (
     PORT,

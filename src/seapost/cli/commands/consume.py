@@ -1,7 +1,5 @@
 """`seapost consume`: runs inboxes that receive their deliveries through a broker."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

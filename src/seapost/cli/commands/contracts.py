@@ -1,7 +1,5 @@
 """`seapost contracts`: publish the contracts for other languages, and check the published vectors."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """`seapost demo`: shows exactly-once effects while processes are killed."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from typing import Annotated
 

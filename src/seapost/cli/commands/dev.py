@@ -1,7 +1,5 @@
 """`seapost dev`: runs an application's routes and inboxes during development."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 from functools import partial
 from typing import Annotated

@@ -1,7 +1,5 @@
 """`seapost dispatch`: runs the dispatcher, which sends due deliveries to consumers and records the outcomes."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

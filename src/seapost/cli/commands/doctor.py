@@ -1,7 +1,5 @@
 """`seapost doctor`: checks that the schema matches this release and that the server can uphold its guarantees."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import replace

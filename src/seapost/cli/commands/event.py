@@ -1,7 +1,5 @@
 """`seapost event`: shows a stored event and the state of its deliveries."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from dataclasses import replace

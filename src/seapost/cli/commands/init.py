@@ -1,7 +1,5 @@
 """`seapost init`: creates the schema, a settings file and a key pair. Idempotent."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Generator, Mapping
@@ -133,7 +131,7 @@ def _settings_file(file: Path, dsn: str | None, consumer_dsn: str | None, embedd
         else _database_lines(consumer_dsn, "SEAPOST_CONSUMER_DSN", embedded, "consumer", file.absolute().parent),
     )
     with file.open("x", encoding="utf-8") as stream:
-        _ = stream.write(text)
+        stream.write(text)
     return Done(str(file), "written")
 
 

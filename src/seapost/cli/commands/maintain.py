@@ -1,7 +1,5 @@
 """`seapost maintain`: one pass of the maintenance policy."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from typing import Annotated
 

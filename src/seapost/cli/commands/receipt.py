@@ -1,7 +1,5 @@
 """`seapost receipt`: validates a receipt and its digest, and optionally compares it with a database."""
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 from collections.abc import Mapping

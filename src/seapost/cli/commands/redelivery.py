@@ -1,7 +1,5 @@
 """`seapost redelivery`: manages redelivery jobs and their authorizations. `start_redelivery.py` starts them."""
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import shlex

@@ -1,7 +1,5 @@
 """`seapost routes`: shows, compares and applies an application's routes (SET-*)."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Annotated, Final

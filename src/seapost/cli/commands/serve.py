@@ -1,7 +1,5 @@
 """`seapost serve`: runs the HTTP receiver for a consumer's inboxes."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

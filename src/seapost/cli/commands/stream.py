@@ -1,7 +1,5 @@
 """`seapost stream`: shows what a subscriber is missing, and repairs it from the producer."""
 
-from __future__ import annotations
-
 import asyncio
 from enum import StrEnum
 from typing import Annotated, Final

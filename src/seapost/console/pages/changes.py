@@ -1,7 +1,5 @@
 """The preview and the confirmation of Retry, Retire and Cancel (RTY-06, RTY-07, TSK-41)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 from uuid import UUID

@@ -1,7 +1,5 @@
 """The list of unfinished deliveries."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import Final

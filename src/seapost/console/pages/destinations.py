@@ -1,7 +1,5 @@
 """The overview, and one destination with its controls."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC
 from typing import Final

@@ -1,7 +1,5 @@
 """Event search, and one event's history."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

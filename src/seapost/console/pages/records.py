@@ -1,7 +1,5 @@
 """The pages without actions: routes, projections, archives, retention and the audit log."""
 
-from __future__ import annotations
-
 from starlette.responses import Response
 
 from seapost.console.glances import backlog

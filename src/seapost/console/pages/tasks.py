@@ -1,7 +1,5 @@
 """The first page of a project that has tasks."""
 
-from __future__ import annotations
-
 from starlette.responses import Response
 
 from seapost.console.glances import last_runs

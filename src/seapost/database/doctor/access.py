@@ -1,7 +1,5 @@
 """Catalog queries for the schema itself, its roles and database-wide objects; see `catalog`."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from seapost.database.doctor.catalog import granted

@@ -3,16 +3,13 @@
 Only superusers and members of pg_monitor can see the snapshots of other roles.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from psycopg import AsyncConnection
 
 from seapost.database.doctor import access
 from seapost.database.doctor.finding import Finding, FindingKind
-
-if TYPE_CHECKING:
-    from psycopg import AsyncConnection
 
 SNAPSHOT_SECONDS: Final = 300.0
 NOTIFICATION_QUEUE_SHARE_MAX: Final = 0.1

@@ -9,8 +9,6 @@ The queries use only catalogs that every role can read, and the caller sets the 
 options only the planner estimates are compared, because some servers add options of their own.
 """
 
-from __future__ import annotations
-
 from typing import Final, LiteralString
 
 

@@ -1,7 +1,5 @@
 """Compares two sets of schema objects and reports the missing, unexpected and changed ones."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import pairwise
 

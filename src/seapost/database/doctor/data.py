@@ -4,8 +4,6 @@ The checks are generated from the catalog, so they cover new tables. Each genera
 query returns a description of the problem, or no row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The results of `seapost doctor`: one finding per difference, defect, warning or skipped check."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum

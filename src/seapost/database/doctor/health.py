@@ -1,11 +1,10 @@
 """Checks other than schema drift: migration history, server settings, login roles and default partitions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import psycopg
+from psycopg import AsyncConnection
 
 from seapost.database.doctor import access
 from seapost.database.doctor.finding import Finding, FindingKind, drift
@@ -15,9 +14,6 @@ from seapost.database.installer.migrations import Phase
 from seapost.database.installer.plan import refuse_changed, refuse_newer, without_rows
 from seapost.database.installer.server import SERVER_VERSION_MIN
 from seapost.database.installer.tree import SchemaBundle
-
-if TYPE_CHECKING:
-    from psycopg import AsyncConnection
 
 NEWER: Final = "newer schema"
 LOCK_TABLE_SHARE_MAX: Final = 0.5

@@ -5,8 +5,6 @@ the server's major version. One entry, such as `partition event/*`, stands for a
 for each family of objects that functions create at run time, such as the back-pressure gates of destinations.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

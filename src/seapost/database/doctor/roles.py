@@ -1,7 +1,5 @@
 """Recognizes single-role mode, and adapts the expected owners and privileges to it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import psycopg

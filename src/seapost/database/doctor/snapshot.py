@@ -1,15 +1,12 @@
 """Reads all catalog properties of one schema that a release determines, in one transaction."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, LiteralString, TypeAlias
+from typing import Final, LiteralString, TypeAlias
+
+from psycopg import AsyncConnection
 
 from seapost.database.doctor import access, catalog
 from seapost.database.installer.tree import SchemaBundle
-
-if TYPE_CHECKING:
-    from psycopg import AsyncConnection
 
 Json: TypeAlias = "bool | int | float | str | list[Json] | dict[str, Json] | None"
 Properties: TypeAlias = dict[str, Json]

@@ -5,22 +5,18 @@ created as a temporary view, the server deparses both, and the transaction is ro
 privileges, only TEMPORARY on the database and a session that is not read-only.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncGenerator, Iterable
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Final, LiteralString, cast
+from typing import Final, LiteralString, cast
 
 import psycopg
+from psycopg import AsyncConnection
 
 from seapost.database.doctor.finding import Finding, FindingKind, drift
 from seapost.database.installer.objects import ObjectKind, SqlObject
 from seapost.database.installer.statements import split
 from seapost.database.installer.tree import SqlTree
-
-if TYPE_CHECKING:
-    from psycopg import AsyncConnection
 
 _TEMPORARY: Final = "seapost_doctor_view"
 _DEFINITION: Final = """

@@ -1,7 +1,5 @@
 """Installs migrations, functions, views, privileges and roles from SQL files."""
 
-from __future__ import annotations
-
 from seapost.database.installer.check import check_schema, check_schema_async
 from seapost.database.installer.install import migrate
 from seapost.database.installer.ownership import RoleMode

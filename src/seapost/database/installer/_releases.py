@@ -4,8 +4,6 @@ It is a comment on the installer's own function, so every role can read it in ev
 releases read it: add fields, but never change one.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import asdict, dataclass

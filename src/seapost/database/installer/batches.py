@@ -1,7 +1,5 @@
 """Applies many object files in one round trip: every new test database needs hundreds."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Identifies the sessions that block a migration (F63)."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import dataclass
 from types import TracebackType

@@ -1,7 +1,5 @@
 """Startup check that the database schema matches this release."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

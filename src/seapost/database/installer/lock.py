@@ -5,8 +5,6 @@ which would block the running installer's `create index concurrently`. The serve
 session ends.
 """
 
-from __future__ import annotations
-
 import hashlib
 import threading
 import time

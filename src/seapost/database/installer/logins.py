@@ -1,7 +1,5 @@
 """Grants existing logins the roles that a worker needs."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

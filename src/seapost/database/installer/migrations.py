@@ -9,8 +9,6 @@ previous release needed, and runs on request. Header lines control how a file ru
     -- rollback: 0.13.0     only that release still can, if it was installed; this is the first migration after it
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ validated together at the end, so functions can be created in any order. Views a
 functions, in dependency order.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet

@@ -4,22 +4,17 @@ A migration marks them with a comment and leaves them, with their grants, for th
 the marked ones. Unlike a row of `schema_object`, a comment names one overload, and every role can read it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable, Sequence
 from collections.abc import Set as AbstractSet
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, LiteralString, cast
+from typing import Final, LiteralString, cast
 
 import psycopg
-from psycopg import sql
+from psycopg import AsyncConnection, Connection, sql
 
 from seapost.database.installer.objects import ObjectKey, ObjectKind
 from seapost.model.errors import UnsupportedDatabase
-
-if TYPE_CHECKING:
-    from psycopg import AsyncConnection, Connection
 
 MARK: Final = "Obsolete: only an earlier release uses this."
 """Stored in databases, so it never changes."""

@@ -1,7 +1,5 @@
 """Chooses the role that owns a schema, and builds the statements that restore its ownership after a restore."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """The migration plan: the steps that upgrade a database to this release, printable before they run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum

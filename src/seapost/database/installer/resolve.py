@@ -1,7 +1,5 @@
 """Records an operator's resolution of an interrupted migration of a stepwise tree."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Checks the server and the installing user, and creates the cluster-wide roles."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

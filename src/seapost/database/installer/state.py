@@ -4,13 +4,11 @@ They exist before any database function does, so this is the only Python module 
 other tables are written by database functions.
 """
 
-from __future__ import annotations
-
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from importlib import resources
-from typing import TYPE_CHECKING, Final, LiteralString, cast
+from typing import Final, LiteralString, cast
 
 import psycopg
 from psycopg import Connection, sql
@@ -22,9 +20,6 @@ from seapost.database.installer.objects import ObjectKey, ObjectKind, SqlObject
 from seapost.database.installer.obsolete import Installed, read_installed
 from seapost.database.installer.tree import SchemaBundle, SqlTree
 from seapost.model.commands import as_typed
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 BOOTSTRAP: Final = "bootstrap"
 ROLES: Final = "roles"

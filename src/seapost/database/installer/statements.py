@@ -4,8 +4,6 @@ This is a scanner, not a parser: it recognizes comments, quotes and dollar quote
 semicolons. Bodies in `begin atomic … end` are not supported; write `$$ … $$`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Taken one by one as the statements need them, they deadlock with running process
 orders, and PostgreSQL may then abort the application's transaction instead of the migration.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Reads a tree of SQL files: Seapost's own, or an application's."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from functools import cache

@@ -2,8 +2,6 @@
 # pyright: basic
 # Celery has no types of its own.
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any, Final

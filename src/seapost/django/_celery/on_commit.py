@@ -5,8 +5,6 @@ A commit callback is lost in a crash, and Django skips it if an earlier one rais
 # pyright: basic
 # Celery and Django have no types of their own.
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import wraps
 from typing import Any

@@ -2,8 +2,6 @@
 # pyright: basic
 # Celery and Kombu have no types of their own.
 
-from __future__ import annotations
-
 import sys
 import time
 from base64 import b64decode

@@ -2,8 +2,6 @@
 # pyright: basic
 # Celery and Kombu have no types of their own.
 
-from __future__ import annotations
-
 from functools import cached_property, lru_cache, partial
 from threading import Event
 from typing import Any, Final

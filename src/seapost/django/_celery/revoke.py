@@ -6,8 +6,6 @@ task now, they discard it, with Celery's usual result, signal and event.
 # pyright: basic
 # Celery and Django have no types of their own.
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import replace

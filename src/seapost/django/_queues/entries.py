@@ -2,8 +2,6 @@
 # pyright: basic
 # Django has no types of its own.
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from importlib.util import find_spec

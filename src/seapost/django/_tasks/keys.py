@@ -2,11 +2,9 @@
 # pyright: basic
 # Django has no types of its own.
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 from dataclasses import dataclass
-from typing import Any, Final, ParamSpec, Protocol, TypeVar, cast
+from typing import Any, Final, Protocol, cast
 
 from seapost.adapters._django.routing import project_alias
 from seapost.adapters.django import _append_unless_held
@@ -16,20 +14,17 @@ from seapost.django._tasks.packages import Task, TaskResult
 from seapost.outbox.append import Key
 from seapost.tasks.unique import UniqueKey, checked_key
 
-Given = ParamSpec("Given")
-ResultT_co = TypeVar("ResultT_co", covariant=True)
-
 _IGNORED: Final = "never gets AlreadyEnqueued"
 
 
-class Enqueuer(Protocol[Given, ResultT_co]):
+class Enqueuer[**Given, ResultT](Protocol):
     """What `unique` keeps of a task."""
 
-    def enqueue(self, /, *args: Given.args, **kwargs: Given.kwargs) -> ResultT_co:
+    def enqueue(self, /, *args: Given.args, **kwargs: Given.kwargs) -> ResultT:
         """As the task's. Raises `AlreadyEnqueued` while a call with the key waits or runs."""
         ...
 
-    async def aenqueue(self, /, *args: Given.args, **kwargs: Given.kwargs) -> ResultT_co:
+    async def aenqueue(self, /, *args: Given.args, **kwargs: Given.kwargs) -> ResultT:
         """The same as `enqueue`, in a coroutine."""
         ...
 
@@ -66,7 +61,7 @@ KEYED: Final[ContextVar[Keyed | None]] = ContextVar("seapost_unique", default=No
 """Carries the key to the backend, because Django's `enqueue` passes on only the task's arguments."""
 
 
-def unique(task: Enqueuer[Given, ResultT_co], key: Key | None) -> Enqueuer[Given, ResultT_co]:
+def unique[**Given, ResultT](task: Enqueuer[Given, ResultT], key: Key | None) -> Enqueuer[Given, ResultT]:
     """As `using(unique=key)` of a `Queue`'s task: `unique(export, user.pk).enqueue(...)`. Other backends ignore it.
 
     Raises:

@@ -2,8 +2,6 @@
 # pyright: basic
 # Django has no types of its own.
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from uuid import NAMESPACE_OID, uuid5

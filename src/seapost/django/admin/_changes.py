@@ -2,8 +2,6 @@
 # pyright: basic
 # Django has no types of its own.
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from functools import partial

@@ -1,7 +1,5 @@
 """The tables above the admin's list: the tasks, the schedules, and how many deliveries each filter has."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 from urllib.parse import urlencode

@@ -79,7 +79,7 @@ class Children:
             self._end_idle(0)
             await asyncio.sleep(CLOSE_POLL_SECONDS)
         if self._tender is not None and self._tender.cancel():
-            _ = await asyncio.wait([self._tender])
+            await asyncio.wait([self._tender])
 
     def _take_idle(self) -> Interpreter | None:
         """The one that worked last, so that the others can end. One that has died meanwhile costs no attempt."""
@@ -99,7 +99,7 @@ class Children:
         except OSError as error:
             raise NoProcess(f"The worker could not start a process: {error.strerror}.") from None
         child.send(given)
-        _ = self._loop.call_soon_threadsafe(self._start_tending, context=Context())
+        self._loop.call_soon_threadsafe(self._start_tending, context=Context())
         return child
 
     def _release(self, child: Interpreter, supervision: Supervision, task: str) -> int | None:

@@ -4,8 +4,6 @@ The child runs the same function as a thread would, and logs its own failure. So
 exception of the application is ever pickled.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """How a child gets the application: by imports and the worker's initializer, and never from its memory (DLV-31)."""
 
-from __future__ import annotations
-
 import os
 import pickle
 import sys

@@ -1,7 +1,5 @@
 """What a queue needs to start children. The worker completes it when it starts."""
 
-from __future__ import annotations
-
 import pickle
 from collections.abc import Callable
 from dataclasses import dataclass

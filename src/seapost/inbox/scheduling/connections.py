@@ -1,7 +1,5 @@
 """Where the transactions of an inbox get their connections."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from seapost.database.pool import AsyncPool, SyncPool

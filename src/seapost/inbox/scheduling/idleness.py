@@ -1,7 +1,5 @@
 """Notices when handlers that sit idle in their transactions keep other events from getting a connection."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from time import monotonic

@@ -3,8 +3,6 @@
 The claim decides what a failure means for later calls; see `line_retried`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping, Sequence
 
 from seapost.inbox.examine import Accepted

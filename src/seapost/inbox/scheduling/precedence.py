@@ -3,8 +3,6 @@
 Otherwise a slow handler would take the connection between any two claims of quick events.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

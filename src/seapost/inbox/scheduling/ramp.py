@@ -3,8 +3,6 @@
 The limit grows after a round of calls has succeeded, and halves when more calls have made them slower or fail more.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, field
 from enum import Enum, auto

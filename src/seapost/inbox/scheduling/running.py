@@ -5,8 +5,6 @@ other failure the suspected event runs again alone; if no event is suspected, th
 handler's failure names no event, so its batch is halved too, unless that would take too long.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field
 from time import monotonic

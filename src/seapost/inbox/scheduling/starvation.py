@@ -1,7 +1,5 @@
 """Tells whether a call starves the event loop, which also renews leases and writes receipts (DLV-24)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from functools import lru_cache, partial

@@ -1,7 +1,5 @@
 """The exit codes of every command. 0 means that all requested work is complete (F85)."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Final
 

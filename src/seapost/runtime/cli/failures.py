@@ -1,7 +1,5 @@
 """Converts an exception to a one-line message and an exit code, without a traceback (F85)."""
 
-from __future__ import annotations
-
 import os
 import traceback
 from dataclasses import dataclass

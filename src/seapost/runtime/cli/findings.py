@@ -1,7 +1,5 @@
 """The output of the `doctor` commands."""
 
-from __future__ import annotations
-
 from itertools import takewhile
 from typing import Annotated, Final
 

@@ -1,7 +1,5 @@
 """Options and arguments shared by several commands, for consistent names and help texts."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated

@@ -5,8 +5,6 @@ Control characters, terminal sequences and direction marks in text from a databa
 producer's data cannot control an operator's terminal (F88).
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import unicodedata
@@ -204,7 +202,7 @@ class Output:
 def write_stdout(text: str) -> None:
     """Write and flush, so that a write error is raised before the command reports success."""
     try:
-        _ = sys.stdout.write(text)
+        sys.stdout.write(text)
         sys.stdout.flush()
     except BrokenPipeError:
         raise StdoutClosed from None

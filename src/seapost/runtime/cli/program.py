@@ -43,7 +43,7 @@ def new_program(name: str, summary: str, epilog: str) -> typer.Typer:
         pretty_exceptions_enable=False,
         context_settings={"help_option_names": ["-h", "--help"]},
     )
-    _ = app.callback()(_root)
+    app.callback()(_root)
     return app
 
 
@@ -68,13 +68,13 @@ def add_commands(
     for name in [first] if first in commands else [] if first == "--version" else commands:
         panel = headings.get(name, "Advanced") if panels else None
         if summaries and arguments and commands.keys().isdisjoint(arguments):
-            _ = app.command(name, help=summaries[name], rich_help_panel=panel)(lambda: None)
+            app.command(name, help=summaries[name], rich_help_panel=panel)(lambda: None)
             continue
         found = pkgutil.resolve_name(f"{package}.{commands[name]}")
         if isinstance(found, typer.Typer):
             app.add_typer(found, name=name, rich_help_panel=panel)
         else:
-            _ = app.command(name, rich_help_panel=panel)(found)
+            app.command(name, rich_help_panel=panel)(found)
 
 
 def _without_flag_types(command: Any, parent: typer.Context | None = None) -> Any:  # noqa: ANN401 - private classes

@@ -3,8 +3,6 @@
 This module is slow to import, so `output` loads it only for a terminal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Sequence
 from contextlib import contextmanager
 

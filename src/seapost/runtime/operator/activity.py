@@ -1,7 +1,5 @@
 """Turns the per-minute reports of dispatchers into throughput and latency series."""
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Collection

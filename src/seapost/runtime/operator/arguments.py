@@ -1,7 +1,5 @@
 """Validates the operator client's arguments and cursors."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from datetime import UTC, datetime

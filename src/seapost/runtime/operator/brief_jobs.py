@@ -1,7 +1,5 @@
 """Runs a redelivery job within a web request. Nobody would resume it, so it ends with the request."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import timedelta
 from time import monotonic
@@ -46,5 +44,5 @@ async def run_briefly(
     for one in await jobs.jobs():
         is_old = one.state == "running" and one.started_at < job.started_at - ABANDONED_AFTER
         if is_old and one.idempotency_key.startswith(("admin-", "console-")):
-            _ = await jobs.cancel(one.idempotency_key)
+            await jobs.cancel(one.idempotency_key)
     return job

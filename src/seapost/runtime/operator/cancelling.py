@@ -1,7 +1,5 @@
 """Cancel, as the console and Django's admin offer it for one job: what it would do, and what it has done (TSK-41)."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 from seapost.model.errors import UnknownEvent

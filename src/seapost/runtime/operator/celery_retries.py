@@ -1,7 +1,5 @@
 """A task of Celery that retries itself finishes its call and stores another. To an operator, both are one call."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from uuid import UUID
 

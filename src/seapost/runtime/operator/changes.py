@@ -1,7 +1,5 @@
 """Retry and Retire, as the console and Django's admin offer them: a preview, the change, and what to say about it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence

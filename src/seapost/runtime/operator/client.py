@@ -1,7 +1,5 @@
 """The operator client: inspects and manages an outbox."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Collection
 from contextlib import aclosing, asynccontextmanager
 from copy import copy

@@ -1,7 +1,5 @@
 """The connections that the operator client reads with."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time
@@ -70,7 +68,7 @@ class Readers:
         with Path(os.devnull).open("wb") as nowhere:
             for connection, _, _ in self._open.values():
                 if not connection.closed:
-                    _ = os.dup2(nowhere.fileno(), connection.fileno(), inheritable=False)
+                    os.dup2(nowhere.fileno(), connection.fileno(), inheritable=False)
 
     async def _discard_if_lost(self, section: str) -> None:
         if section not in self._open:

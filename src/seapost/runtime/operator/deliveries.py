@@ -1,7 +1,5 @@
 """Lists unfinished deliveries in short statements, until the page is full or time is up."""
 
-from __future__ import annotations
-
 import re
 import time
 from dataclasses import replace

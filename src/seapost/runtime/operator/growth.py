@@ -1,7 +1,5 @@
 """Reports a retention policy that is missing or does not run."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Reads an event's deliveries and attempts, and verifies its receipts from the stored bytes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from hashlib import sha256
 from typing import Final

@@ -1,7 +1,5 @@
 """The operator client's redelivery jobs."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager
 from datetime import datetime

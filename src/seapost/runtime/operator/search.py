@@ -1,7 +1,5 @@
 """Searches events by scanning the primary key backwards in short statements, until the page is full or time is up."""
 
-from __future__ import annotations
-
 import time
 from datetime import UTC, datetime, timedelta
 from typing import Final

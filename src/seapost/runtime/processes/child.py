@@ -1,7 +1,5 @@
 """One supervised dispatcher. It receives its job, and then the number of stop signals, over an inherited socket."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal
@@ -45,8 +43,8 @@ class _Parent:
 
         # systemd signals both this process and the supervisor, which must not count as two signals.
         for number in STOP_SIGNALS:
-            _ = loop.remove_signal_handler(number)
-            _ = signal.signal(number, lambda _number, _frame: self._stop(1))
+            loop.remove_signal_handler(number)
+            signal.signal(number, lambda _number, _frame: self._stop(1))
         self._notify = lambda: loop.call_soon_threadsafe(catch_up)
         catch_up()
 
@@ -58,10 +56,10 @@ class _Parent:
 
     def _stop(self, signals: int) -> None:
         if not self._signals:
-            _ = exit_after(self._job.stop_seconds_max, "the dispatcher did not stop in time")
+            exit_after(self._job.stop_seconds_max, "the dispatcher did not stop in time")
         self._signals = max(self._signals, signals)
         with suppress(RuntimeError):  # the event loop has ended
-            _ = self._notify()
+            self._notify()
 
 
 def _plan(job: Job, index: int, parent: _Parent) -> dispatching.Work:
@@ -102,7 +100,7 @@ def main(index: int, descriptor: int) -> int:
         parent.send(Stopped(report))
         return code
     finally:
-        _ = exit_after(job.stop_seconds_max, "a thread of the application did not end")
+        exit_after(job.stop_seconds_max, "a thread of the application did not end")
 
 
 if __name__ == "__main__":

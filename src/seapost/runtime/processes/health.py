@@ -1,7 +1,5 @@
 """Health checks and metrics of all children, fetched from their loopback monitors for each request."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -1,7 +1,5 @@
 """Messages between the supervisor and its children, and each child's share of the limits."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final

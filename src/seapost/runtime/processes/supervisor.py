@@ -4,8 +4,6 @@ Children are fresh interpreters. A fork server would die, and lose their exit co
 service, and its children skip the exit handlers that flush an application's traces and error reports.
 """
 
-from __future__ import annotations
-
 import math
 import signal
 import subprocess
@@ -78,8 +76,8 @@ class _Child:
 
     def close(self) -> None:
         self.process.kill()
-        _ = self.process.wait()
-        _ = self.poll()
+        self.process.wait()
+        self.poll()
         self._connection.close()
 
     def report(self) -> dict[str, object]:
@@ -118,17 +116,17 @@ class Supervisor:
             ChildFailed: a child could not start. The others have been stopped.
         """
         monitor = self._job.settings.monitor
-        _ = dsn_of(self._job.settings.database)  # starts an embedded server once
+        dsn_of(self._job.settings.database)  # starts an embedded server once
         with ExitStack() as stack:
             for number in STOP_SIGNALS:
-                _ = stack.callback(signal.signal, number, signal.signal(number, self._count_signal))
+                stack.callback(signal.signal, number, signal.signal(number, self._count_signal))
             if monitor.port is not None:
                 health = Health(self._ports)
                 port = stack.enter_context(
                     monitoring(monitor.host, monitor.port, health.progress, health.obstacles, health.exposition)
                 )
                 _LOG.info(LogEvent.SERVER_STARTED, address=base_url(monitor.host, port))
-            _ = stack.callback(self._stop)
+            stack.callback(self._stop)
             while not self._signals:
                 for slot in self._slots:
                     self._check(slot)

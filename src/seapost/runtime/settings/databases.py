@@ -1,7 +1,5 @@
 """Decides which database each section names when several sources of settings give one, or none does."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Reads settings from environment variables, including the names of destinations and subscriptions."""
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

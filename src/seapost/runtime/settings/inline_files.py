@@ -1,7 +1,5 @@
 """Turns the PEM text of a variable into a file, for the libraries that take certificates and keys only by path."""
 
-from __future__ import annotations
-
 import os
 import re
 import tempfile
@@ -32,5 +30,5 @@ def file_with(text: str) -> Path:
     else:
         _kept.append(tempfile.NamedTemporaryFile())  # noqa: SIM115 - removed when the process ends
         path = Path(_kept[-1].name)
-    _ = path.write_bytes("".join(f"{line}\n" for line in lines if line).encode(errors="replace"))
+    path.write_bytes("".join(f"{line}\n" for line in lines if line).encode(errors="replace"))
     return path

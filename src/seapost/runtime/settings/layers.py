@@ -1,7 +1,5 @@
 """Describes settings: their path, type, default and environment variable, and the source of a given value."""
 
-from __future__ import annotations
-
 import dataclasses
 import re
 from collections.abc import Iterator, Sequence

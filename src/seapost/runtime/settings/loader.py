@@ -3,15 +3,13 @@
 Each value keeps its source, so that an error can name it. Errors never quote a value, which may be a secret.
 """
 
-from __future__ import annotations
-
 import logging
 import tomllib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
@@ -22,13 +20,13 @@ from seapost.runtime.settings.layers import MANY, Given, Layer, Place, SettingFi
 
 __all__ = ["find_file", "load_model"]
 
-SectionT = TypeVar("SectionT")
-ModelT = TypeVar("ModelT", bound=BaseModel)
 
 _NEVER_EMPTY: Final = ("integer", "number", "true or false", "one of ")
 
 
-def load_model(model: type[ModelT], *, prefix: str, file: Path | None, environment: Mapping[str, str]) -> ModelT:
+def load_model[ModelT: BaseModel](
+    model: type[ModelT], *, prefix: str, file: Path | None, environment: Mapping[str, str]
+) -> ModelT:
     """Load a model whose fields are sections from `<prefix><SECTION>_<NAME>` variables and a TOML file.
 
     Values, including relative paths, reach the model as they were written.
@@ -160,7 +158,7 @@ def _under(folder: Path, value: object, shape: Shape) -> object:
     return value
 
 
-def validate_section(model: type[SectionT], place: Place, layer: Layer, **fixed: object) -> SectionT:
+def validate_section[SectionT](model: type[SectionT], place: Place, layer: Layer, **fixed: object) -> SectionT:
     """Build one section, or raise `InvalidSetting` naming the setting, its rule and its source."""
     given = {key[-1]: item for key, item in layer.items() if key[:-1] == place}
     values = {name: item.value for name, item in given.items()} | fixed

@@ -1,7 +1,5 @@
 """The `[maintenance]` section of the settings."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pydantic import BaseModel, ConfigDict, Field, SecretStr

@@ -1,7 +1,5 @@
 """The `[subscriptions.NAME]` sections of the settings. NAME is the stream's."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated

@@ -4,8 +4,6 @@ A broker delivers at least once while it keeps its data, and may lose any of it.
 recreate what they need and go on; noticing the loss is the caller's task.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

@@ -2,8 +2,6 @@
 
 # pyright: reportUnknownMemberType=false, reportUnknownArgumentType=false
 
-from __future__ import annotations
-
 import asyncio
 import re
 import string

@@ -6,8 +6,6 @@ it would go on expecting the lost cluster's topic IDs and leader epochs.
 
 # pyright: reportUnknownMemberType=false, reportUnknownVariableType=false
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

@@ -2,8 +2,6 @@
 
 # pyright: reportUnknownMemberType=false, reportUnknownVariableType=false, reportUnknownArgumentType=false
 
-from __future__ import annotations
-
 import time
 from collections.abc import Generator, Iterable
 from contextlib import contextmanager, suppress

@@ -5,8 +5,6 @@ Kafka answers one request at a time on a connection, so a member's own requests 
 
 # pyright: reportUnknownMemberType=false, reportUnknownVariableType=false, reportUnknownArgumentType=false
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

@@ -1,7 +1,5 @@
 """The client options that follow from a Kafka URL and its settings, and the client's errors in safe words."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any, Final

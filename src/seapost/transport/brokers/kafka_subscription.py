@@ -2,15 +2,13 @@
 
 # pyright: reportUnknownMemberType=false, reportUnknownVariableType=false, reportUnknownArgumentType=false
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
 from datetime import datetime
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import confluent_kafka
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
@@ -52,8 +50,6 @@ _PASSING: Final = frozenset(
     }
 )
 """Errors from which a member recovers by itself. Leaving the group would start another rebalance."""
-
-ResultT = TypeVar("ResultT")
 
 
 class KafkaSubscription:
@@ -170,7 +166,7 @@ class KafkaSubscription:
             self._thread.shutdown(wait=False)
             await asyncio.wait([leaving], timeout=CALL_SECONDS)
 
-    async def _call(self, work: Callable[[Consumer], ResultT]) -> ResultT:
+    async def _call[ResultT](self, work: Callable[[Consumer], ResultT]) -> ResultT:
         def run() -> ResultT:
             try:
                 if self._consumer is None:

@@ -1,7 +1,5 @@
 """Publishing for a client that confirms one message per call: keys run side by side, each in order."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence

@@ -3,8 +3,6 @@
 A queue holds only what is published after it is bound. Messages are `mandatory`: without a queue, none is confirmed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import ssl

@@ -4,8 +4,6 @@ The server checks a permission before it looks at the object or the arguments. S
 for a missing object, shows whether the real one would be allowed.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import asynccontextmanager, suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """Chooses a broker by the scheme of its URL. A broker's client library is imported only when it is used."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from pathlib import Path
 from typing import Final, NamedTuple

@@ -3,8 +3,6 @@
 The server announces that limit in a second INFO after the login, which the client library reads and discards.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import Mapping

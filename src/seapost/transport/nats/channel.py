@@ -1,7 +1,5 @@
 """Carries the messages that follow a request, over core NATS, and detects a disconnected peer."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import time

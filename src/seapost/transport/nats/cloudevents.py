@@ -3,8 +3,6 @@
 The dispatcher writes the receipt itself, so it is a `PublishReceipt`, and only routes that expect one are sent.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """A connection to NATS that is opened in the background and reopened for as long as it is needed."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator

@@ -1,7 +1,5 @@
 """The consumer's side: pulls requests from the shared durable consumer and returns signed results."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Coroutine

@@ -4,8 +4,6 @@ request (through the stream) → offer → start → results. Each side has a fr
 binds both subjects and the body, so a recorded message is useless in any other exchange.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from enum import StrEnum

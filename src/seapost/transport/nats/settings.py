@@ -1,7 +1,5 @@
 """The settings of a NATS destination. Every command loads this module, so it imports little."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import ClassVar, Literal
 

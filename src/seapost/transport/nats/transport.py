@@ -1,7 +1,5 @@
 """The dispatcher's side: publishes batches to the stream and waits for the consumer's signed results (BRK-01)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Records that a sealed archive has moved or is lost."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from contextlib import contextmanager
 from typing import Any
@@ -39,7 +37,7 @@ def write_off(connection: Connection[Any], name: str, *, reason: str, actor: str
     try:
         read_back(sealed_archive(record.location, record.manifest_sha256))
     except ArchiveUnreadable:
-        _ = store.write_off(connection, source_id=name, reason=reason, actor=actor)
+        store.write_off(connection, source_id=name, reason=reason, actor=actor)
         return _sealed(connection, name)
     raise InvalidArgument(f"Archive {name} is intact at {record.location}; only a lost or damaged one is written off.")
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 import os
 import shutil
 import tempfile
+from collections.abc import Callable, Generator, Sequence
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from itertools import islice
@@ -38,17 +39,15 @@ from seapost.model.errors import ArchiveUnreadable, NotReady, SeapostError
 from seapost.projections.batch_reader import Poisoned
 from seapost.projections.rebuild import Rebuild, RebuildSettings
 from seapost.store import archive as store
+from seapost.store.archive import ViewRecord
 from seapost.telemetry.error_details import place_of
 from seapost.upkeep.archive.lines import MemberDigest, line_of, parts_of
+from seapost.upkeep.archive.reading import Archive
 from seapost.upkeep.archive.source import ArchiveSource
 from seapost.upkeep.archive.verify import verify
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Sequence
-
     from seapost.projections.projection import Projection
-    from seapost.store.archive import ViewRecord
-    from seapost.upkeep.archive.reading import Archive
 
 BATCH: Final = 1_000
 ROLE: Final = "seapost_consumer"
@@ -96,7 +95,7 @@ class Drill:
         for archive in self._archives:
             if faults := verify(archive.place).faults:
                 raise ArchiveUnreadable(f"{archive.place.location}: {faults[0].file}: {faults[0].problem}")
-        _ = migrate(self._dsn)
+        migrate(self._dsn)
         with connect(
             part_dsn(self._dsn, "drill"), SessionOptions(pin_search_path=False), autocommit=True
         ) as connection:
@@ -152,7 +151,7 @@ class Drill:
     def _build(self, connection: psycopg.Connection[Any], projection: Projection) -> DrilledProjection:
         """Build a projection version from the archives, as the role that builds it in production."""
         target = projection.target
-        _ = projection.register(connection, actor=self._actor)
+        projection.register(connection, actor=self._actor)
         settings = RebuildSettings(workers=1, role=usable_role(connection, ROLE))
         sources = [ArchiveSource(self._archives)]
         try:

@@ -12,12 +12,14 @@ starts again under a new name.
 Every statement is its own transaction, so there is no long snapshot. Memory is bounded by one file.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from hashlib import sha256
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from uuid import UUID, uuid4
+
+import psycopg
 
 from seapost.contracts.archive import ArchivedDefinition, ArchiveFile, ArchiveManifest, SourceDigest, SourceKind
 from seapost.contracts.digest import ALGORITHM
@@ -28,16 +30,8 @@ from seapost.store import archive as store
 from seapost.store.archive import OpenArchive, RegisteredFile, StoredDefinition, StoredEvent
 from seapost.store.projection_feed import FIRST
 from seapost.upkeep.archive.lines import DEFINITIONS, MANIFEST, MemberDigest, compressed, line_of, parts_of
-from seapost.upkeep.archive.places import FileTaken
+from seapost.upkeep.archive.places import FileTaken, Place
 from seapost.upkeep.archive.reading import lines_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-    from datetime import datetime
-
-    import psycopg
-
-    from seapost.upkeep.archive.places import Place
 
 KINDS: Final[tuple[SourceKind, ...]] = ("event", "accepted_event")
 SCAN: Final = 5_000
@@ -138,7 +132,7 @@ class Export:
             return self._write(archive)
         except FileTaken, ArchiveUnreadable:
             unusable = self._begin()
-            _ = self._named(unusable, unusable=unusable.source_id)
+            self._named(unusable, unusable=unusable.source_id)
             return self._write(self._begin())
 
     def _write(self, archive: OpenArchive) -> Sealed | None:

@@ -1,7 +1,5 @@
 """Finds a purged event by its ID, and describes it with the same records as a live one."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,21 +1,17 @@
 """Archive storage: a directory or an object store. Files are small, written atomically, and never changed."""
 
-from __future__ import annotations
-
 import errno
 import os
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Protocol, override
+from typing import Any, Final, Protocol, override
 from urllib.parse import urlsplit
 from uuid import uuid4
 
 from seapost.model.errors import ArchiveUnreadable, InvalidSetting
 from seapost.model.extras import needs
 from seapost.upkeep.archive.store_errors import explained
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 OBJECT_STORES: Final = ("s3", "gs", "az")
 _NO_HARD_LINKS: Final = (errno.EPERM, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP)
@@ -174,7 +170,7 @@ class Bucket(Place):
         from obstore.exceptions import AlreadyExistsError  # noqa: PLC0415 - an extra, needed only here
 
         with explained(self.location), suppress(AlreadyExistsError):
-            _ = obstore.put(self._store, self._path(name), data, mode="create")
+            obstore.put(self._store, self._path(name), data, mode="create")
             return
         _require_same(self, name, data)
 
@@ -221,7 +217,7 @@ def _require_same(place: Place, name: str, data: bytes) -> None:
 
 def _create(path: Path, data: bytes) -> None:
     with path.open("xb") as file:
-        _ = file.write(data)
+        file.write(data)
         file.flush()
         os.fsync(file.fileno())
 

@@ -1,20 +1,14 @@
 """Reads archives. Each file is checked against the manifest before it is used."""
 
-from __future__ import annotations
-
+from collections.abc import Callable, Collection, Iterator, Sequence
 from hashlib import sha256
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from seapost.contracts.archive import ArchiveFile, ArchiveManifest
 from seapost.model.errors import ArchiveUnreadable, ContractError
 from seapost.store import deletion
 from seapost.upkeep.archive.lines import DEFINITIONS, MANIFEST, decompressed, parts_of
-from seapost.upkeep.archive.places import open_place
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Sequence
-
-    from seapost.upkeep.archive.places import Place
+from seapost.upkeep.archive.places import Place, open_place
 
 ARCHIVES_MAX: Final = 10_000
 
@@ -99,8 +93,8 @@ def read_back(
     """Read these event files (by default all) and the definitions; raise `ArchiveUnreadable` if a byte differs."""
     for file in archive.manifest.files:
         if names is None or file.name in names or file.name == DEFINITIONS:
-            _ = progress(f"{archive.manifest.source_id}: reading {file.name}")
-            _ = _intact(archive.place, file)
+            progress(f"{archive.manifest.source_id}: reading {file.name}")
+            _intact(archive.place, file)
 
 
 def sealed_events(location: str, manifest_sha256: str, name: str) -> Iterator[tuple[bytes, bytes]]:

@@ -1,14 +1,16 @@
 """Supplies purged events from archives to a projection rebuild (RET-05, RET-12)."""
 
-from __future__ import annotations
-
 import heapq
+from collections.abc import Iterator, Sequence
 from hashlib import sha256
 from itertools import groupby, islice
-from typing import TYPE_CHECKING, Any, override
+from typing import Any, override
 from uuid import UUID
 
+import psycopg
+
 from seapost.contracts.envelope import open_envelope
+from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import ArchiveUnreadable
 from seapost.projections.rebuild import Source
 from seapost.store import archive as store
@@ -16,13 +18,6 @@ from seapost.store import completeness
 from seapost.store.projection_feed import SourceEvent
 from seapost.upkeep.archive.lines import parts_of
 from seapost.upkeep.archive.reading import Archive, sealed_archive
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    import psycopg
-
-    from seapost.model.delivery_set import ProjectionTarget
 
 
 class ArchiveSource(Source):

@@ -1,13 +1,9 @@
 """Translates obstore's exceptions into one line that names the cause and the setting to check."""
 
-from __future__ import annotations
-
 import re
+from collections.abc import Generator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
+from typing import Final
 
 DETAIL_LENGTH_MAX: Final = 400
 

@@ -7,26 +7,23 @@ exactly the deliveries that its delivery set requires. Faults are reported by fi
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from hashlib import sha256
 from typing import TYPE_CHECKING, Final
 from uuid import UUID
 
-from seapost.contracts.archive import AcceptedFacts, ArchivedDefinition, EventFacts
+from seapost.contracts.archive import AcceptedFacts, ArchivedDefinition, ArchiveFile, EventFacts
 from seapost.contracts.delivery_set import DeliverySetDefinition
-from seapost.contracts.envelope import read_envelope
+from seapost.contracts.envelope import Envelope, read_envelope
 from seapost.model.errors import ArchiveUnreadable, SeapostError
 from seapost.upkeep.archive.lines import DEFINITIONS, MANIFEST, MemberDigest, parts_of
+from seapost.upkeep.archive.places import Place
 from seapost.upkeep.archive.reading import Archive
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from seapost.contracts.archive import ArchiveFile
-    from seapost.contracts.envelope import Envelope
     from seapost.store.archive import ArchiveRecord
-    from seapost.upkeep.archive.places import Place
 
 FAULTS_MAX: Final = 20
 """Verification stops after this many faults."""
@@ -179,8 +176,8 @@ class _Verification:
 
     def _accepted(self, line: bytes) -> None:
         text, facts = parts_of(line)
-        _ = self._member(text)
-        _ = AcceptedFacts.read(facts)
+        self._member(text)
+        AcceptedFacts.read(facts)
 
     def _event(self, line: bytes) -> None:
         text, read = parts_of(line)

@@ -7,24 +7,20 @@ A pass reads the table in key order. Rows can appear behind the cursor, because 
 passes repeat until a complete one finds nothing.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from threading import Event
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 import psycopg
 
 from seapost.model.errors import BackPressure, InvalidSetting
 from seapost.store import bootstrap as store
+from seapost.store.bootstrap import Migration
 from seapost.store.legacy import Outside
 from seapost.upkeep.bootstrap.reading import BATCH_DEFAULT, BATCH_MAX, Reading
 from seapost.upkeep.bootstrap.validation import Classification, Fault, Historical, conflict
-
-if TYPE_CHECKING:
-    from seapost.store.bootstrap import Migration
 
 QUARANTINE_MAX_DEFAULT: Final = 100
 ATTEMPTS_MAX: Final = 8
@@ -136,7 +132,7 @@ class Backfill:
         found = reading.migration()
         if found is None:
             definition = reading.definition(reading.pairs())
-            _ = store.begin(
+            store.begin(
                 self._connection,
                 source_name=source.name,
                 source_table=source.table,
@@ -171,7 +167,7 @@ class Backfill:
                 attempt += 1
                 if attempt == ATTEMPTS_MAX:
                     raise
-                _ = self._stop.wait(BACKOFF_SECONDS * 2**attempt)
+                self._stop.wait(BACKOFF_SECONDS * 2**attempt)
 
     def _batch(self, after: str | None) -> str | None:
         """Process the next rows in one transaction; return the last key, or None if there were no rows."""
@@ -222,7 +218,7 @@ class Backfill:
             ahead = self._rows / self._settings.rate - (time.monotonic() - started)
             if ahead <= 0:
                 return
-            _ = self._stop.wait(min(ahead, RATE_SLICE_SECONDS))
+            self._stop.wait(min(ahead, RATE_SLICE_SECONDS))
 
 
 def without_conflicts(events: Iterable[Historical]) -> list[list[Historical]]:

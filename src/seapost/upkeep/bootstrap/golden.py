@@ -14,13 +14,13 @@ from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.envelope import read_exactly
 from seapost.model.errors import ContractError
 from seapost.store import bootstrap as store
+from seapost.store.bootstrap import Migration
 from seapost.store.legacy_sources import Sources
 from seapost.upkeep.bootstrap import problems
 from seapost.upkeep.bootstrap.problems import Problem
 from seapost.upkeep.bootstrap.validation import Classification, Historical
 
 if TYPE_CHECKING:
-    from seapost.store.bootstrap import Migration
     from seapost.upkeep.bootstrap.reading import Reading
 
 BATCH: Final = 1_000

@@ -20,8 +20,6 @@ Every value of a legacy row is read as text. Nothing is converted, rounded or re
 one bad row cannot stop a run (F66).
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -118,8 +116,8 @@ class LegacyOutbox:
             if not hasattr(self, attribute):
                 raise self._wrong(attribute, "must be set")
         try:
-            _ = check_name(self.name)
-            _ = check_name(self.producer)
+            check_name(self.name)
+            check_name(self.producer)
         except ContractError as error:
             raise self._wrong("name or producer", error.message) from None
         unknown = self.columns.keys() - FIELDS

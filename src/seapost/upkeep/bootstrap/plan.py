@@ -8,11 +8,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from seapost.contracts.delivery_set import DeliverySetDefinition
 from seapost.store import bootstrap as store
 from seapost.upkeep.bootstrap.validation import Classification, Fault, Historical, conflict
 
 if TYPE_CHECKING:
-    from seapost.contracts.delivery_set import DeliverySetDefinition
     from seapost.upkeep.bootstrap.reading import Pair, Reading
 
 BATCH: Final = 1_000

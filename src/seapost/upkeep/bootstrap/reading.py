@@ -1,9 +1,9 @@
 """Reads the rows of a legacy outbox according to its declaration."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+import psycopg
 
 from seapost.contracts.delivery_set import DeliverySetDefinition
 from seapost.model.errors import InvalidSetting
@@ -12,9 +12,6 @@ from seapost.store.bootstrap import Migration
 from seapost.store.legacy import LegacyTable
 from seapost.upkeep.bootstrap.legacy import LegacyOutbox
 from seapost.upkeep.bootstrap.validation import Fault, Historical, LegacyRow, named, validate
-
-if TYPE_CHECKING:
-    import psycopg
 
 BATCH_DEFAULT: Final = 500
 BATCH_MAX: Final = 10_000

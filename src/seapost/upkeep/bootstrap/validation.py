@@ -4,8 +4,6 @@ The same row and declaration always give the same bytes and event ID. The envelo
 PostgreSQL's text form of a JSON value is only parsed, never stored (BOOT-05).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -192,7 +190,7 @@ def _historical(source: LegacyOutbox, row: LegacyRow, fields: LegacyFields, even
         payload = parse(_given(fields.payload, "payload"))
         if not isinstance(payload, dict):
             raise ContractError("The payload must be an object", pointer="/payload", rule="wrong_type")
-        _ = event.decode(payload)
+        event.decode(payload)
         prepared = build_envelope_of(
             payload,
             event_type=event.event_type,

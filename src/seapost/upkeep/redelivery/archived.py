@@ -1,7 +1,5 @@
 """Reads purged events from their archives."""
 
-from __future__ import annotations
-
 import asyncio
 from hashlib import sha256
 from typing import Final

@@ -1,7 +1,5 @@
 """Pages through a job's deliveries, and narrows the database's selection with archives and the consumer's receipts."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from uuid import UUID
 
@@ -79,7 +77,7 @@ class Scan:
                 purged.append(one._replace(state="deleted", is_selected=False))
             elif one.archive_id is not None and compared[one.event_id].is_selected:
                 try:
-                    _ = await self.archives.read(one)
+                    await self.archives.read(one)
                     purged.append(await self._resolve(one, members) if one.state == "archived" else one)
                 except ArchiveUnreadable:
                     if not self.skips_unreadable:

@@ -1,7 +1,5 @@
 """What an operator must know before a job sends or retires the calls of tasks."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """The faults; the list is the matrix."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from tests.fault.matrix.fault import Fault

@@ -1,7 +1,5 @@
 """Processes whose own clock is an hour off, and a death among them (F19)."""
 
-from __future__ import annotations
-
 from typing import ClassVar, Final
 
 from tests.fault.matrix.fault import Fault

@@ -1,7 +1,5 @@
 """Connections reset in the middle of a message: before a commit arrives, or before its answer does."""
 
-from __future__ import annotations
-
 from typing import ClassVar, Final
 
 from tests.fault.matrix.fault import Fault

@@ -1,7 +1,5 @@
 """The disk under both databases is full: statements fail, or the server crashes and cannot come back by itself."""
 
-from __future__ import annotations
-
 import random
 from typing import ClassVar, Final
 

@@ -1,7 +1,5 @@
 """SIGSTOP of a dispatcher or a consumer past its lease, then SIGCONT: a zombie that wakes up (F14)."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from tests.fault.matrix.fault import Fault

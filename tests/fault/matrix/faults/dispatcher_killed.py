@@ -1,7 +1,5 @@
 """SIGKILL of dispatchers in the middle of their work (F15)."""
 
-from __future__ import annotations
-
 from typing import ClassVar, Final
 
 from tests.fault.matrix.fault import Fault

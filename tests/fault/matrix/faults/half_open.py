@@ -1,7 +1,5 @@
 """The network swallows every packet without a word: a half-open connection to a database or to the consumer."""
 
-from __future__ import annotations
-
 from typing import ClassVar, Final
 
 from psycopg import conninfo

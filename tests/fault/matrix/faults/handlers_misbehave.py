@@ -1,7 +1,5 @@
 """Handlers end their transaction, change session state, swallow errors, raise anything, or outlast their call."""
 
-from __future__ import annotations
-
 from seapost.inbox.scheduling.pacing import UNSHARED_EVENTS_AFTER_ROLLBACK
 from tests.fault.matrix.fault import Fault
 from tests.fault.matrix.stage import DISPATCHERS

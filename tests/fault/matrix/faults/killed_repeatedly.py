@@ -1,7 +1,5 @@
 """Ten kills in one run, of any process, producers included."""
 
-from __future__ import annotations
-
 from typing import ClassVar, Final
 
 from tests.fault.matrix.fault import Fault

@@ -1,7 +1,5 @@
 """Effects and handlers outlast several calls on two processes, while one process is killed."""
 
-from __future__ import annotations
-
 import tempfile
 from collections import Counter
 from pathlib import Path

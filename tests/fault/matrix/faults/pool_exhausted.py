@@ -1,7 +1,5 @@
 """No connection is to be had: every slot of a pool is held by a statement that waits, or the server takes no more."""
 
-from __future__ import annotations
-
 import random
 from contextlib import ExitStack
 from typing import ClassVar, Final

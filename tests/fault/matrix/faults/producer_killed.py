@@ -1,7 +1,5 @@
 """Producers die in the middle of their transactions, before, in and after the COMMIT (F01)."""
 
-from __future__ import annotations
-
 from typing import ClassVar, Final
 
 from psycopg import conninfo

@@ -1,7 +1,5 @@
 """A database server crashes, by immediate shutdown, and is started again."""
 
-from __future__ import annotations
-
 import random
 from typing import ClassVar
 

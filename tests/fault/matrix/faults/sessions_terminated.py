@@ -1,7 +1,5 @@
 """pg_terminate_backend of whatever session is there: dispatchers, listeners, consumers, producers."""
 
-from __future__ import annotations
-
 from typing import ClassVar, Final
 
 from tests.fault.matrix.fault import Fault

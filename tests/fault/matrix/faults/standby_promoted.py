@@ -1,7 +1,5 @@
 """Failover to a synchronous standby that lacks the primary's last commits."""
 
-from __future__ import annotations
-
 from psycopg import conninfo
 
 from tests.fault.matrix.fault import Fault

@@ -1,7 +1,5 @@
 """Faults that only take time from a process: pauses and CPU starvation. Delivery must resume unaided."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from signal import SIGSTOP
 from time import monotonic
@@ -67,7 +65,7 @@ class ProcessPaused(_Unaided):
         for limit in self.rng.sample(LIMITS_SECONDS, len(LIMITS_SECONDS)):
             names = self.rng.choice(self._choices)
             self.stage.burst(30, 10)
-            _ = self.stage.linger(0.0, 0.05)
+            self.stage.linger(0.0, 0.05)
             seconds = self._suspend(names, limit * AROUND[0], limit * AROUND[1])
             self.stage.plan(f"pause {' and '.join(names)} for {seconds:.3f} s")
 
@@ -87,5 +85,5 @@ class CpuStarved(_Unaided):
         self.stage.plan(f"starve {' and '.join(names)} for {seconds:.3f} s, with waits of up to {wait_seconds} s")
         end = monotonic() + seconds
         while monotonic() < end:
-            _ = self._suspend(names, wait_seconds / 2, wait_seconds)
-            _ = self.stage.linger(*SLICE_SECONDS)
+            self._suspend(names, wait_seconds / 2, wait_seconds)
+            self.stage.linger(*SLICE_SECONDS)

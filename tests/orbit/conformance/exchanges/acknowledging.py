@@ -1,7 +1,5 @@
 """ACKs (WSS-10, LSE-25, LSE-36, ERR-01)."""
 
-from __future__ import annotations
-
 import json
 
 from tests.orbit.conformance.client import Frame

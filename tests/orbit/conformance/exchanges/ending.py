@@ -1,7 +1,5 @@
 """Pings and ends (WSS-12, WSS-13)."""
 
-from __future__ import annotations
-
 from tests.orbit.conformance.registry import exchange
 from tests.orbit.conformance.world import World
 

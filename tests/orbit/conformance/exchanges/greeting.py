@@ -1,7 +1,5 @@
 """`hello` (WSS-05, WSS-06)."""
 
-from __future__ import annotations
-
 import json
 
 from tests.orbit.conformance.registry import exchange

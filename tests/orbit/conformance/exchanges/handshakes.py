@@ -1,7 +1,5 @@
 """Handshakes: who is let in, and what the others are told (WSS-02, WSS-03)."""
 
-from __future__ import annotations
-
 from tests.orbit.conformance.client import event_client, refused
 from tests.orbit.conformance.registry import exchange
 from tests.orbit.conformance.world import World

@@ -1,7 +1,5 @@
 """Pulls and deliveries (WSS-07, WSS-08, WSS-09)."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -1,7 +1,5 @@
 """Frames that break the protocol, after a good `hello` (WSS-04, WSS-11)."""
 
-from __future__ import annotations
-
 import json
 
 from tests.orbit.conformance.client import EventClient

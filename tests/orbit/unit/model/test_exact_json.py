@@ -1,7 +1,5 @@
 """Exact text of JSON members: against a plain reading, random texts, and texts made to be slow or deep."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import sys

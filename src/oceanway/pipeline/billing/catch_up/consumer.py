@@ -18,6 +18,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final, cast
 
+from psycopg import Connection
+
 from oceanway.contracts.events.metering import SettlementInputCurrentChanged
 from oceanway.contracts.identity import quad_fields
 from oceanway.contracts.quints import SettlementInputQuint, SettlementInputSnapshotItem
@@ -55,8 +57,6 @@ from seapost.errors import Reject, Retry
 from seapost.model import ErrorCode
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from oceanway.pipeline.reads.client import Reader
 
 CONSUMER: Final = "billing_settlement_catch_up_consumer"
@@ -82,7 +82,7 @@ def build_catch_up_inbox(reader: Reader) -> DecidingInbox:
     """Return the inbox with its handler. It needs only the event and billing's data, so it reads no other owner."""
     _ = reader
     inbox = build_receipt_inbox()
-    _ = inbox.consumer(SettlementInputCurrentChanged)(accept)
+    inbox.consumer(SettlementInputCurrentChanged)(accept)
     return inbox
 
 

@@ -4,16 +4,20 @@ A work item's reference is derived from its dimension and generation, and its op
 A repeat after a lost response therefore builds the same item, not a second one (CAT-22).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from oceanway.contracts.facts.settlement import settlement_dimension_id
 from oceanway.contracts.identity import ALGORITHM, Quad, det, quad_fields
-from oceanway.contracts.quints import Absent, SettlementInputPresent, SettlementInputQuint, SettlementInputSnapshotItem
+from oceanway.contracts.quints import (
+    Absent,
+    OptionalSettlementInput,
+    SettlementInputPresent,
+    SettlementInputQuint,
+    SettlementInputSnapshotItem,
+)
 from oceanway.contracts.works.catch_up import (
     BillingSettlementCatchUpWork,
     BillingSettlementCatchUpWorkAttemptFinished,
@@ -24,9 +28,6 @@ from oceanway.contracts.works.catch_up import (
     billing_catch_up_validation_operation_id,
 )
 from oceanway.pipeline.billing.ledger import text
-
-if TYPE_CHECKING:
-    from oceanway.contracts.quints import OptionalSettlementInput
 
 Json = Mapping[str, Any]
 

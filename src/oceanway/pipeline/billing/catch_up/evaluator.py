@@ -15,9 +15,15 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final
 
-from oceanway.contracts.facts.settlement import SettlementEconomicIdentity
+from oceanway.contracts.facts.metering import CurrentValidationReceipt
+from oceanway.contracts.facts.settlement import (
+    SettlementEconomicIdentity,
+    SettlementInputConflictFact,
+    SettlementInputSnapshot,
+)
 from oceanway.contracts.identity import det, quad_fields
 from oceanway.contracts.money import LIMIT
+from oceanway.contracts.reads import ReadOperation
 from oceanway.contracts.reads_metering import (
     READ_SETTLEMENT_INPUT_FOR_BILLING,
     VALIDATE_FOR_CATCH_UP_FENCE,
@@ -46,16 +52,12 @@ from oceanway.pipeline.billing.catch_up.documents import (
 from oceanway.pipeline.billing.catch_up.watermark import QUINT
 from oceanway.pipeline.billing.ledger import price_of
 from oceanway.pipeline.billing.store_settlement import ClaimedRow, Evaluated
-from oceanway.pipeline.billing.transitions.documents import Dimension, transition_step, validation_for
+from oceanway.pipeline.billing.transitions.documents import Dimension, Validation, transition_step, validation_for
 from oceanway.pipeline.billing.transitions.evaluate import evaluate
 from oceanway.pipeline.reads.errors import OwnerUnreadable
 from oceanway.pipeline.works.loop import Later
 
 if TYPE_CHECKING:
-    from oceanway.contracts.facts.metering import CurrentValidationReceipt
-    from oceanway.contracts.facts.settlement import SettlementInputConflictFact, SettlementInputSnapshot
-    from oceanway.contracts.reads import ReadOperation
-    from oceanway.pipeline.billing.transitions.documents import Validation
     from oceanway.pipeline.reads.client import Reader
 
 _IDENTITY: Final = (*SUBJECT.values(), *PLACE.values())

@@ -8,15 +8,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, cast
 
+from psycopg import Connection
+
 from oceanway.pipeline.billing import store_settlement as store
 from oceanway.pipeline.billing.finalization.schedule import FenceState
+from oceanway.pipeline.billing.store_settlement import Advance, LockedDimension
 from seapost.inbox import Round
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from oceanway.contracts.events.metering import SettlementInputCurrentChanged
-    from oceanway.pipeline.billing.store_settlement import Advance, LockedDimension
     from seapost import Arrived
 
 

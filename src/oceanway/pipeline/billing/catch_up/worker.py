@@ -65,12 +65,12 @@ class CatchUpRunner(LeaseWorker[LeasedWork, Outcome]):
         """Write the outcomes in one transaction."""
         with self._pool.connection() as connection:
             if caught_up := [one for one in outcomes if isinstance(one, CaughtUp)]:
-                _ = store.finish_works(connection, caught_up)
+                store.finish_works(connection, caught_up)
             for one in outcomes:
                 if isinstance(one, Rebased):
-                    _ = store.commit_evaluation(connection, one.evaluated)
+                    store.commit_evaluation(connection, one.evaluated)
                 elif isinstance(one, Blocked):
-                    _ = store.block_work(
+                    store.block_work(
                         connection,
                         conflict=one.conflict,
                         blocked=one.blocked,
@@ -95,7 +95,7 @@ class CatchUpRunner(LeaseWorker[LeasedWork, Outcome]):
         for reason, count in Counter(one.reason for one in later).items():
             _log.info("catch_up_waits", reason=reason, works=count)
         with self._pool.connection() as connection:
-            _ = store.retry_works(
+            store.retry_works(
                 connection,
                 [(one.work.work_ref, one.work.attempt.fencing_token) for one in later],
                 reasons=[one.reason for one in later],

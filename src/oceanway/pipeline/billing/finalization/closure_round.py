@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, cast
 
+from psycopg import Connection
+
 from oceanway.pipeline.billing import store_finalization as store
+from oceanway.pipeline.billing.store_finalization import Closure, Json
 from seapost.inbox import Round
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from oceanway.contracts.events.execution import RunFinalizationClosed
-    from oceanway.pipeline.billing.store_finalization import Closure, Json
     from seapost import Arrived
 
 

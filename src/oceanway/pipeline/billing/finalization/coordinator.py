@@ -16,6 +16,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final
 
+from psycopg import Connection
 from pydantic.alias_generators import to_camel
 
 from oceanway.contracts.events.billing import FinalizationReconciliationResolutionAppliedEvent
@@ -34,7 +35,7 @@ from oceanway.contracts.receipts.registry import RECEIPTS
 from oceanway.contracts.works.finalization import ClosureWatermarkApplied, ResolutionWatermarkApplied
 from oceanway.pipeline.billing import store_finalization as store
 from oceanway.pipeline.billing.finalization.closure_round import ClosureRound
-from oceanway.pipeline.billing.finalization.schedule import FenceState, next_generation
+from oceanway.pipeline.billing.finalization.schedule import FenceState, Scheduled, next_generation
 from oceanway.pipeline.works.isolation import isolating
 from seapost import Arrived, Deciding, DecidingInbox
 from seapost.errors import Reject, Retry
@@ -42,9 +43,6 @@ from seapost.internal import ALGORITHM
 from seapost.model import ErrorCode
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
-    from oceanway.pipeline.billing.finalization.schedule import Scheduled
     from oceanway.pipeline.reads.client import Reader
 
 CONSUMER: Final = "billing_finalization_coordinator_consumer"
@@ -83,8 +81,8 @@ def build_coordinator_inbox(reader: Reader) -> DecidingInbox:
     def verify(items: Sequence[Arrived]) -> Sequence[object]:
         return closures_verified(reader, [item.event for item in items])  # pyright: ignore[reportArgumentType]
 
-    _ = inbox.consumer(RunFinalizationClosed, prepare=isolating(verify))(apply_closure)
-    _ = inbox.consumer(FinalizationReconciliationResolutionAppliedEvent)(apply_resolution)
+    inbox.consumer(RunFinalizationClosed, prepare=isolating(verify))(apply_closure)
+    inbox.consumer(FinalizationReconciliationResolutionAppliedEvent)(apply_resolution)
     return inbox
 
 

@@ -11,13 +11,14 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final
 
 from oceanway.contracts.envelopes import envelope_of
+from oceanway.contracts.facts.cases import FinalizationReconciliationCaseIdentityReservation
 from oceanway.contracts.facts.finalization import (
     BillingFinalizationDecision,
     BillingFinalizationFact,
     ReasonExecutionConflict,
     ReasonSettlementConflict,
 )
-from oceanway.contracts.facts.settlement import settlement_dimension_id
+from oceanway.contracts.facts.settlement import SettlementInputSnapshot, settlement_dimension_id
 from oceanway.contracts.identity import Quad, quad_fields, quad_of
 from oceanway.contracts.reads_execution import (
     READ_RUN_EXECUTION_FINALIZATION_FOR_BILLING,
@@ -55,14 +56,12 @@ from oceanway.pipeline.billing.finalization.decision import (
     watermarks,
 )
 from oceanway.pipeline.billing.finalization.schedule import dimension, watermark_item
+from oceanway.pipeline.billing.store_finalization import PriceKey
 from oceanway.pipeline.reads.errors import OwnerUnreadable
 from oceanway.pipeline.works.loop import Later
 from seapost.internal import get_logger
 
 if TYPE_CHECKING:
-    from oceanway.contracts.facts.cases import FinalizationReconciliationCaseIdentityReservation
-    from oceanway.contracts.facts.settlement import SettlementInputSnapshot
-    from oceanway.pipeline.billing.store_finalization import PriceKey
     from oceanway.pipeline.reads.client import Reader
 
 CONFLICT_GATE_CLOSED: Final = "conflict_gate_closed"

@@ -4,14 +4,11 @@ The gate starts closed: a conflict then leaves its work item pending (AMB-51), a
 Cases that are already open can still be resolved.
 """
 
-from __future__ import annotations
+from typing import Any, Final
 
-from typing import TYPE_CHECKING, Any, Final
+from psycopg import Connection
 
 from oceanway.pipeline.billing import store_finalization as store
-
-if TYPE_CHECKING:
-    from psycopg import Connection
 
 ROUTES: Final = ("request", "preview", "approval", "jit", "candidate", "decision", "grant")
 COMMAND_CHAIN: Final = (*ROUTES, "decision_store", "command_handler")

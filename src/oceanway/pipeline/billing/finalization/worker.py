@@ -21,6 +21,7 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final
 
 import psycopg
+from psycopg import Connection
 
 from oceanway.contracts.errors import OceanWayError, OwnerConflict, Stale
 from oceanway.pipeline.billing import store_finalization as store
@@ -39,8 +40,6 @@ from oceanway.pipeline.works.loop import LEASE, Backoff, Later, LeaseWorker
 from seapost.internal import Kind, Metric, get_logger, metrics
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from oceanway.pipeline.reads.client import Reader
     from seapost.internal import SyncPool
 
@@ -117,7 +116,7 @@ class FinalizationRunner(LeaseWorker[ClaimedWork, Outcome]):
             _log.warning("finalization_waits", reason=reason, works=count)
             _RETRIED.labels(reason if reason in _REASONS else "other").inc(count)
         with self._pool.connection() as connection:
-            _ = store.retry_works(
+            store.retry_works(
                 connection,
                 [(one.work.quad.ref, one.work.fencing_token) for one in later],
                 reasons=[one.reason for one in later],
@@ -149,13 +148,13 @@ def write_endings(connection: Connection[Any], endings: Sequence[Ending]) -> Non
     """Write the outcomes in the caller's transaction; `Later` writes nothing."""
     awaiting = [one for one in endings if isinstance(one, AwaitingEvent)]
     if awaiting:
-        _ = store.finish_works(connection, [_finished(one) for one in awaiting])
+        store.finish_works(connection, [_finished(one) for one in awaiting])
     finalized = [one for one in endings if isinstance(one, Finalized)]
     if finalized:
-        _ = store.commit_finalizations(connection, [finalization_of(one) for one in finalized])
+        store.commit_finalizations(connection, [finalization_of(one) for one in finalized])
     for one in endings:
         if isinstance(one, CaseRequired):
-            _ = store.require_reconciliation(
+            store.require_reconciliation(
                 connection,
                 decision=one.decision.canonical(),
                 identity=one.identity.canonical(),

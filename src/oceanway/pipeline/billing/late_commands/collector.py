@@ -10,6 +10,8 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
+from psycopg import Connection
+
 from oceanway.contracts.errors import NotCovered, OwnerConflict, Stale
 from oceanway.contracts.facts.transitions import LateSettlementCommand, late_settlement_operation_id
 from oceanway.contracts.identity import det
@@ -20,8 +22,6 @@ from oceanway.pipeline.works.isolation import is_connection_lost
 from seapost.internal import get_logger, write_timestamp
 
 if TYPE_CHECKING:
-    from psycopg import Connection
-
     from seapost.internal import SyncPool
 
 ACTOR: Final = "oceanway.debt-collector"

@@ -14,6 +14,8 @@ from datetime import UTC, datetime
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
+from psycopg import Connection
+
 from oceanway.contracts.envelopes import envelope_of
 from oceanway.contracts.errors import InvalidArgument, NotFound, OwnerConflict, Stale
 from oceanway.contracts.events.settlement import (
@@ -33,15 +35,13 @@ from oceanway.contracts.identity import Quad, det, quad_fields, quad_of
 from oceanway.pipeline.billing import store_settlement as store
 from oceanway.pipeline.billing.catch_up.documents import PLACE, SUBJECT
 from oceanway.pipeline.billing.grants import read_grant, verify_grant
+from oceanway.pipeline.billing.store_settlement import CommandState
 from oceanway.pipeline.billing.transitions.documents import Dimension, exposure_fact, shared_fields
 from seapost import new_event_id
 from seapost.internal import barrier, write_timestamp
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
-    from psycopg import Connection
-
-    from oceanway.pipeline.billing.store_settlement import CommandState
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +86,7 @@ def apply_late_command(
     if state.applied is not None:
         barrier(connection)
         return _first(state.applied, command, grant)
-    _ = verify_grant(
+    verify_grant(
         late.grant,
         keys,
         contract=LateSettlementGrant,

@@ -8,9 +8,12 @@ The command carries no amount: the coordinator evaluates the run again from the 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
+
+from psycopg import Connection
 
 from oceanway.contracts.envelopes import envelope_of
 from oceanway.contracts.errors import InvalidArgument, OwnerConflict
@@ -24,18 +27,14 @@ from oceanway.contracts.facts.resolution import (
     FinalizationReconciliationResolutionApplied,
     references_digest,
 )
-from oceanway.contracts.identity import det, quad_fields, quad_of
+from oceanway.contracts.identity import Quad, det, quad_fields, quad_of
 from oceanway.pipeline.billing import store_finalization as store
 from oceanway.pipeline.billing.grants import read_grant, verify_grant
 from seapost.internal import barrier, write_timestamp
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
-    from psycopg import Connection
 
-    from oceanway.contracts.identity import Quad
     from oceanway.contracts.reads_billing import ResolutionByOperation
 
 COMMAND_FIELDS = tuple(CommandFields.model_fields)
@@ -85,7 +84,7 @@ def apply_resolution(
     if first is not None:
         return first
     require_chain(command)
-    _ = verify_grant(
+    verify_grant(
         command.grant,
         grant_keys,
         contract=FinalizationReconciliationGrant,

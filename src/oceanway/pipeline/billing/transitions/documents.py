@@ -12,6 +12,7 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
 from oceanway.contracts.envelopes import envelope_of
+from oceanway.contracts.events.base import OwnerEvent
 from oceanway.contracts.events.settlement import (
     CaseResolutionApplied,
     LateSettlementCaseRequested,
@@ -30,7 +31,7 @@ from oceanway.contracts.facts.transitions import (
 )
 from oceanway.contracts.identity import ALGORITHM, Quad, det, quad_fields
 from oceanway.contracts.money import difference
-from oceanway.contracts.quints import Absent
+from oceanway.contracts.quints import Absent, SettlementInputQuint
 from oceanway.contracts.works.catch_up import CatchUpBasis
 from oceanway.pipeline.billing.catch_up.documents import PLACE, SUBJECT, optional
 from oceanway.pipeline.billing.ledger import text
@@ -38,9 +39,7 @@ from oceanway.pipeline.billing.transitions.evaluate import Change, Money
 from seapost import new_event_id
 
 if TYPE_CHECKING:
-    from oceanway.contracts.events.base import OwnerEvent
     from oceanway.contracts.facts.metering import CurrentValidationReceipt
-    from oceanway.contracts.quints import SettlementInputQuint
 
 Json = Mapping[str, Any]
 

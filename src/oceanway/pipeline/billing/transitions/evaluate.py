@@ -5,8 +5,6 @@ A decrease reduces the waived amount before it refunds money, so that nothing is
 account cannot cover is not posted, but becomes an open exposure, until it is charged or waived.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from decimal import Decimal
 from typing import Final, Literal

@@ -2,8 +2,6 @@
 # pyright: basic
 # Django has no types of its own.
 
-from __future__ import annotations
-
 import argparse
 import os
 import re
