@@ -12,6 +12,8 @@ PYTHON ?= $(shell for one in $(PYTHONS); do $(call check_python,$$one) 2>/dev/nu
 VENV := .venv
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check --quiet --quiet
+PROJECTS := . packages/orbit packages/oceanway
+EDITABLE := $(addprefix --editable ,$(PROJECTS))
 
 WHAT ?=
 FLIGHTS ?= january
@@ -145,7 +147,7 @@ $(VENV)/.runtime: requirements/runtime.txt requirements/demo.txt pyproject.toml 
 	@echo "setting up $(VENV) (runtime, $$($(BIN)/python -V))"
 	@$(PIP) install --require-hashes --no-deps --only-binary :all: -r requirements/runtime.txt
 	@$(PIP) install --require-hashes --no-deps --no-build-isolation -r requirements/demo.txt
-	@$(PIP) install --no-deps --no-build-isolation --editable .
+	@$(PIP) install --no-deps --no-build-isolation $(EDITABLE)
 	@touch $@
 
 $(VENV)/.dev: requirements/dev.txt $(VENV)/.runtime

@@ -10,7 +10,7 @@ KILLS ?= 200
 FAULTS ?= 10000
 EVENTS ?= 1000000
 
-TESTED := $(shell find src tests examples benchmarks design -name '*.py' -o -name '*.sql' -o -name '*.toml' -o -name '*.json' 2>/dev/null)
+TESTED := $(shell find conftest.py src tests packages examples benchmarks design -name '*.py' -o -name '*.sql' -o -name '*.toml' -o -name '*.json' 2>/dev/null)
 
 # Database tests that another server cannot change: those of files, of the demo and of their own servers.
 ABOUT_NO_SERVER := archive/test_places.py archive/test_verify.py examples test_embedded.py test_system_user.py testing
@@ -25,9 +25,9 @@ LOWEST_TESTS := tests/durability tests/compat/test_dependencies.py tests/conform
 	tests/e2e/test_django_app.py::test_migrate_installs_and_upgrades_and_the_worker_delivers \
 	tests/db/test_quick_replies.py tests/db/test_spans.py tests/nats/test_command.py tests/brokers/test_settings.py \
 	tests/db/runtime/test_runtime.py tests/db/runtime/test_finding_the_database.py \
-	tests/db/testing tests/orbit/contract/test_event_socket.py \
-	tests/tasks/test_sentry.py tests/django_tasks/test_sentry.py tests/orbit/e2e/test_sentry_scopes.py \
-	tests/orbit/e2e/test_conformance.py tests/orbit/e2e/test_http_problems.py \
+	tests/db/testing packages/orbit/tests/contract/test_event_socket.py \
+	tests/tasks/test_sentry.py tests/django_tasks/test_sentry.py packages/orbit/tests/e2e/test_sentry_scopes.py \
+	packages/orbit/tests/e2e/test_conformance.py packages/orbit/tests/e2e/test_http_problems.py \
 	$(addprefix tests/unit/,cli console contracts server telemetry transport)
 
 $(LOWEST)/.installed: requirements/lowest.txt pyproject.toml | $(BIN)/python
@@ -35,7 +35,7 @@ $(LOWEST)/.installed: requirements/lowest.txt pyproject.toml | $(BIN)/python
 	@echo "setting up $(LOWEST)"
 	@$(BIN)/python -m venv --clear $(LOWEST)
 	@$(LOWEST)/bin/pip -qq install --no-compile --require-hashes --no-deps --only-binary :all: -r requirements/lowest.txt
-	@$(LOWEST)/bin/pip -qq install --no-deps --no-build-isolation --editable .
+	@$(LOWEST)/bin/pip -qq install --no-deps --no-build-isolation $(EDITABLE)
 	@touch $@
 
 DJANGO_TESTS := tests/django_tasks tests/e2e/test_django_test_case.py \
@@ -54,7 +54,7 @@ NEWEST := build/newest
 NEWEST_LOCK := $(if $(UNLOCKED),build/unlocked.txt,requirements/newest.txt)
 # The locked libraries are those of .venv, where these tests have run.
 UNLOCKED_TESTS := $(DJANGO_TESTS) $(addprefix tests/conformance/test_,language.py sqlalchemy.py uncommitted.py) \
-	tests/db/test_quick_replies.py tests/db/test_spans.py tests/orbit/e2e/test_conformance.py \
+	tests/db/test_quick_replies.py tests/db/test_spans.py packages/orbit/tests/e2e/test_conformance.py \
 	$(addprefix tests/unit/,inbox test_spellings.py)
 
 .PHONY: build/unlocked.txt
@@ -66,7 +66,7 @@ $(NEWEST)/.$(notdir $(NEWEST_LOCK)): $(NEWEST_LOCK) pyproject.toml | $(BIN)/pyth
 	@echo "setting up $(NEWEST)"
 	@$(BIN)/python -m venv --clear $(NEWEST)
 	@$(NEWEST)/bin/pip -qq install --no-compile --require-hashes --no-deps --only-binary :all: -r $<
-	@$(NEWEST)/bin/pip -qq install --no-deps --no-build-isolation --editable .
+	@$(NEWEST)/bin/pip -qq install --no-deps --no-build-isolation $(EDITABLE)
 	@touch $@
 
 # Older versions of a library in pure Python, to put ahead of the packages of .venv.
@@ -89,7 +89,7 @@ $(PROVIDERS)/.installed: requirements/providers.txt pyproject.toml | $(BIN)/pyth
 	@echo "setting up $(PROVIDERS)"
 	@$(BIN)/python -m venv --clear $(PROVIDERS)
 	@$(PROVIDERS)/bin/pip -qq install --no-compile --require-hashes --no-deps --only-binary :all: -r requirements/providers.txt
-	@$(PROVIDERS)/bin/pip -qq install --no-deps --no-build-isolation --editable .
+	@$(PROVIDERS)/bin/pip -qq install --no-deps --no-build-isolation $(EDITABLE)
 	@touch $@
 
 GATEWAY := build/gateway
@@ -98,7 +98,7 @@ $(GATEWAY)/.installed: requirements/gateway.txt pyproject.toml | $(BIN)/python
 	@echo "setting up $(GATEWAY)"
 	@$(BIN)/python -m venv --clear $(GATEWAY)
 	@$(GATEWAY)/bin/pip -qq install --no-compile --require-hashes --no-deps --only-binary :all: -r requirements/gateway.txt
-	@$(GATEWAY)/bin/pip -qq install --no-deps --no-build-isolation --editable .
+	@$(GATEWAY)/bin/pip -qq install --no-deps --no-build-isolation $(EDITABLE)
 	@touch $@
 
 TWINE := build/twine
@@ -142,7 +142,7 @@ test-scenarios: venv ##verify Run the tests marked `scenario`, and the stored da
 test-pg: venv ##verify Run the database tests on the server SEAPOST_TEST_DSN, or else on the system's PostgreSQL 15
 	@$(TEST_ENV) $(BIN)/python -m tests.kit.system_servers $(WORKERS) $(BIN)/python -m pytest -n $(WORKERS) $(PYTEST_ARGS) \
 		$(addprefix --ignore=tests/db/,$(ABOUT_NO_SERVER)) \
-		-o testpaths='tests/db tests/race tests/oceanway/db tests/oceanway/race tests/orbit/db tests/orbit/race'
+		-o testpaths='tests/db tests/race packages/oceanway/tests/db packages/oceanway/tests/race packages/orbit/tests/db packages/orbit/tests/race'
 
 test-pgbouncer: venv ##verify Run append, inbox and dispatcher through PgBouncer (Debian: apt-get install pgbouncer)
 	@PATH="$$PATH:/usr/sbin" command -v pgbouncer >/dev/null || { echo "pgbouncer is not installed" >&2; exit 2; }
@@ -240,16 +240,16 @@ archive-drill: runtime ##verify Run the demo, archive it, restore it on a second
 	@DRILL=1 FLIGHTS=$(FLIGHTS) SEED=$(SEED) $(BIN)/python -m examples.flights
 
 orbit-crash: venv ##verify Crash PostgreSQL while workers confirm results, with and without fenced commit (ROUNDS=n)
-	@ORBIT_CRASH_ROUNDS=$(or $(ROUNDS),200) $(BIN)/python -m pytest -n 0 $(PYTEST_ARGS) tests/orbit/fault/test_fence_crash.py
+	@ORBIT_CRASH_ROUNDS=$(or $(ROUNDS),200) $(BIN)/python -m pytest -n 0 $(PYTEST_ARGS) packages/orbit/tests/fault/test_fence_crash.py
 
 orbit-kills: venv ##verify SIGKILL Orbit's inbox example 200 times on SQLite and PostgreSQL; 2 to 3 min (KILLS=n, SEED=n)
-	@$(BIN)/python -m tests.orbit.fault.kills --kills $(KILLS) --seed $(SEED)
+	@$(BIN)/python -m packages.orbit.tests.fault.kills --kills $(KILLS) --seed $(SEED)
 
 orbit-stress: venv ##verify Stress one Orbit namespace, then check its invariants (SECONDS=n)
-	@ORBIT_STRESS_SECONDS=$(or $(SECONDS),60) $(BIN)/python -m pytest -n 0 tests/orbit/race/test_subscription_stress.py
+	@ORBIT_STRESS_SECONDS=$(or $(SECONDS),60) $(BIN)/python -m pytest -n 0 packages/orbit/tests/race/test_subscription_stress.py
 
 orbit-week: venv ##verify Run 200 slow Orbit tasks through deployments, an outage of 90 s and cancellations; about 5 min (SEED=n)
-	@$(BIN)/python -m tests.orbit.fault.week --seed $(SEED)
+	@$(BIN)/python -m packages.orbit.tests.fault.week --seed $(SEED)
 
 # Benchmarks ------------------------------------------------------------------------------------------
 

@@ -133,7 +133,7 @@ def _member(member: type) -> Iterator[str]:
         yield _prose(node)
         return
     bases = ", ".join(ast.unparse(base) for base in node.bases)
-    head = f"class {node.name}({bases})" if bases else f"class {node.name}"
+    head = f"class {_name(node)}({bases})" if bases else f"class {_name(node)}"
     methods = _methods(member)
     body = [ast.unparse(one) for one in node.body if isinstance(one, ast.AnnAssign | ast.Assign)]
     body = [line for line in body if not line.startswith(("_", "model_config")) and line.split()[0] not in methods]
@@ -151,6 +151,12 @@ def _member(member: type) -> Iterator[str]:
 
 
 @cache
+def _name(node: ast.ClassDef) -> str:
+    """With the names of its type parameters."""
+    names = ", ".join("**" * isinstance(one, ast.ParamSpec) + one.name for one in node.type_params)
+    return f"{node.name}[{names}]" if names else node.name
+
+
 def _parsed(member: type) -> ast.ClassDef | Function:
     """Read the source, where annotations and defaults have the same text in every Python version."""
     node = ast.parse(textwrap.dedent(inspect.getsource(member))).body[0]

@@ -7,6 +7,10 @@ import pytest
 
 import seapost
 from orbit.console import create_console as orbit_console
+from packages.oceanway.tests.api.conftest import api, client, http, tenant  # noqa: F401 - fixtures
+from packages.oceanway.tests.api.test_console_books import console  # noqa: F401 - a fixture
+from packages.oceanway.tests.api.test_console_books import stage as stage_books
+from packages.orbit.tests.e2e.test_incidents import failing
 from seapost.console import Access, create_console
 from seapost.console.serving import serving_in_background
 from seapost.testing import run_until_idle_async
@@ -14,10 +18,6 @@ from tests.db.console.test_incident_table import stage
 from tests.db.console.test_job_lists import enqueue, refuse
 from tests.kit.console import TOKEN
 from tests.kit.documents import ROOT
-from tests.oceanway.api.conftest import api, client, http, tenant  # noqa: F401 - fixtures
-from tests.oceanway.api.test_console_books import console  # noqa: F401 - a fixture
-from tests.oceanway.api.test_console_books import stage as stage_books
-from tests.orbit.e2e.test_incidents import failing
 
 AXE = ROOT / "build/axe/node_modules/axe-core/axe.min.js"
 FINDINGS = """async () => (await axe.run({resultTypes: ["violations"]})).violations

@@ -5,11 +5,11 @@ from decimal import Decimal
 import pytest
 
 from oceanway.installation.layout import Database
+from packages.oceanway.tests.api.conftest import api, client, http, oceanway, tenant  # noqa: F401 - fixtures
+from packages.oceanway.tests.api.test_bulk_review import COUNT, stage  # noqa: F401 - a fixture
+from packages.oceanway.tests.api.test_console_books import console  # noqa: F401 - a fixture
 from seapost.console import Access
 from seapost.console.serving import serving_in_background
-from tests.oceanway.api.conftest import api, client, http, oceanway, tenant  # noqa: F401 - fixtures
-from tests.oceanway.api.test_bulk_review import COUNT, stage  # noqa: F401 - a fixture
-from tests.oceanway.api.test_console_books import console  # noqa: F401 - a fixture
 
 # ruff: noqa: F811
 

@@ -10,10 +10,10 @@ from httpx import URL
 
 from oceanway.console import create_console, pages
 from oceanway.installation.layout import Database
+from packages.oceanway.tests.api.conftest import api, client, http, oceanway, tenant  # noqa: F401 - fixtures
+from packages.oceanway.tests.kit.consoles import with_logins
 from seapost.console import Access
 from seapost.console.serving import serving_in_background
-from tests.oceanway.api.conftest import api, client, http, oceanway, tenant  # noqa: F401 - fixtures
-from tests.oceanway.kit.consoles import with_logins
 
 # ruff: noqa: F811
 

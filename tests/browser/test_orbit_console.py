@@ -8,10 +8,10 @@ import pytest
 
 from orbit.console import create_console
 from orbit.sdk import AsyncEventConsumer, TaskFailed, TaskRunner
+from packages.orbit.tests.kit.scene import QUEUE
 from seapost.console import Access
 from seapost.console.serving import serving_in_background
 from tests.kit.eventually import eventually
-from tests.orbit.kit.scene import QUEUE
 
 expect = pytest.importorskip("playwright.async_api").expect
 

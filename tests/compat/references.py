@@ -9,7 +9,7 @@ import re
 
 PYTHON = "reference/python.md"
 REQUIRED, ASYNC = "required", "async"
-SIGNATURE = re.compile(r"^( *(?:(?:async )?def .*\)|\))(?: -> .*)?|class .*\)|class \w+)$", re.MULTILINE)
+SIGNATURE = re.compile(r"^( *(?:(?:async )?def .*\)|\))(?: -> .*)?|class .*\)|class \w+(?:\[.*\])?)$", re.MULTILINE)
 
 
 def _spans(text):

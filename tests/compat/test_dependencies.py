@@ -11,7 +11,7 @@ import pytest
 from packaging.requirements import Requirement
 from packaging.version import Version
 
-from tests.kit.tree import ROOT
+from tests.kit.tree import ROOT, source_files
 
 PACKAGES = ("seapost", "orbit", "oceanway")
 PRIVATE = re.compile(r"_(?!_.*__$)\w+")
@@ -88,7 +88,7 @@ def _internals(tree, defined_anywhere):
 
 def test_the_source_uses_no_internals_of_a_library():
     """Internals change in any release, so no declared version range could be right for them."""
-    trees = {path.relative_to(ROOT): ast.parse(path.read_bytes()) for path in (ROOT / "src").rglob("*.py")}
+    trees = {name: ast.parse(path.read_bytes()) for name, path in source_files("*.py").items()}
     defined = {name for tree in trees.values() for name in _defined(tree)}
     assert trees
     assert sorted({f"{path}: {name}" for path, tree in trees.items() for name in _internals(tree, defined)}) == []

@@ -8,15 +8,16 @@ from tests.kit.tree import ROOT
 pytestmark = pytest.mark.slow
 
 
-def _texts(folder, pattern):
-    found = {path.relative_to(folder).as_posix(): path.read_text(encoding="utf-8") for path in folder.glob(pattern)}
-    assert found, f"{folder} has no {pattern}"
+def _texts(folder, *patterns):
+    paths = [path for pattern in patterns for path in folder.glob(pattern)]
+    found = {path.relative_to(folder).as_posix(): path.read_text(encoding="utf-8") for path in paths}
+    assert found, f"{folder} has no {patterns}"
     return found
 
 
 def _migrations(tree, package):
     """By schema and file name, because a schema's folder may move."""
-    found = _texts(tree, f"src/{package}/**/sql/migrations/*.sql")
+    found = _texts(tree, f"src/{package}/**/sql/migrations/*.sql", f"packages/{package}/src/**/sql/migrations/*.sql")
     return {"/".join(name.split("/")[-4:]): text for name, text in found.items()}
 
 

@@ -30,7 +30,7 @@ FURTHER = (
     "e2e/test_two_services.py::test_the_tutorial_bills_an_order_and_then_a_new_event_type",
     "e2e/test_worker_examples.py",
     "django_tasks/test_webhook_page.py",
-    "orbit/e2e/test_receiving_examples.py",
+    "../packages/orbit/tests/e2e/test_receiving_examples.py",
     "tasks/test_recipes.py",
     "tasks/test_step_examples.py",
 )
@@ -82,6 +82,10 @@ def checkout(last_release, tmp_path_factory):
     """Today's checkout with the last release's documents. The tests are copied, because they look beside themselves."""
     folder = tmp_path_factory.mktemp("checkout")
     shutil.copytree(ROOT / "tests", folder / "tests", ignore=shutil.ignore_patterns("stored"))
+    shutil.copytree(ROOT / "packages", folder / "packages", ignore=shutil.ignore_patterns("src"))
+    shutil.copy(ROOT / "conftest.py", folder)
+    for project in (folder / "packages").iterdir():
+        (project / "src").symlink_to(ROOT / "packages" / project.name / "src")
     for name in DOCUMENTS:
         (folder / name).symlink_to(last_release / name)
     for name in ("pyproject.toml", "src", "design"):

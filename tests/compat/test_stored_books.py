@@ -8,13 +8,13 @@ from oceanway.api.balances import BalanceWatch
 from oceanway.api.stripe_endpoint import StripeEndpoint
 from oceanway.client import ApiError, Conflict, InsufficientFunds, LimitExceeded, UsageRecord
 from oceanway.installation.layout import Database
+from packages.oceanway.tests.kit.stripe_events import refunded
 from tests.compat import since
 from tests.compat.books import answers, import_usage, post, post_windows
 from tests.compat.installation import restored, unchanged
 from tests.compat.releases import LAST
 from tests.compat.services import oceanway_api
 from tests.kit.eventually import eventually
-from tests.oceanway.kit.stripe_events import refunded
 
 FACTS = ("api.price_book", "api.period", "api.statement", "api.import", "api.record", "billing.ledger_entry")
 KEEP_OPEN = "update api.call set expires_at = now() + interval '1 hour' where call_id = 'open' returning 1"

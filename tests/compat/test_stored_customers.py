@@ -3,10 +3,10 @@
 import pytest
 
 from orbit.sdk import EventConnection, ManagementClient, TaskClient
+from packages.orbit.tests.kit.server import serving
 from tests.compat import since
 from tests.compat.installation import restored, unchanged
 from tests.kit.eventually import eventually
-from tests.orbit.kit.server import serving
 
 
 @pytest.mark.parametrize("release", since("0.6.0"))

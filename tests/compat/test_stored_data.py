@@ -11,13 +11,13 @@ from oceanway.contracts.facts.admission import RunAdmissionManifest
 from oceanway.contracts.facts.execution import AttemptExecutionManifest
 from oceanway.contracts.facts.gateway import AttemptRouteBinding
 from orbit.sdk import EventConnection, TaskClaim, TaskClient
+from packages.oceanway.tests.kit.lives import Attempt, Life
+from packages.orbit.tests.kit.server import serving
 from tests.compat import RELEASES
 from tests.compat.installation import restored, unchanged
 from tests.compat.releases import LAST
 from tests.kit.eventually import eventually
 from tests.kit.serving import free_port
-from tests.oceanway.kit.lives import Attempt, Life
-from tests.orbit.kit.server import serving
 
 pytestmark = pytest.mark.timeout(300)
 

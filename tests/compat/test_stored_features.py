@@ -8,11 +8,11 @@ import pytest
 
 from oceanway.client import ApiError
 from orbit.sdk import EventConnection, HistoryExpired, ManagementClient, TaskClient
+from packages.orbit.tests.kit.server import serving
 from tests.compat import since
 from tests.compat.installation import restored, unchanged
 from tests.compat.services import dispatch_parcels, oceanway_api
 from tests.kit.eventually import eventually
-from tests.orbit.kit.server import serving
 
 pytestmark = [pytest.mark.parametrize("release", since("0.2.0")), pytest.mark.timeout(300)]
 

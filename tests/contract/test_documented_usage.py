@@ -20,7 +20,7 @@ from orbit.cli.main import app as orbit
 from seapost.cli.main import program
 from seapost.runtime.settings import known_fields
 from tests.compat.releases import LAST
-from tests.kit.tree import ROOT, relative
+from tests.kit.tree import ROOT, relative, source_files
 
 # The specifications also describe commands that are not built.
 PAGES = sorted(
@@ -139,13 +139,13 @@ def test_a_wrong_command_is_detected(text, fault):
 def _messages():
     """Every string in the source, including help and SQL; `X` stands for an interpolated value."""
     found = []
-    for path in ROOT.glob("src/**/*.py"):
+    for path in source_files("*.py").values():
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
             if isinstance(node, ast.JoinedStr):
                 found.append("".join(one.value if isinstance(one, ast.Constant) else "X" for one in node.values))
             elif isinstance(node, ast.Constant) and isinstance(node.value, str):
                 found.append(node.value)
-    for path in ROOT.glob("src/**/*.sql"):
+    for path in source_files("*.sql").values():
         found += path.read_text(encoding="utf-8").splitlines()
     return found
 
@@ -196,8 +196,8 @@ def _is_public(module):
 
 def test_declared_names_load():
     """A lazily loaded name exists, and no submodule hides it."""
-    for stub in ROOT.glob("src/**/__init__.pyi"):
-        package = pkgutil.resolve_name(".".join(stub.relative_to(ROOT / "src").parent.parts))
+    for place, stub in source_files("__init__.pyi").items():
+        package = pkgutil.resolve_name(".".join(place.split("/")[:-1]))
         assert [name for name in package.__all__ if not hasattr(package, name)] == []
         assert set(package.__all__) & {path.stem for path in stub.parent.iterdir()} == set()
 

@@ -4,7 +4,7 @@ import ast
 import re
 
 from seapost import internal
-from tests.kit.tree import ROOT
+from tests.kit.tree import ROOT, source_files
 
 
 def _declared(stub):
@@ -21,7 +21,7 @@ def test_the_manual_shows_every_public_name():
     code = re.findall(r"(?ms)```.*?```|`[^`]+`|^### \w+$", _text("README.md", "docs/**/*.md"))
     imports = re.findall(r"from seapost\S* import (\([^)]*\)|.*)", _text("examples/**/*.py"))
     shown = set(re.findall(r"\w+", " ".join(code + imports)))
-    exported = {name for stub in ROOT.glob("src/**/__init__.pyi") for name in _declared(stub)}
+    exported = {name for stub in source_files("__init__.pyi").values() for name in _declared(stub)}
     assert "Inbox" in exported
     assert exported - shown == set()
 
@@ -29,7 +29,7 @@ def test_the_manual_shows_every_public_name():
 def test_every_internal_name_loads_and_is_used():
     """Remove a name when neither Orbit nor OceanWay needs it. No two names are the same."""
     names = _declared(ROOT / "src/seapost/internal.pyi")
-    used = set(re.findall(r"\w+", _text("src/orbit/**/*.py", "src/oceanway/**/*.py")))
+    used = set(re.findall(r"\w+", _text("packages/*/src/**/*.py")))
     assert [name for name in names if not hasattr(internal, name) or name not in used] == []
     assert len(set(names)) == len(names)
     assert not hasattr(internal, "Inbox")

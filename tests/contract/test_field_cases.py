@@ -7,6 +7,7 @@ import pytest
 
 from tests.kit.documents import ROOT
 from tests.kit.requirements import load_scope
+from tests.kit.suites import path_of
 
 PAGE: Final = ROOT / "design" / "field-cases.md"
 _ROW: Final = re.compile(r"^\| \*\*(F\d\d)\*\* .*\| ([^|]+) \|$", re.MULTILINE)
@@ -23,7 +24,7 @@ def test_a_proof_is_marked_with_its_case(case: str) -> None:
     files = re.findall(r"`([^`]+\.py)`", proof)
     assert files or proof.strip() == "–"
     for name in files:
-        path = ROOT / "tests" / name
+        path = path_of(name)
         assert path.is_file(), f"{name} does not exist"
         assert f'"{case}"' in path.read_text(encoding="utf-8"), f"{name} is not marked with {case}"
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.mutants.catalogue import SOURCE, Mutant, StaleMutant, load
+from tests.mutants.catalogue import ROOT, Mutant, StaleMutant, load
 from tests.mutants.verdict import judge
 
 MUTANTS = load()
@@ -42,5 +42,5 @@ def test_only_a_failed_test_kills(tmp_path: Path, body: str, word: str) -> None:
     """A copy that does not import or cannot be set up has not been noticed by a test."""
     test = tmp_path / "test_one.py"
     test.write_text(body, encoding="utf-8")
-    verdict = judge(SOURCE, [str(test), f"--rootdir={tmp_path}"], tmp_path / "report.xml")
+    verdict = judge(ROOT / "src", [str(test), f"--rootdir={tmp_path}"], tmp_path / "report.xml")
     assert verdict.word == word, verdict.output

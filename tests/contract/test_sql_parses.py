@@ -6,11 +6,11 @@ from graphlib import TopologicalSorter
 import pglast
 from pglast.parser import ParseError
 
-from tests.kit.tree import ROOT, SQL_ROOTS, sql_files, sql_objects
+from tests.kit.tree import SQL_ROOTS, sql_files, sql_objects
 
 FUNCTIONS = sql_objects("function", *SQL_ROOTS)
 SQL_FILES = sql_files(*SQL_ROOTS)
-TEXTS = {path.relative_to(ROOT / "src").as_posix(): path.read_text(encoding="utf-8") for path in SQL_FILES}
+TEXTS = {path.as_posix().rpartition("/src/")[2]: path.read_text(encoding="utf-8") for path in SQL_FILES}
 COLUMNS_MAX = 120
 HEADER_LINE = re.compile(r"-- \S")
 

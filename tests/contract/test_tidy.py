@@ -9,14 +9,16 @@ from pathlib import Path
 
 from tests.kit.tree import (
     ROOT,
+    SOURCES,
     SQL_ROOTS,
     python_files,
     relative,
+    source_files,
     sql_files,
     sql_objects,
     tracked_files,
 )
-from tests.mutants.catalogue import SOURCE, StaleMutant, load
+from tests.mutants.catalogue import StaleMutant, load
 
 FUNCTIONS = sql_objects("function", *SQL_ROOTS)
 VIEWS = sql_objects("view", *SQL_ROOTS)
@@ -64,7 +66,7 @@ def _sql_body_lines(text: str) -> int:
 SCHEMAS = "|".join(root.parent.name for root in SQL_ROOTS)
 CHANGES_A_TABLE = re.compile(rf"\b(?:insert\s+into|update|delete\s+from|truncate)\s+(?:{SCHEMAS})\.", re.IGNORECASE)
 INSTALLER = ROOT / "src" / "seapost" / "database" / "installer"
-BENCHMARK_STOCK = ROOT / "src" / "orbit" / "bench" / "stock.py"
+BENCHMARK_STOCK = SOURCES["orbit"] / "bench" / "stock.py"
 """Fills a database that is thrown away with half-done work, which no function makes in bulk."""
 
 
@@ -122,9 +124,7 @@ def test_sql_functions_are_short() -> None:
 def test_python_changes_no_table() -> None:
     """Outside the installer's own bookkeeping no Python string inserts, updates or deletes: SQL functions do."""
     sources = [
-        path
-        for path in python_files()
-        if path.is_relative_to(ROOT / "src") and INSTALLER not in path.parents and path != BENCHMARK_STOCK
+        path for path in source_files("*.py").values() if INSTALLER not in path.parents and path != BENCHMARK_STOCK
     ]
     named = [
         relative(path) for path in sources if any(CHANGES_A_TABLE.search(text) for text in _string_constants(path))
@@ -145,8 +145,7 @@ def test_no_module_is_named_after_nothing() -> None:
 
 def test_no_files_import_each_other() -> None:
     """Not even in a function or under `TYPE_CHECKING`. The error names the modules of a cycle."""
-    source = ROOT / "src"
-    paths = {".".join(one.relative_to(source).with_suffix("").parts): one for one in source.rglob("*.py")}
+    paths = {name.removesuffix(".py").replace("/", "."): path for name, path in source_files("*.py").items()}
     paths = {name.removesuffix(".__init__"): path for name, path in paths.items()}
     imports: dict[str, set[str]] = {}
     for name, path in paths.items():
@@ -189,13 +188,13 @@ def test_mutants_fit_their_files(tmp_path: Path) -> None:
     for mutant in load():
         copy = tmp_path / mutant.file
         copy.parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(SOURCE / mutant.file, copy)
+        shutil.copy(mutant.original, copy)
         try:
             mutant.apply(tmp_path)
         except StaleMutant as error:
             stale.append(str(error))
             continue
-        assert copy.read_bytes() != (SOURCE / mutant.file).read_bytes(), mutant.name
+        assert copy.read_bytes() != mutant.original.read_bytes(), mutant.name
         if copy.suffix == ".py":
             ast.parse(copy.read_text(encoding="utf-8"), mutant.name)
     assert not stale, "\n".join(stale)

@@ -1,17 +1,16 @@
-"""What the built wheel holds."""
+"""What the built wheels hold."""
 
 from zipfile import ZipFile
 
 import pytest
 
-from tests.kit.tree import ROOT
+from tests.kit.tree import PROJECTS
 
 
-def test_every_package_is_marked_as_typed(tmp_path):
+@pytest.mark.parametrize("package", PROJECTS)
+def test_every_package_is_marked_as_typed(package, tmp_path):
     """Without `py.typed`, mypy treats a whole package as `Any`."""
-    builder = pytest.importorskip("hatchling.builders.wheel").WheelBuilder(str(ROOT))
+    builder = pytest.importorskip("hatchling.builders.wheel").WheelBuilder(str(PROJECTS[package]))
     (wheel,) = builder.build(directory=str(tmp_path), versions=["standard"])
     with ZipFile(wheel) as archive:
-        markers = {name for name in archive.namelist() if name.endswith("py.typed")}
-    assert markers == {f"{package.parent.name}/py.typed" for package in ROOT.glob("src/*/__init__.py")}
-    assert "orbit/py.typed" in markers
+        assert {name for name in archive.namelist() if name.endswith("py.typed")} == {f"{package}/py.typed"}

@@ -15,19 +15,19 @@ from oceanway.pipeline.metering.conflicts import repair
 from oceanway.pipeline.operations import commands, identity
 from oceanway.pipeline.reads.call import Caller
 from oceanway.runtime.composition import register_reads
+from packages.oceanway.tests.db.test_billing_admission import a_run
+from packages.oceanway.tests.db.test_late_commands import exposed
+from packages.oceanway.tests.kit import billing_finalization, billing_settlement
+from packages.oceanway.tests.kit.billing_finalization_commands import chain_for
+from packages.oceanway.tests.kit.billing_settlement_commands import carry_out, grant_for, late_command
+from packages.oceanway.tests.kit.core import new_admission, new_manifest
+from packages.oceanway.tests.kit.execution import end_of
+from packages.oceanway.tests.kit.gateway import DEPLOYMENT, bound_attempt, stating, used
+from packages.oceanway.tests.kit.operations import Life
+from packages.oceanway.tests.kit.operations_cases import REFERENCES, BillingPeer
+from packages.oceanway.tests.kit.operations_direct import Direct
 from seapost.database.pool import open_sync_pool
 from tests.kit.standby import absent_standby
-from tests.oceanway.db.test_billing_admission import a_run
-from tests.oceanway.db.test_late_commands import exposed
-from tests.oceanway.kit import billing_finalization, billing_settlement
-from tests.oceanway.kit.billing_finalization_commands import chain_for
-from tests.oceanway.kit.billing_settlement_commands import carry_out, grant_for, late_command
-from tests.oceanway.kit.core import new_admission, new_manifest
-from tests.oceanway.kit.execution import end_of
-from tests.oceanway.kit.gateway import DEPLOYMENT, bound_attempt, stating, used
-from tests.oceanway.kit.operations import Life
-from tests.oceanway.kit.operations_cases import REFERENCES, BillingPeer
-from tests.oceanway.kit.operations_direct import Direct
 
 
 def steps_on(database):

@@ -9,9 +9,9 @@ from examples.orbit.inbox_store import PostgresStore
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.tasks.fence import CommitMode
+from packages.orbit.tests.db.test_task_service import _desk
+from packages.orbit.tests.e2e.test_receiving_examples import _event
 from tests.kit.standby import absent_standby
-from tests.orbit.db.test_task_service import _desk
-from tests.orbit.e2e.test_receiving_examples import _event
 
 
 @pytest.mark.req("orbit:JRN-17")

@@ -16,9 +16,9 @@ from pathlib import Path
 import httpx
 import openai
 
+from packages.oceanway.tests.kit.stripe_events import event, signed
 from tests.gateway import breaks, calls, costs, failures, pages, parity, processes, stops
 from tests.gateway.check import HOLD_SECONDS, Check, client_of, say
-from tests.oceanway.kit.stripe_events import event, signed
 
 CHAT = calls.Kind("chat", "gpt", "ok")
 PAID = 50

@@ -6,11 +6,11 @@ from decimal import Decimal
 
 import httpx
 
+from packages.oceanway.tests.kit.consoles import confirm, submit
+from packages.oceanway.tests.kit.stripe_events import checkout, signed
 from tests.gateway import calls, oracle, processes
 from tests.gateway.check import client_of, say
 from tests.kit.html_pages import read, visible
-from tests.oceanway.kit.consoles import confirm, submit
-from tests.oceanway.kit.stripe_events import checkout, signed
 
 ACCOUNT = "newcomer"
 

@@ -8,24 +8,26 @@ import subprocess
 import sys
 from pathlib import Path
 
-TESTS = Path(__file__).parents[1]
+TESTS = Path(__file__).resolve().parents[1]
+ROOT = TESTS.parent
+ORBIT, OCEANWAY = "../packages/orbit/tests", "../packages/oceanway/tests"
 OWN_TARGET = ("browser", "prometheus")
 DELIVERY = "conformance contract db/dispatcher db/inbox db/ordering db/runtime db/test_deciding* durability fault"
 DOCUMENTS = (
     "compat/test_released_references.py contract e2e/test_basics.py e2e/test_docs.py e2e/test_readme.py"
-    " orbit/contract/test_manuals.py"
+    f" {ORBIT}/contract/test_manuals.py"
 )
 KERNEL = {
     "adapters": "conformance db/testing e2e/test_django* unit/inbox",
     "alembic.py": "db/test_alembic.py",
     "cli": "contract db/doctor db/operating db/redelivery e2e unit/cli",
-    "console": "db/console oceanway/*/test_console* orbit/e2e/test_console.py unit/console",
+    "console": f"db/console {OCEANWAY}/*/test_console* {ORBIT}/e2e/test_console.py unit/console",
     "demo": "unit/cli",
     "dispatcher": f"{DELIVERY} db/operating operations unit/dispatcher",
     "django": "conformance/test_django* django_tasks e2e/test_django*",
-    "harness": "*/e2e/test_demo.py e2e/test_demo_flights.py oceanway/e2e unit/examples unit/harness",
+    "harness": f"{ORBIT}/e2e/test_demo.py e2e/test_demo_flights.py {OCEANWAY}/e2e unit/examples unit/harness",
     "inbox": f"{DELIVERY} race unit/inbox",
-    "internal.pyi": "contract oceanway orbit",
+    "internal.pyi": f"contract {OCEANWAY} {ORBIT}",
     "outbox": "conformance contract db/ordering db/outbox db/periodic race",
     "projections": "db/test_completeness.py db/test_cutover* db/test_pro[jo]* e2e/test_new_version.py operations race",
     "server": "contract db/inbox unit/server",
@@ -37,41 +39,39 @@ KERNEL = {
 }
 RULES = {
     **{f"src/seapost/{name}": tests for name, tests in KERNEL.items()},
-    "src/oceanway": "compat contract oceanway durability",
-    "src/orbit": "compat contract orbit durability",
-    "tests/compat": "compat e2e/test_upgrade_locks.py oceanway/upgrade",
+    "packages/oceanway": f"compat contract {OCEANWAY} durability",
+    "packages/orbit": f"compat contract {ORBIT} durability",
+    "tests/compat": f"compat e2e/test_upgrade_locks.py {OCEANWAY}/upgrade",
     "tests/mutants": "contract/test_mutants.py contract/test_tidy.py",
-    "tests/oceanway": "compat oceanway durability",
-    "tests/orbit": "compat orbit durability",
     "tests/suites.toml": "unit/test_suites.py",
-    "benchmarks": "db/test_handler_benchmark.py orbit/db orbit/unit unit/benchmarks",
-    "design": f"{DOCUMENTS} model/test_model.py orbit/contract",
-    "examples": f"{DOCUMENTS} db/examples e2e orbit/e2e unit/examples",
-    **dict.fromkeys(["docs", "mkdocs.yml", *(path.name for path in TESTS.parent.glob("*.md"))], DOCUMENTS),
+    "benchmarks": f"db/test_handler_benchmark.py {ORBIT}/db {ORBIT}/unit unit/benchmarks",
+    "design": f"{DOCUMENTS} model/test_model.py {ORBIT}/contract",
+    "examples": f"{DOCUMENTS} db/examples e2e {ORBIT}/e2e unit/examples",
+    **dict.fromkeys(["docs", "mkdocs.yml", *(path.name for path in ROOT.glob("*.md"))], DOCUMENTS),
 }
-"""A file or directory of the repository -> patterns under `tests`."""
+"""A file or directory of the repository -> patterns relative to `tests`."""
 
 
 def _tests_of(changed):
-    path = TESTS.parent / changed
-    if path.is_relative_to(TESTS) and path.match("test_*.py"):
+    path = ROOT / changed
+    if "tests" in Path(changed).parts and path.match("test_*.py"):
         return [path] if path.exists() else []
     for place, patterns in RULES.items():
         if Path(changed).is_relative_to(place):
-            return [found for pattern in patterns.split() for found in TESTS.glob(pattern)]
-    return [folder for folder in TESTS.iterdir() if any(folder.glob("**/test_*.py"))]
+            return [found.resolve() for pattern in patterns.split() for found in TESTS.glob(pattern)]
+    return [folder for folder in [*TESTS.iterdir(), *ROOT.glob("packages/*/tests")] if any(folder.glob("**/test_*.py"))]
 
 
 def affected(changed):
     """The test files and directories for these paths, all relative to the repository. None contains another."""
-    found = {path for one in changed for path in _tests_of(one) if path.relative_to(TESTS).parts[0] not in OWN_TARGET}
-    return sorted(path.relative_to(TESTS.parent).as_posix() for path in found if found.isdisjoint(path.parents))
+    found = {path for one in changed for path in _tests_of(one) if path.relative_to(ROOT).parts[1] not in OWN_TARGET}
+    return sorted(path.relative_to(ROOT).as_posix() for path in found if found.isdisjoint(path.parents))
 
 
 def changed_since(base):
     """The files that were changed, added or removed since this branch left `base`, committed or not."""
     commands = (["diff", "--name-only", "--no-renames", "--merge-base", base], ["ls-files", "-o", "--exclude-standard"])
-    outputs = [subprocess.check_output(["git", *words], cwd=TESTS.parent, text=True) for words in commands]
+    outputs = [subprocess.check_output(["git", *words], cwd=ROOT, text=True) for words in commands]
     return "".join(outputs).splitlines()
 
 

@@ -12,7 +12,7 @@ MOSTLY_WAITING = (
     "test_receiver_kills.py",
     "test_demo_flights.py",
     "test_random_faults.py",
-    "oceanway/e2e/test_idle.py",
+    "packages/oceanway/tests/e2e/test_idle.py",
     "tests/fault/",
     "tests/nats/",
     "tests/brokers/",

@@ -26,7 +26,7 @@ import pytest
 TESTS = Path(__file__).parents[1]
 LISTS = tomllib.loads((TESTS / "suites.toml").read_text(encoding="utf-8"))
 SUITE_OF = {entry: suite for suite, entries in LISTS.items() for entry in entries}
-"""Directory, file or `file::function`, relative to `tests` -> suite."""
+"""Directory, file or `file::function` -> suite. A path is relative to `tests`, unless it starts with `packages/`."""
 
 SEED = "fast"
 GUARD_LEVELS = ("each_guard_database", "each_scene")
@@ -66,8 +66,13 @@ def function_of(case):
 
 
 def name_of(case):
-    """The ID relative to `tests`, without the parameters."""
+    """The ID as `suites.toml` lists it, without the parameters."""
     return function_of(case).removeprefix("tests/")
+
+
+def path_of(name):
+    """The directory or file that `suites.toml` lists under this name."""
+    return (TESTS.parent if name.startswith("packages/") else TESTS) / name
 
 
 def _test_of(case):
@@ -166,7 +171,7 @@ def pytest_ignore_collect(collection_path, config):
     if (suite := _wanted_suite(config)) and collection_path.match("test_*.py"):
         if suite == "alone":
             return "mark.alone" not in collection_path.read_text(encoding="utf-8") or None
-        name = collection_path.relative_to(TESTS).as_posix()
+        name = name_of(collection_path.relative_to(TESTS.parent).as_posix())
         suites = {listed_suite(name), *(SUITE_OF[entry] for entry in SUITE_OF if entry.startswith(f"{name}::"))}
         must_be_listed = suite == "lint" or (suite == "fast" and not _is_unit(name))
         if suite not in suites and (must_be_listed or suites <= {"lint", "separate"}):

@@ -8,11 +8,14 @@ from pathlib import Path
 
 from tests.kit.requirements import ROOT
 
-SQL = ROOT / "src" / "seapost" / "sql"
-ORBIT_SQL = ROOT / "src" / "orbit" / "sql"
-OCEANWAY_SQL = ROOT / "src" / "oceanway" / "sql"
+PROJECTS = {"seapost": ROOT, "orbit": ROOT / "packages" / "orbit", "oceanway": ROOT / "packages" / "oceanway"}
+"""Import name -> the folder with its `pyproject.toml`, `src` and `tests`."""
+SOURCES = {name: project / "src" / name for name, project in PROJECTS.items()}
+SQL = SOURCES["seapost"] / "sql"
+ORBIT_SQL = SOURCES["orbit"] / "sql"
+OCEANWAY_SQL = SOURCES["oceanway"] / "sql"
 """The files that several of OceanWay's schemas install."""
-SQL_ROOTS = (SQL, ORBIT_SQL, OCEANWAY_SQL, *sorted(ROOT.glob("src/oceanway/*/**/sql")))
+SQL_ROOTS = (SQL, ORBIT_SQL, OCEANWAY_SQL, *sorted(SOURCES["oceanway"].glob("*/**/sql")))
 _SKIPPED = {".git", ".venv", "build", "dist", "node_modules", "__pycache__"}
 _FUNCTION = re.compile(r"^create or replace function (?P<name>[a-z_.0-9]+)\s*\(", re.MULTILINE)
 _VIEW = re.compile(r"^create (?:or replace )?view (?P<name>[a-z_.0-9]+)", re.MULTILINE)
@@ -64,6 +67,15 @@ def tracked_files() -> tuple[Path, ...]:
 def python_files() -> list[Path]:
     """Return every Python file of the repository."""
     return [path for path in tracked_files() if path.suffix == ".py"]
+
+
+def source_files(pattern: str) -> dict[str, Path]:
+    """Return the matching files of all three packages, by their paths in a wheel, such as `orbit/sdk/runner.py`."""
+    return {
+        path.relative_to(source.parent).as_posix(): path
+        for source in SOURCES.values()
+        for path in sorted(source.rglob(pattern))
+    }
 
 
 def sql_files(*roots: Path) -> list[Path]:

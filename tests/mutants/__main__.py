@@ -18,7 +18,8 @@ from rich.console import Console
 from rich.progress import Progress
 from rich.table import Table
 
-from tests.mutants.catalogue import ROOT, SOURCE, Mutant, load
+from tests.kit.tree import SOURCES
+from tests.mutants.catalogue import ROOT, Mutant, load
 from tests.mutants.verdict import Verdict, judge
 
 REPORT: Final = ROOT / "build" / "mutants.json"
@@ -54,7 +55,8 @@ def _arguments() -> argparse.Namespace:
 
 def _copy(work: Path, name: str) -> Path:
     target = work / name / "src"
-    shutil.copytree(SOURCE, target)  # keeps modification times, so only a mutated file is compiled again
+    for package, source in SOURCES.items():
+        shutil.copytree(source, target / package)  # keeps modification times, so only a mutated file is compiled again
     return target
 
 

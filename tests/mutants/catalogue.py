@@ -9,8 +9,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from tests.kit.tree import SOURCES
+
 ROOT: Final = Path(__file__).resolve().parents[2]
-SOURCE: Final = ROOT / "src"
 FILES: Final = sorted(path.name for path in Path(__file__).parent.glob("*.toml"))
 
 
@@ -25,7 +26,7 @@ class Mutant:
     Attributes:
         name: short, unique, kebab-case.
         breaks: the rule that no longer holds, as one sentence.
-        file: the changed file, relative to `src`.
+        file: the changed file, relative to its package's `src`.
         find: text that stands exactly once in it.
         replace: what stands there in the mutant.
         killers: pytest node ids; the mutant is killed when one of these tests fails.
@@ -37,6 +38,12 @@ class Mutant:
     find: str
     replace: str
     killers: tuple[str, ...]
+
+    @property
+    def original(self) -> Path:
+        """The unchanged file in the repository."""
+        package, _, inside = self.file.partition("/")
+        return SOURCES[package] / inside
 
     def apply(self, source: Path) -> None:
         """Plant the bug in a copy of the source tree; raise `StaleMutant` when it does not fit."""

@@ -15,7 +15,7 @@ from threading import Thread
 
 import psycopg
 
-from tests.oceanway.kit.recipes import agent_recipe
+from packages.oceanway.tests.kit.recipes import agent_recipe
 from tests.providers import answers, frameworks
 from tests.providers.sdks import LOST, UPCOMING, Provider
 from tests.providers.server import SERVER, running, start, until

@@ -14,7 +14,7 @@ import openai
 from google import genai
 
 from oceanway.client import AsyncClient, Client, InvalidRequest
-from tests.oceanway.kit.recipes import recipes, tutorial
+from packages.oceanway.tests.kit.recipes import recipes, tutorial
 from tests.providers import answers
 from tests.providers.billing import amount
 from tests.providers.sdks import ASK, PRICES, SEARCH, TOKENS, UPCOMING, Provider

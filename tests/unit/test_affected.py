@@ -14,8 +14,12 @@ def test_a_change_selects_the_tests_of_its_package_or_directory():
     streams = ["src/seapost/streams/intake.py", "tests/db/streams/test_keys.py", "tests/db/test_deleted.py"]
     assert affected(streams) == ["tests/brokers", "tests/db/streams"]
     assert affected(["tests/unit/test_pool.py"]) == ["tests/unit/test_pool.py"]
-    orbit = affected(["src/orbit/sdk/tasks.py"])
-    assert ("tests/orbit" in orbit, "tests/oceanway" in orbit, "tests/db" in orbit) == (True, False, False)
+    orbit = affected(["packages/orbit/src/orbit/sdk/tasks.py"])
+    assert ("packages/orbit/tests" in orbit, "packages/oceanway/tests" in orbit, "tests/db" in orbit) == (
+        True,
+        False,
+        False,
+    )
     assert affected([]) == []
 
 
@@ -23,5 +27,5 @@ def test_a_file_without_a_rule_selects_everything_that_needs_no_other_program():
     """All three packages rest on the lowest layers, the SQL and the kit."""
     for changed in ("src/seapost/model/errors.py", "src/seapost/sql/new.sql", "tests/kit/kernel.py", "pyproject.toml"):
         found = set(affected([changed]))
-        assert found >= {"tests/db", "tests/fault", "tests/oceanway", "tests/orbit", "tests/unit"}
+        assert found >= {"tests/db", "tests/fault", "packages/oceanway/tests", "packages/orbit/tests", "tests/unit"}
         assert found.isdisjoint({"tests/browser", "tests/kit"})

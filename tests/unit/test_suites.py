@@ -6,7 +6,7 @@ import shutil
 import subprocess
 import sys
 
-from tests.kit.suites import ON_EVERY_DRIVER, SUITE_OF, TESTS, divide
+from tests.kit.suites import ON_EVERY_DRIVER, SUITE_OF, TESTS, divide, path_of
 
 MATRIX = """
 import pytest
@@ -30,13 +30,13 @@ def test_every_entry_names_existing_tests():
     """A renamed test would otherwise leave the default run unnoticed, and a target would fail only in CI."""
     for entry in SUITE_OF:
         path, _, function = entry.partition("::")
-        assert (TESTS / path).exists(), entry
+        assert path_of(path).exists(), entry
         assert function or SUITE_OF.get(entry) != "fast", entry
         if function:
-            assert re.search(rf"(?m)^(async )?def {function}\(", (TESTS / path).read_text(encoding="utf-8")), entry
+            assert re.search(rf"(?m)^(async )?def {function}\(", path_of(path).read_text(encoding="utf-8")), entry
     targets = (TESTS.parent / "tasks.mk").read_text(encoding="utf-8")
-    for path, function in re.findall(r"\btests/([\w/]+\.py)(?:::(\w+))?", targets):
-        assert f"def {function}" in (TESTS / path).read_text(encoding="utf-8"), path
+    for path, function in re.findall(r"\b((?:packages/\w+/)?tests/[\w/]+\.py)(?:::(\w+))?", targets):
+        assert f"def {function}" in (TESTS.parent / path).read_text(encoding="utf-8"), path
     conformance = "".join(path.read_text(encoding="utf-8") for path in (TESTS / "conformance").glob("test_*.py"))
     assert [name for name in ON_EVERY_DRIVER if f"def {name}(" not in conformance] == []
 

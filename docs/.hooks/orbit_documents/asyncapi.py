@@ -262,7 +262,7 @@ def _members(frame: type[BaseModel]) -> str:
     )
 
 
-_PAGE: Final = """<!-- Generated from src/orbit/wire; `make generate` regenerates it. -->
+_PAGE: Final = """<!-- Generated from packages/orbit/src/orbit/wire; `make generate` regenerates it. -->
 
 # Event connection `{protocol}`
 

@@ -4,10 +4,10 @@ import sys
 from pathlib import Path
 
 from orbit.sdk import ManagementClient
+from packages.orbit.tests.kit.server import serving
 from tests.compat import since
 from tests.compat.generate.orbit_data import TaskClient
 from tests.compat.installation import empty
-from tests.orbit.kit.server import serving
 
 BOOTSTRAP = "orbit bootstrap --namespace shop --queue billing --event-access --application"
 

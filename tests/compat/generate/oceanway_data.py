@@ -9,9 +9,9 @@ from unittest import mock
 import pytest
 
 from oceanway.pipeline.reads.server import Serving
+from packages.oceanway.tests.kit.lives import Life
 from seapost.dispatcher.settle import Settler
 from tests.compat.installation import empty
-from tests.oceanway.kit.lives import Life
 
 
 class Crash(BaseException):

@@ -6,9 +6,9 @@ from pathlib import Path
 
 from orbit import sdk
 from orbit.sdk import EventConnection, ManagementClient
+from packages.orbit.tests.kit.server import serving
 from tests.compat import since
 from tests.compat.installation import empty
-from tests.orbit.kit.server import serving
 
 TaskClient = getattr(sdk, "TaskClient", None) or sdk.Worker  # its name in the first releases
 

@@ -4,8 +4,8 @@ from oceanway.api.stripe_endpoint import StripeEndpoint
 from oceanway.installation.layout import Database
 from oceanway.installation.release import activate_release, version_of
 from oceanway.runtime.composition import release
+from packages.oceanway.tests.kit.stripe_events import checkout, refunded
 from tests.compat.books import post
-from tests.oceanway.kit.stripe_events import checkout, refunded
 
 
 def write(site, pipeline, client):

@@ -4,8 +4,8 @@ import sys
 from pathlib import Path
 
 from orbit.sdk import TaskClient
+from packages.orbit.tests.kit.server import serving
 from tests.compat.installation import empty
-from tests.orbit.kit.server import serving
 
 BOOTSTRAP = "orbit bootstrap --namespace shop --queue billing --event-access --application"
 

@@ -14,13 +14,13 @@ from oceanway.installation.layout import Database
 from oceanway.installation.store import grant_registry
 from oceanway.runtime.composition import trees_of
 from orbit.cli.main import run as orbit
+from packages.orbit.tests.kit.database import new_orbit_database
 from seapost.cli.main import run as seapost
 from seapost.database.doctor import examine
 from seapost.database.doctor.data import data_checks
 from seapost.database.installer import GuardLevel
 from tests.kit import accounts
 from tests.kit.hosting import restore
-from tests.orbit.kit.database import new_orbit_database
 
 STALE = "if the SQL files changed, run `make manifest`"
 

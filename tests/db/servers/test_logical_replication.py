@@ -4,6 +4,8 @@ import pytest
 from psycopg import sql
 
 from oceanway.installation.layout import OWNERS
+from packages.oceanway.tests.kit.database import clone_of
+from packages.orbit.tests.kit.database import install_orbit
 from seapost.database.installer import GuardLevel
 from seapost.upkeep.retention import Retention
 from tests.kit import builders, commands, old_events
@@ -11,8 +13,6 @@ from tests.kit.clock import Clock
 from tests.kit.eventually import eventually
 from tests.kit.hosting import restore
 from tests.kit.kernel import Kernel
-from tests.oceanway.kit.database import clone_of
-from tests.orbit.kit.database import install_orbit
 
 # An identity must not contain a generated column, which is not published by default. No function updates or
 # deletes a row of `database_origin`.

@@ -13,6 +13,8 @@ from oceanway.runtime import health
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.store.database import Database
+from packages.orbit.tests.kit.database import new_orbit_database
+from packages.orbit.tests.kit.server import serving
 from seapost.database import checkout
 from seapost.database.pool import open_pool, open_sync_pool
 from seapost.database.sessions import connect, connect_async
@@ -20,8 +22,6 @@ from tests.kit.backends import backends
 from tests.kit.eventually import eventually, eventually_async
 from tests.kit.proxy import Proxy, Way
 from tests.kit.server_defaults import set_defaults, show
-from tests.orbit.kit.database import new_orbit_database
-from tests.orbit.kit.server import serving
 
 TERMINATE = "select pg_terminate_backend(pid, 10000) from unnest(%s::int[]) as pid"
 

@@ -15,6 +15,8 @@ import seapost
 from oceanway.pipeline.works.isolation import isolated
 from oceanway.runtime.health import Health
 from orbit.cli.main import run as run_orbit
+from packages.orbit.tests.kit.database import new_orbit_database
+from packages.orbit.tests.kit.server import serving
 from seapost.cli.main import run as run_seapost
 from seapost.database import checkout
 from seapost.database.pool import open_pool, open_sync_pool
@@ -23,8 +25,6 @@ from seapost.runtime.cli.exit_codes import ExitCode
 from tests.kit.eventually import eventually, eventually_async
 from tests.kit.hosting import owned_databases
 from tests.kit.server_defaults import frozen, show
-from tests.orbit.kit.database import new_orbit_database
-from tests.orbit.kit.server import serving
 
 
 class Placed(seapost.Event, type="freeze.placed@1"):

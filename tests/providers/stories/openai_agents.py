@@ -15,7 +15,7 @@ from agents import (
 )
 from openai import AsyncOpenAI
 
-from tests.oceanway.kit.recipes import metered_model
+from packages.oceanway.tests.kit.recipes import metered_model
 from tests.providers.frameworks import clock
 from tests.providers.logged import SCRIPT
 
