@@ -13,7 +13,7 @@ from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
 from seapost.inbox.drivers import CONCURRENCY
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.model.delivery import Claim
 from seapost.model.outcome import Acknowledged, Outcome
 from seapost.transport.inprocess import InProcessTransport

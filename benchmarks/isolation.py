@@ -27,7 +27,7 @@ from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings, pool_size
 from seapost.harness.percentiles import percentile
-from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject
+from seapost.inbox.receipts.writing import ConsumerReceiptWriter, ReceiptSubject
 from seapost.model.delivery import Claim
 from seapost.model.outcome import Outcome
 from seapost.outbox import routes

@@ -29,7 +29,8 @@ from benchmarks.events import Measured, kernel_database, prepare
 from benchmarks.server import COUNTED, measured_server
 from benchmarks.settling import Settling
 from seapost.outbox.append import append_many_async
-from seapost.runtime import Worker, assembly, load_settings
+from seapost.runtime import Worker, load_settings
+from seapost.runtime.workers import assembly
 from seapost.store import reconcile
 from seapost.telemetry import logging
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import psycopg
 
-from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject
+from seapost.inbox.receipts.writing import ConsumerReceiptWriter, ReceiptSubject
 from seapost.model.delivery import Claim
 from seapost.model.delivery_set import Member
 from seapost.store import delivery, inbox

@@ -9,7 +9,7 @@ import psycopg
 from benchmarks.events import Measured, install, prepare
 from benchmarks.fencing.scenario import GONE, Scenario, Worker
 from benchmarks.settling import RECEIVE
-from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject
+from seapost.inbox.receipts.writing import ConsumerReceiptWriter, ReceiptSubject
 from seapost.model.delivery import Claim
 from seapost.outbox.append import append_many_async
 from seapost.store import delivery, inbox

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from seapost.runtime import transports
+from seapost.runtime.workers import transports
 from seapost.streams.catching_up import STUCK_SECONDS, CatchingUp
 from seapost.transport.brokers.interface import Backlog, Confirmed
 from tests.brokers.test_end_to_end import kafka, nats

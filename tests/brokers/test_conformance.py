@@ -9,7 +9,7 @@ import pytest
 from cloudevents.core.bindings import http, kafka, rabbitmq
 from cloudevents.core.formats.json import JSONFormat
 
-from seapost.runtime.transports import open_broker
+from seapost.runtime.workers.transports import open_broker
 from seapost.transport.brokers import jetstream
 from seapost.transport.brokers.interface import BrokerUnavailable, Confirmed, Message
 from seapost.transport.brokers.settings import BrokerSettings

@@ -8,7 +8,7 @@ import pytest
 from nats.js.api import AckPolicy
 
 from seapost.runtime import load_settings
-from seapost.runtime.transports import check_brokers
+from seapost.runtime.workers.transports import check_brokers
 from seapost.transport.brokers.interface import BrokerUnavailable
 from tests.brokers.conformance import Stream, numbered, read
 from tests.brokers.servers import rabbitmq, rabbitmqctl

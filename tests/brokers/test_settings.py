@@ -5,7 +5,7 @@ from concurrent.futures import Future
 import pytest
 
 from seapost.errors import InvalidSetting
-from seapost.runtime.transports import open_broker
+from seapost.runtime.workers.transports import open_broker
 from seapost.transport.brokers.interface import BrokerUnavailable
 from seapost.transport.brokers.settings import BrokerSettings
 from tests.brokers.conformance import Stream, numbered, read, until_lag

@@ -3,6 +3,7 @@
 from contextlib import closing, contextmanager
 from unittest.mock import patch
 
+from seapost.runtime import register_transport
 from seapost.testing.databases import TestDatabase
 from tests.kit.streams import FAST, Service, Stream
 
@@ -19,10 +20,11 @@ def services(site):
         "consumer": {"subscriptions": {"orders": subscription}, "destinations": {"books": FAST}},
     }
     shop, books = (Service(None, TestDatabase(name, site.dsn(name)), values) for name, values in settings.items())
+    package = register_transport.__module__.rpartition(".")[0]  # it differs between releases
     with (
         closing(shop.connection),
         closing(books.connection),
-        patch("seapost.runtime.streaming.open_broker", lambda *_, **__: stream.broker, create=True),  # up to 0.13.0
-        patch("seapost.runtime.transports.open_broker", lambda *_, **__: stream.broker),
+        patch(f"{package}.streaming.open_broker", lambda *_, **__: stream.broker, create=True),  # up to 0.13.0
+        patch(f"{package}.transports.open_broker", lambda *_, **__: stream.broker),
     ):
         yield stream, shop, books

@@ -15,7 +15,7 @@ import httpx
 
 from seapost import DecidingInbox, Inbox, Projection
 from seapost.database.pool import open_pool, open_sync_pool
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.server.receiver import create_app
 from seapost.transport.http import HttpTransport
 from seapost.transport.inprocess import InProcessTransport

@@ -49,7 +49,7 @@ class SlowCancels(Proxy):
 @pytest.mark.parametrize("kind", ["psycopg", "psycopg-async", *INBOXES])
 async def test_a_cancel_request_stays_open_until_it_is_confirmed(kind, database, monkeypatch):
     """The handler's statement fails before the confirmation arrives, and its cleanup must not drop the request."""
-    monkeypatch.setattr("seapost.inbox.receive.CLOSE_SECONDS", 0.01)
+    monkeypatch.setattr("seapost.inbox.receiving.receive.CLOSE_SECONDS", 0.01)
     monkeypatch.setattr("seapost.inbox.link.CANCEL_SECONDS", 30)
     with SlowCancels.before_database(database.dsn) as proxy:
         async with rig_of(kind, database, proxy.dsn(database.dsn)) as rig, rig.started():

@@ -14,8 +14,8 @@ from django.db.backends.signals import connection_created
 from psycopg import sql
 
 from seapost import Inbox
-from seapost.inbox.receive import Receiving
-from seapost.inbox.stray_writes import is_write
+from seapost.inbox.receiving.receive import Receiving
+from seapost.inbox.transactions.stray_writes import is_write
 from seapost.model.errors import InvalidSetting
 from seapost.transport.inprocess import InProcessTransport
 from tests.conformance.inbox_rig import ids, rig_of

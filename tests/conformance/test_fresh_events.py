@@ -3,7 +3,7 @@
 import pytest
 
 import seapost
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.projections.batch_reader import OnPoison
 from tests.conformance.inbox_rig import PLAIN_KINDS, Handle, in_style_of, rig_of
 from tests.kit import accounts, builders, consumer, deciding

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import pytest
 
 from seapost.database.pool import open_pool
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.model.delivery import Claim
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from tests.conformance.conftest import Route

@@ -135,7 +135,7 @@ async def test_session_state_does_not_outlive_its_event(kind, database):
 async def test_a_hanging_handler_holds_back_no_neighbour(rig, act, monkeypatch):
     """Its neighbours commit while it hangs, and closing the inbox ends the call without a receipt for it."""
     monkeypatch.setattr(running, "STALL_SECONDS", 0.1)
-    monkeypatch.setattr("seapost.inbox.receive.CLOSE_SECONDS", 0.01)
+    monkeypatch.setattr("seapost.inbox.receiving.receive.CLOSE_SECONDS", 0.01)
     rig.acts["hang"] = act
     async with rig.started():
         await rig.warm_up()

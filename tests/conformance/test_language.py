@@ -4,7 +4,7 @@ import pytest
 
 import seapost
 from seapost.database.statement_monitor import text_of
-from seapost.inbox.stray_writes import is_write
+from seapost.inbox.transactions.stray_writes import is_write
 from tests.conformance.inbox_rig import rig_of
 from tests.kit.consumer import Ordered
 

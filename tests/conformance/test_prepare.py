@@ -11,7 +11,7 @@ from uuid import uuid5
 import pytest
 
 from seapost import Inbox, Reject, Retry
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.model.errors import InvalidSetting
 from tests.conformance.inbox_rig import PLAIN_KINDS, Handle, ids, in_style_of, rig_of
 from tests.kit.consumer import NAME, Ordered, claim, request_of

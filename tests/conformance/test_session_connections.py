@@ -19,7 +19,7 @@ from seapost import Inbox
 from seapost.adapters.sqlalchemy import AsyncSessionTransactions, SessionTransactions
 from seapost.database.installer import GuardLevel
 from seapost.database.pool import open_pool
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.transport.inprocess import InProcessTransport
 from tests.conformance.test_session_tenants import KINDS
 from tests.kit import consumer, parcels

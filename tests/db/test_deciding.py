@@ -10,7 +10,7 @@ import pytest
 from psycopg import Connection
 
 from seapost.database.installer import GuardLevel
-from seapost.inbox.deciding import TRANSACTION_EVENTS_MAX, Arrived, Conflicting, Deciding, read_decided
+from seapost.inbox.deciding.inbox import TRANSACTION_EVENTS_MAX, Arrived, Conflicting, Deciding, read_decided
 from seapost.model.errors import Reject, Retry
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from tests.kit import builders

@@ -14,7 +14,7 @@ from seapost.database.pool import open_pool
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.read import ReceiptReadRequest, read_receipt
+from seapost.inbox.receipts.reading import ReceiptReadRequest, read_receipt
 from seapost.model.delivery import Claim
 from seapost.model.outcome import Acknowledged, ErrorCode, Outcome, Retryable
 from seapost.server.receiver import create_app

@@ -11,7 +11,8 @@ import pytest
 from psycopg.conninfo import make_conninfo
 
 import seapost
-from seapost.runtime import Receiver, Worker, load_settings, maintain, readiness
+from seapost.runtime import Receiver, Worker, load_settings, maintain
+from seapost.runtime.serving import readiness
 from tests.kit import commands
 from tests.kit.eventually import eventually_async
 from tests.kit.serving import free_port

@@ -12,7 +12,7 @@ import seapost
 from seapost.adapters import asyncpg, sqlalchemy
 from seapost.errors import InvalidSetting
 from seapost.model.causes import advice_for
-from seapost.runtime.event_loop import Loop, run_worker
+from seapost.runtime.lifecycle.event_loop import Loop, run_worker
 from tests.kit import commands
 
 MOUNTED = """

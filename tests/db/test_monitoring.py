@@ -7,8 +7,8 @@ import httpx
 import pytest
 
 from seapost.database.pool import open_pool, open_sync_pool
-from seapost.inbox.receive import Receiving
-from seapost.runtime.monitor import outbox_sampler
+from seapost.inbox.receiving.receive import Receiving
+from seapost.runtime.serving.monitor import outbox_sampler
 from seapost.server.receiver import create_app
 from seapost.telemetry.metrics import Metrics
 from tests.kit import accounts

@@ -10,7 +10,7 @@ import pytest
 
 from seapost.contracts.envelope import Aggregate
 from seapost.database.installer import GuardLevel
-from seapost.inbox.deciding import Arrived
+from seapost.inbox.deciding.inbox import Arrived
 from seapost.model.errors import Retry
 from seapost.model.outcome import Acknowledged, Retryable
 from seapost.telemetry import metrics

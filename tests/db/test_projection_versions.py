@@ -5,8 +5,8 @@ from collections.abc import Iterator
 import pytest
 
 from seapost.database.installer import GuardLevel
-from seapost.inbox.read import ReceiptReadRequest
-from seapost.inbox.versions import by_place
+from seapost.inbox.receipts.reading import ReceiptReadRequest
+from seapost.inbox.receiving.versions import by_place
 from seapost.model.errors import InvalidSetting
 from seapost.model.outcome import Acknowledged
 from seapost.transport.protocol import pack

@@ -13,8 +13,8 @@ from seapost.contracts.envelope import Correlation
 from seapost.contracts.envelope_head import head_of
 from seapost.errors import EventNotRoutable, Reject
 from seapost.model.outcome import ErrorCode, Retryable
-from seapost.runtime.deploy import apply_routes
-from seapost.runtime.worker import Worker
+from seapost.runtime.deployment.routes import apply_routes
+from seapost.runtime.workers.worker import Worker
 from seapost.telemetry import tracing
 from tests.kit.dispatching import QUICK, HeldConsumer, ScriptedTransport, acknowledged, serving
 from tests.kit.drivers.base import Producer

@@ -27,7 +27,7 @@ from unittest.mock import patch
 from django.contrib.auth.models import Permission, User
 from django.test import TransactionTestCase
 from jobs.tasks import *
-from seapost.runtime import call_search
+from seapost.runtime.jobs import search as job_search
 from seapost.django.testing import run_until_idle
 
 LIST = "/admin/seapost_admin/delivery/"
@@ -74,7 +74,7 @@ class Search(TransactionTestCase):
         self.assertNotContains(self.search("desk"), "could not be searched")
 
         # Out of time, it offers to go on, and misses nothing.
-        with patch.multiple(call_search, SECONDS=0, PAGE_SIZE=1):
+        with patch.multiple(job_search, SECONDS=0, PAGE_SIZE=1):
             pages = [self.search("&")]
             self.assertContains(pages[0], "No match so far")
             while link := re.search(r'href="([^"]*)">Continue the search', pages[-1].text):
@@ -110,8 +110,8 @@ class Narrowing(TransactionTestCase):
         counts = dict.fromkeys(jobs, 1) | {"hunter2": 0, "hunter3": 0, "order FILLER-14": 2}
         for page, texts in ((LIST, counts), (LIST + "calls/", ["иван", "hunter2"])):
             for text in texts:
-                with patch.object(call_search, "call_in", wraps=call_search.call_in) as masking:
-                    with patch.multiple(call_search, PAGE_SIZE=5, SECONDS=600):
+                with patch.object(job_search, "call_in", wraps=job_search.call_in) as masking:
+                    with patch.multiple(job_search, PAGE_SIZE=5, SECONDS=600):
                         found = self.client.get(page, {"q": text})
                 self.assertEqual(len(found.context["rows"]), counts[text], text)
                 self.assertLess(masking.call_count, 15, text)

@@ -36,7 +36,7 @@ from django.test import TransactionTestCase
 from jobs import app
 from jobs.tasks import *
 from seapost.model.task_names import TYPE_PREFIX
-from seapost.runtime.calls import call_in
+from seapost.runtime.jobs.display import call_in
 from seapost.django.testing import run_until_idle
 
 LIST = "/admin/seapost_admin/delivery/"

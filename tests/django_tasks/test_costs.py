@@ -18,7 +18,8 @@ from jobs.tasks import export
 from seapost.django import deploy, project
 from seapost.django.tasks import unique
 from seapost.django.testing import run_until_idle
-from seapost.runtime import apply_routes, assembly
+from seapost.runtime import apply_routes
+from seapost.runtime.workers import assembly
 from seapost.testing import isolation
 
 class Sold(seapost.Event, type="thing.sold@1"):

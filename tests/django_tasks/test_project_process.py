@@ -55,8 +55,8 @@ def test_migrate_loads_no_feature_that_the_project_lacks(site):
     site.manage("migrate")
     done = finished(PYTHON, ["-c", MIGRATE], folder=site.folder, env=site.env | {"PYTHONPATH": str(ROOT)})
     loaded = [one.removeprefix("seapost.") for one in done.stdout.split()]
-    assert "runtime.deploy" in loaded, done.stderr
-    assert {"runtime.unregistered", "runtime.operator", "prometheus_client", "rich"} & {*loaded} == set()
+    assert "runtime.deployment.routes" in loaded, done.stderr
+    assert {"runtime.deployment.unregistered", "runtime.operator", "prometheus_client", "rich"} & {*loaded} == set()
     assert [one.endswith("/delivery/renew_v1.sql") for one in loaded].count(True) == 1
 
     site.write(settings, inbox="import seapost\nsales = seapost.Projection('sales', '1')")

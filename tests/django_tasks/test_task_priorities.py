@@ -66,7 +66,7 @@ from django.db import connection
 from django.test import TestCase, TransactionTestCase
 from jobs.tasks import *
 from seapost.django.testing import run_until_idle
-from seapost.runtime.masking import shown_payload
+from seapost.runtime.jobs.masking import shown_payload
 
 def ran(queue="default"):
     names = " ".join(Path(queue).read_text().split())

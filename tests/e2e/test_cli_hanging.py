@@ -9,7 +9,8 @@ from tests.kit.eventually import eventually
 MODULE = """
 import asyncio, pathlib, time
 from seapost import Inbox
-from seapost.runtime import event_loop, signals
+from seapost.runtime import signals
+from seapost.runtime.lifecycle import event_loop
 from shop import OrderPlaced
 
 event_loop.CLEANUP_SECONDS = signals.BLOCKED_SECONDS = 1

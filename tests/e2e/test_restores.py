@@ -7,7 +7,7 @@ import pytest
 from seapost.database.pool import open_pool
 from seapost.dispatcher import receipt_check
 from seapost.runtime.cli.exit_codes import ExitCode
-from seapost.runtime.outbox_metrics import outbox_sampler
+from seapost.runtime.workers.outbox_metrics import outbox_sampler
 from seapost.telemetry import metrics
 from tests.kit import telemetry
 from tests.kit.documents import ROOT, PageRun

@@ -11,7 +11,7 @@ import pytest
 
 import seapost
 from seapost.runtime import Operator, Worker
-from seapost.runtime.deploy import apply_after_migration
+from seapost.runtime.deployment.routes import apply_after_migration
 from tests.db.operating.test_route_gaps import run
 from tests.kit.eventually import eventually_async
 from tests.kit.route_changes import CHANGES, event

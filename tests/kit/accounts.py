@@ -12,7 +12,7 @@ from uuid import UUID, uuid4
 from psycopg import Connection, sql
 
 from seapost.contracts.events import Event
-from seapost.inbox.deciding import Deciding
+from seapost.inbox.deciding.inbox import Deciding
 from seapost.model.delivery import Claim, Fence
 from seapost.model.delivery_set import DefinitionQuad, Member, ProjectionTarget
 from seapost.model.errors import Retry

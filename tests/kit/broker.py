@@ -13,7 +13,7 @@ from seapost.harness import NatsCluster, find_nats_server
 from seapost.model import Acknowledged
 from seapost.runtime import Endpoint, load_settings
 from seapost.runtime.keys import ensure_pair
-from seapost.runtime.transports import factories_of
+from seapost.runtime.workers.transports import factories_of
 from tests.kit.eventually import eventually_async
 
 APPLIED = Acknowledged(b'"receipt"', b'"ack"')

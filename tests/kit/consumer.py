@@ -16,9 +16,9 @@ from psycopg import AsyncConnection, Connection
 
 from seapost.contracts.events import Event
 from seapost.database.pool import AsyncPool, RoleTimeouts, SyncPool, open_pool, open_sync_pool
+from seapost.inbox.handlers.metadata import Received
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.metadata import Received
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.model.delivery import Claim, Fence
 from seapost.model.delivery_set import DefinitionQuad, Member
 from seapost.model.errors import Reject, Retry

@@ -15,9 +15,9 @@ from seapost.contracts.fields import Algorithm, Digest, Identifier, Timestamp
 from seapost.contracts.receipt_registry import ReceiptRegistry, kernel_receipts
 from seapost.contracts.receipts import ProjectionReceipt, Receipt
 from seapost.database.pool import open_pool, open_sync_pool
-from seapost.inbox.deciding import Arrived, Deciding, DecidingInbox
+from seapost.inbox.deciding.inbox import Arrived, Deciding, DecidingInbox
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.model.delivery import Claim, Fence
 from seapost.model.delivery_set import DefinitionQuad, Member, ProjectionTarget
 from seapost.model.errors import ContractError, Reject, Retry

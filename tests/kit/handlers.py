@@ -14,9 +14,9 @@ from psycopg import AsyncConnection, Connection
 
 from seapost.contracts.events import Event
 from seapost.database.pool import AsyncPool, SyncPool
+from seapost.inbox.handlers.metadata import Received
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.metadata import Received
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.model.errors import Retry
 from seapost.model.outcome import Acknowledged, Outcome
 from seapost.transport.deadline import RUNNING

@@ -6,7 +6,7 @@ from typing import Any
 
 from psycopg import Connection
 
-from seapost.inbox.deciding import Deciding, Prepare
+from seapost.inbox.deciding.inbox import Deciding, Prepare
 from seapost.model.delivery import Claim
 from seapost.model.errors import Retry
 from seapost.model.outcome import Acknowledged, Outcome

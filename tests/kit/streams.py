@@ -229,7 +229,7 @@ class Stream:
 def stream(database_server: DatabaseServer, tmp_path: Path) -> Iterator[Stream]:
     """Every broker URL leads to its stream's in-memory broker."""
     made = Stream(database_server, tmp_path)
-    with patch("seapost.runtime.transports.open_broker", lambda name, *_, **__: made.brokers[name]):
+    with patch("seapost.runtime.workers.transports.open_broker", lambda name, *_, **__: made.brokers[name]):
         yield made
     for service in made.services:
         service.close()

@@ -20,8 +20,8 @@ from seapost.database.pool import RoleTimeouts, open_pool, open_sync_pool
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings, pool_size
-from seapost.inbox import ownership
-from seapost.inbox.receive import Receiving
+from seapost.inbox.effects import ownership
+from seapost.inbox.receiving.receive import Receiving
 from seapost.runtime.http import HttpServer, listen
 from seapost.server.receiver import create_app
 from seapost.transport.address import AddressPolicy

@@ -13,7 +13,7 @@ from seapost import Inbox
 from seapost.model import Acknowledged, ErrorCode
 from seapost.model.causes import cause_of, is_in_doubt
 from seapost.runtime import Consumer, Endpoint, load_settings
-from seapost.runtime.transports import factories_of
+from seapost.runtime.workers.transports import factories_of
 from seapost.transport.nats import channel
 from tests.kit.broker import servers
 from tests.kit.commands import Running, seapost

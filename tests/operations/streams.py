@@ -34,7 +34,7 @@ class Streams(Subscriber):
         self._brokers["copies"].now = self.site.now
         self.deploy()
         self.cleanup.enter_context(
-            patch("seapost.runtime.transports.open_broker", lambda name, *_, **__: self._brokers[name])
+            patch("seapost.runtime.workers.transports.open_broker", lambda name, *_, **__: self._brokers[name])
         )
         self.processes.streams[shop.FEED] = stream_destination("orders")
         self.cleanup.callback(lambda: self.server.drop(self._subscriber))

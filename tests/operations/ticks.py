@@ -6,7 +6,7 @@ from uuid import UUID
 
 import seapost
 from seapost.database.pool import open_pool
-from seapost.runtime.ticking import ticking
+from seapost.runtime.workers.schedules import ticking
 from tests.kit.eventually import eventually
 from tests.operations.model import action
 from tests.operations.oracle import Event

@@ -13,7 +13,7 @@ from seapost.database.pool import open_pool, open_sync_pool
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.model.errors import UnsupportedDatabase
 from seapost.transport.inprocess import InProcessTransport
 from tests.kit import builders, commands

@@ -16,7 +16,7 @@ import yaml
 
 import seapost
 from seapost.demo import shop
-from seapost.runtime.deploy import apply_routes
+from seapost.runtime.deployment.routes import apply_routes
 from seapost.telemetry import catalog
 from tests.kit.commands import Running
 from tests.kit.documents import ROOT

@@ -10,7 +10,7 @@ from typing import Self
 import pytest
 
 from seapost.database.pool import open_pool, open_sync_pool
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.model.outcome import Acknowledged
 from seapost.projections import reading
 from seapost.projections.cutover import Cutover

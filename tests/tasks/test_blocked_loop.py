@@ -3,7 +3,7 @@
 import pytest
 
 import seapost
-from seapost.inbox import ownership
+from seapost.inbox.effects import ownership
 from seapost.runtime import Receiver, Worker, load_settings
 from seapost.runtime.keys import ensure_pair
 from tests.kit.eventually import eventually, eventually_async

@@ -11,7 +11,7 @@ import seapost
 from seapost.adapters.sqlalchemy import SessionTransactions
 from seapost.errors import InvalidSetting
 from seapost.runtime import Worker, load_settings
-from seapost.runtime.assembly import chosen_destinations
+from seapost.runtime.workers.assembly import chosen_destinations
 from seapost.tasks.queue import parts_of
 from seapost.testing import Drained, run_until_idle
 from tests.kit.eventually import eventually_async

@@ -12,9 +12,10 @@ from seapost.cli.main import run
 from seapost.inbox.scheduling.function_queue import FunctionQueue
 from seapost.model.deliveries import DeliveryFilter
 from seapost.model.redelivery import Selection
-from seapost.runtime import EventFilter, Operator, call_search
-from seapost.runtime.calls import call_in
-from seapost.runtime.masking import shown_payload
+from seapost.runtime import EventFilter, Operator
+from seapost.runtime.jobs import search
+from seapost.runtime.jobs.display import call_in
+from seapost.runtime.jobs.masking import shown_payload
 from seapost.runtime.operator import deliveries
 from seapost.tasks.calls import call_of, queue_event
 from seapost.tasks.queue import parts_of
@@ -190,7 +191,7 @@ def test_the_name_of_a_queue_suggests_its_destination(cli, words):
 
 def test_arguments_are_shown_and_searched_on_request(shop, cli, monkeypatch):
     """Masked. The pages of a search miss nothing."""
-    monkeypatch.setattr(call_search, "PAGE_SIZE", 3)
+    monkeypatch.setattr(search, "PAGE_SIZE", 3)
     first, _, second, third = shop[1]("sendMail", 42, 420, 42, 42, password="hunter2")
     assert "user_id" not in cli("delivery", "list")[1] + cli("delivery", "list", "--json")[1]
     assert 'sendmail(user_id=420, password="***")' in cli("delivery", "list", "--arguments")[1]
@@ -249,7 +250,7 @@ PLAIN = "mytoken tokenizer token_id token_count sort_key author"
 )
 def test_one_rule_masks_lists_and_payloads(monkeypatch, name, value, is_masked):
     """By keyword, by position and at any depth, unless masking is turned off."""
-    monkeypatch.setattr("seapost.runtime.masking.PARAMETERS", {lambda _: [name]})
+    monkeypatch.setattr("seapost.runtime.jobs.masking.PARAMETERS", {lambda _: [name]})
     payload = {"task": "shop:send", "args": [value], "kwargs": {name: value, "more": [{name: value}]}}
     envelope = json.dumps({"eventType": "django.tasks.default@1", "payload": payload}).encode()
     for names, count in (("token",), 0 if is_masked else 3), ((), 3):

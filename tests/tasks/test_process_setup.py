@@ -11,7 +11,7 @@ import pytest
 import seapost
 from seapost.errors import InvalidSetting
 from seapost.runtime import Worker, load_settings
-from seapost.runtime.budget import Budget
+from seapost.runtime.workers.budget import Budget
 from seapost.tasks.queue import parts_of
 from seapost.testing import run_until_idle
 from tests.kit import sentry

@@ -191,7 +191,7 @@ def test_an_idle_child_ends_like_any_program(fleet):
 def test_the_default_timeout_kills_nothing(fleet):
     """The job only becomes overdue, which is no error."""
     fleet.deploy(WAITS)
-    shorter = "import seapost.inbox.selecting as selecting\nselecting.HANDLER_TIMEOUT_SECONDS = 0.5\n"
+    shorter = "import seapost.inbox.handlers.selecting as selecting\nselecting.HANDLER_TIMEOUT_SECONDS = 0.5\n"
     (app := fleet.folder / "app.py").write_text(app.read_text() + shorter)
     [job] = fleet.enqueue("convert", "video")
     worker = fleet.worker()

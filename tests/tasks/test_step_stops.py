@@ -7,8 +7,8 @@ import psycopg
 import pytest
 
 import seapost
-from seapost.inbox import selecting
-from seapost.inbox.metadata import RUNNING
+from seapost.inbox.handlers import selecting
+from seapost.inbox.handlers.metadata import RUNNING
 from seapost.runtime import Worker
 from seapost.testing import run_until_idle
 from tests.kit import commands

@@ -3,7 +3,7 @@
 import gc
 import weakref
 
-from seapost.runtime import event_loop
+from seapost.runtime.lifecycle import event_loop
 from tests.kit.eventually import eventually_async
 
 

@@ -13,8 +13,8 @@ from contextlib import ExitStack
 import pytest
 from starlette.responses import Response
 
-from seapost.runtime import open_files
 from seapost.runtime.http import HttpServer, listen
+from seapost.runtime.serving import open_files
 from tests.kit.eventually import eventually, eventually_async
 
 

@@ -6,8 +6,8 @@ import httpx
 import pytest
 
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.monitor import monitoring
-from seapost.runtime.sockets import base_url, listen, url_of
+from seapost.runtime.serving.monitor import monitoring
+from seapost.runtime.serving.sockets import base_url, listen, url_of
 from tests.kit.ipv6 import needs_ipv6
 
 

@@ -31,10 +31,10 @@ from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, ConsumerOption, DsnOption, JsonOption, actor_name
 from seapost.runtime.cli.output import Bar, Fields, Output
 from seapost.runtime.databases import dsn_of
+from seapost.runtime.lifecycle.user_code import load_projection
 from seapost.runtime.operator.client import Operator
 from seapost.runtime.settings import DatabaseSettings, Settings, load_settings
 from seapost.runtime.signals import stopping
-from seapost.runtime.user_code import load_projection
 from seapost.store import projection_cutover, projection_routes, route_differences
 from seapost.upkeep.new_version import NewVersion
 from seapost.upkeep.producers import Producers

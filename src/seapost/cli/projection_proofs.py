@@ -29,9 +29,9 @@ from seapost.projections.problems import doubts
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, ConsumerOption, DsnOption, JsonOption, actor_name
 from seapost.runtime.cli.output import Block, Fields, Output, Table
+from seapost.runtime.lifecycle.user_code import load_projection
 from seapost.runtime.operator.client import Operator
 from seapost.runtime.settings import DatabaseSettings
-from seapost.runtime.user_code import load_projection
 from seapost.store import completeness as store
 from seapost.store import projection_changes, projection_routes, projections
 from seapost.upkeep.origins import LISTED_MAX

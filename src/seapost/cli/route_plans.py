@@ -11,8 +11,8 @@ from seapost.outbox.routes import RoutePlan
 from seapost.outbox.unseen import Readers
 from seapost.runtime.cli.output import Block, Fields, Table
 from seapost.runtime.databases import acting
-from seapost.runtime.deploy import log_activation, migrator_settings
-from seapost.runtime.identity import actor_name
+from seapost.runtime.deployment.routes import log_activation, migrator_settings
+from seapost.runtime.lifecycle.identity import actor_name
 from seapost.store.route_differences import missed
 from seapost.store.streams import subscriptions
 from seapost.telemetry.metrics import release

@@ -18,8 +18,8 @@ from starlette.responses import PlainTextResponse, Response
 from seapost.console.problems import Problem
 from seapost.console.sessions import Sessions
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.identity import actor_name
-from seapost.runtime.submissions import Answers
+from seapost.runtime.lifecycle.identity import actor_name
+from seapost.runtime.serving.submissions import Answers
 
 VARIABLE: Final = "SEAPOST_CONSOLE_TOKEN"
 CSRF_COOKIE: Final = "seapost_csrf"

@@ -24,7 +24,7 @@ from seapost.console.problems import Problem, problem_of
 from seapost.console.sessions import SESSION_SECONDS
 from seapost.console.visit import Answer, Visit
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.submissions import Answers, once
+from seapost.runtime.serving.submissions import Answers, once
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 

@@ -12,7 +12,7 @@ from seapost.model.causes import advice_for, cause_of, fitted, in_words
 from seapost.model.commands import as_typed
 from seapost.model.schedules import grouped_advice
 from seapost.model.task_names import task_name
-from seapost.runtime.calls import call_text
+from seapost.runtime.jobs.display import call_text
 from seapost.telemetry.error_details import class_and_place
 
 MISSING: Final = "–"

@@ -9,9 +9,9 @@ from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.inspection import ProjectionRecord
 from seapost.model.schedules import ScheduledRun
 from seapost.runtime import Operator
-from seapost.runtime.calls import Call, shortened
+from seapost.runtime.jobs.display import Call, shortened
+from seapost.runtime.jobs.task_table import routed_queues
 from seapost.runtime.operator.projection_notices import read_change
-from seapost.runtime.task_table import routed_queues
 from seapost.store import schedules
 from seapost.store.calls import call_async
 from seapost.store.inspection import PROJECTION_BACKLOG, UNUSED_FEATURES

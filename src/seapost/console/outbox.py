@@ -13,7 +13,7 @@ from seapost.console.visit import Visit
 from seapost.database.urls import Dsn
 from seapost.model.errors import InvalidSetting
 from seapost.runtime import Operator, Settings
-from seapost.runtime.submissions import outbox_answers
+from seapost.runtime.serving.submissions import outbox_answers
 
 OutboxView = Callable[[Visit, Operator], Awaitable[Response]]
 

@@ -14,7 +14,7 @@ from uuid import UUID, uuid4
 import jwt
 
 from seapost.console.problems import problem_of
-from seapost.runtime.submissions import Answers
+from seapost.runtime.serving.submissions import Answers
 
 SESSION_SECONDS: Final = 12 * 3_600
 _ENDED: Final = "logged out"

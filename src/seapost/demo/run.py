@@ -14,8 +14,8 @@ from seapost.demo import shop
 from seapost.harness.chaos import KILL, ChaosLoop, Deadline, Fault, Steps, schedule
 from seapost.harness.scratch import scratch_database, scratch_folder, scratch_server
 from seapost.harness.supervisor import DemoFailed, Supervisor, inherited_environment
-from seapost.runtime.deploy import apply_routes
-from seapost.runtime.migration import migrate
+from seapost.runtime.deployment.migration import migrate
+from seapost.runtime.deployment.routes import apply_routes
 from seapost.runtime.settings import load_settings
 
 WORKERS: Final = ("worker-1", "worker-2")
@@ -66,7 +66,9 @@ def run_demo(*, orders: int, seed: int, dsn: str | None, report: Callable[[str],
             "SEAPOST_CONSUMER_DSN": billing_dsn,
         }
         environment = inherited_environment() | variables
-        with closing(Supervisor(folder / "private", environment, preload=["seapost.runtime.worker"])) as supervisor:
+        with closing(
+            Supervisor(folder / "private", environment, preload=["seapost.runtime.workers.worker"])
+        ) as supervisor:
             settings = load_settings(environment=variables)
             migrate(settings=settings)
             migrate(settings=settings, consumer=True)

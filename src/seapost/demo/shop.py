@@ -11,7 +11,7 @@ from seapost.inbox.inbox import Inbox
 from seapost.outbox.append import append
 from seapost.outbox.application import Application
 from seapost.runtime.databases import connect
-from seapost.runtime.worker import Worker
+from seapost.runtime.workers.worker import Worker
 
 SALE_SECONDS: Final = 6.0
 ORDERS_TABLE: Final = "create table orders (id int primary key, cents int not null)"

@@ -1,3 +1,3 @@
-from .deciding import Round
+from .deciding.inbox import Round
 
 __all__ = ["Round"]

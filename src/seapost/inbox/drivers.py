@@ -8,8 +8,8 @@ from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext
 from typing import Any, Final, Protocol
 
+from seapost.inbox.effects.permits import Permits
 from seapost.inbox.link import Link
-from seapost.inbox.permits import Permits
 from seapost.model.jobs import CLEAN_UPS, Occasion
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger

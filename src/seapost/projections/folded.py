@@ -10,10 +10,10 @@ from uuid import UUID
 from seapost.contracts.envelope import Envelope, open_envelope, to_envelope
 from seapost.contracts.envelope_text import EnvelopeText
 from seapost.contracts.events import Event
-from seapost.inbox.deciding import Arrived, Deciding, LazyArrived
-from seapost.inbox.handler import Handler
-from seapost.inbox.metadata import Received
-from seapost.inbox.receipts import ReceiptSubject
+from seapost.inbox.deciding.inbox import Arrived, Deciding, LazyArrived
+from seapost.inbox.handlers.handler import Handler
+from seapost.inbox.handlers.metadata import Received
+from seapost.inbox.receipts.writing import ReceiptSubject
 from seapost.model.delivery import UnroutedRevision
 from seapost.model.errors import ContractError
 from seapost.store.projections import AggregateKey

@@ -8,9 +8,9 @@ from psycopg import Connection
 
 from seapost.database.statement_monitor import Scope
 from seapost.inbox.failures import TransactionLost
-from seapost.inbox.guard import DatabaseTraits, Guard, run_blocking
-from seapost.inbox.handler import require_finished
+from seapost.inbox.handlers.handler import require_finished
 from seapost.inbox.link import Link, PsycopgTransaction, require_committed
+from seapost.inbox.transactions.guard import DatabaseTraits, Guard, run_blocking
 from seapost.store import inbox as store
 from seapost.telemetry import sentry
 

@@ -13,8 +13,8 @@ from uuid import UUID
 
 from psycopg import Connection
 
-from seapost.inbox.guard import DatabaseTraits
-from seapost.inbox.handler import raise_refusal
+from seapost.inbox.handlers.handler import raise_refusal
+from seapost.inbox.transactions.guard import DatabaseTraits
 from seapost.projections.guarded import guarded_transaction
 from seapost.store import observations as store
 

@@ -10,11 +10,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from seapost.contracts.receipts import Receipt
-from seapost.inbox.receipts import ReceiptSubject
+from seapost.inbox.receipts.writing import ReceiptSubject
 from seapost.model.errors import ContractError
 
 if TYPE_CHECKING:
-    from seapost.inbox.deciding_receipts import DecidedReceipts
+    from seapost.inbox.deciding.receipts import DecidedReceipts
 
 _EVENT_ID: Final = "00000000-0000-7000-8000-00000000feed"
 _DIGEST: Final = "feed" * 16

@@ -1,9 +1,7 @@
-from .consuming import Consumer
 from .databases import connect, database_url
-from .deploy import apply_routes, apply_routes_async
-from .logs import configure_logging
-from .maintenance import MaintenanceReport, maintain
-from .migration import migrate
+from .deployment.migration import migrate
+from .deployment.routes import apply_routes, apply_routes_async
+from .lifecycle.logs import configure_logging
 from .operator.client import Operator
 from .operator.redelivery import Redelivery, RedeliveryJob, RedeliveryOptions, RedeliveryPreview, Selection
 from .operator.results import (
@@ -33,10 +31,12 @@ from .operator.results import (
     Status,
     WorkerRecord,
 )
-from .serving import Receiver
+from .serving.receiver import Receiver
 from .settings import Settings, load_settings
-from .transports import Endpoint, register_transport
-from .worker import Worker
+from .workers.consuming import Consumer
+from .workers.maintenance import MaintenanceReport, maintain
+from .workers.transports import Endpoint, register_transport
+from .workers.worker import Worker
 
 __all__ = [
     "ActivityPoint",

@@ -25,7 +25,7 @@ from seapost.database.pool import (
 from seapost.database.sessions import PREPARE_THRESHOLD, SessionOptions, connect_async
 from seapost.database.urls import FALLBACK_VARIABLE, UNREADABLE_FALLBACK, Dsn, fallback_dsn, to_url
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.privileges import require_roles
+from seapost.runtime.deployment.privileges import require_roles
 from seapost.runtime.settings import DatabaseSettings, Settings, resolve_settings
 
 Session = AsyncConnection[Any]

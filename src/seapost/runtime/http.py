@@ -10,8 +10,8 @@ import uvicorn
 from starlette.types import ASGIApp
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
-from seapost.runtime.open_files import admits_client, raise_limit
-from seapost.runtime.sockets import BACKLOG, listen, url_of
+from seapost.runtime.serving.open_files import admits_client, raise_limit
+from seapost.runtime.serving.sockets import BACKLOG, listen, url_of
 
 __all__ = ["BACKLOG", "HttpServer", "listen", "url_of"]
 

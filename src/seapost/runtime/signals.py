@@ -13,7 +13,7 @@ from types import FrameType
 from typing import Final
 
 from seapost.database.forks import SIGNAL_OWNERS
-from seapost.runtime.event_loop import exit_after
+from seapost.runtime.lifecycle.event_loop import exit_after
 
 STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
 ENDING_SIGNALS: Final = (signal.SIGTERM, signal.SIGHUP)

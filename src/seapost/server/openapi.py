@@ -7,7 +7,7 @@ from fastapi.openapi.utils import get_openapi
 from pydantic import BaseModel
 from pydantic.json_schema import models_json_schema
 
-from seapost.inbox.read import ReceiptReadRequest, ReceiptReadResult
+from seapost.inbox.receipts.reading import ReceiptReadRequest, ReceiptReadResult
 from seapost.server.problems import MEDIA_TYPE, Problem
 from seapost.transport import headers, wire
 

@@ -29,9 +29,9 @@ from starlette.exceptions import HTTPException
 
 from seapost.contracts.canonical import Limits, parse
 from seapost.database.sqlstates import is_unavailable
-from seapost.inbox.read import ReceiptReadRequest
-from seapost.inbox.receive import Receiving
-from seapost.inbox.versions import Versions, by_place
+from seapost.inbox.receipts.reading import ReceiptReadRequest
+from seapost.inbox.receiving.receive import Receiving
+from seapost.inbox.receiving.versions import Versions, by_place
 from seapost.model.errors import ContractError, InvalidSetting, InvalidToken, SwitchUnderWay
 from seapost.server.body import read_body
 from seapost.server.openapi import describe

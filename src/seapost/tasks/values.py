@@ -6,8 +6,8 @@ from inspect import Parameter
 from typing import Final
 
 from seapost.inbox.failures import ValueNotKept
-from seapost.inbox.handler import raise_refusal, require_finished
-from seapost.inbox.signatures import signature_of
+from seapost.inbox.handlers.handler import raise_refusal, require_finished
+from seapost.inbox.handlers.signatures import signature_of
 from seapost.model.errors import ContractError, InvalidSetting, LimitExceeded
 from seapost.store.inbox import Returned
 from seapost.tasks.arguments import Arguments

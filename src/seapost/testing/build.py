@@ -12,7 +12,7 @@ from pydantic import BaseModel
 
 from seapost.contracts.envelope import SINGLE_TENANT, Correlation, Tenant, build_envelope, new_event_id, read_envelope
 from seapost.contracts.events import Event
-from seapost.inbox.metadata import Received
+from seapost.inbox.handlers.metadata import Received
 from seapost.model.errors import ContractError
 from seapost.outbox.append import Key, key_text, tenant_of
 

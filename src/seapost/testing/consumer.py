@@ -11,8 +11,8 @@ from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.envelope import Envelope, read_envelope
 from seapost.contracts.events import Event
 from seapost.contracts.receipt_registry import ENDPOINT_RECEIPT, PUBLISH_RECEIPT, WEBHOOK_RECEIPT
-from seapost.inbox.endpoint_lookup import EndpointLookup
-from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject, ReceiptWriter
+from seapost.inbox.endpoints.lookup import EndpointLookup
+from seapost.inbox.receipts.writing import ConsumerReceiptWriter, ReceiptSubject, ReceiptWriter
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.transport.protocol import DeliveryRequest, IncomingDelivery
 

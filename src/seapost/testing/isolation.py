@@ -11,9 +11,9 @@ from typing import Any, Final, Protocol, cast, runtime_checkable
 import psycopg
 
 from seapost.inbox.drivers import AsyncTransactions, Transactions
+from seapost.inbox.handlers.metadata import stand_in_call
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import required_link
-from seapost.inbox.metadata import stand_in_call
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.settings import load_settings
 from seapost.store import inbox as store

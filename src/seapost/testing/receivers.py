@@ -46,7 +46,7 @@ async def receiver_of(
 
 
 async def _opened(stack: AsyncExitStack, inbox: Inbox, database: TestDatabase, role: str | None) -> Receiver:
-    from seapost.runtime.assembly import opened_inboxes  # noqa: PLC0415 - it loads every transport
+    from seapost.runtime.workers.assembly import opened_inboxes  # noqa: PLC0415 - it loads every transport
 
     # One transaction at a time. It does not wait long for a lock, which the test itself may hold.
     settings = DatabaseSettings(role=role, pool_size=1, lock_timeout_seconds=5.0)

@@ -10,7 +10,7 @@ from sqlalchemy import Connection
 from sqlalchemy import event as events
 from sqlalchemy.orm import Session, SessionTransaction
 
-from seapost.inbox.stray_writes import is_write
+from seapost.inbox.transactions.stray_writes import is_write
 
 
 class Savepoints:

@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 import seapost
-from seapost.runtime import Worker, call_search
+from seapost.runtime import Worker
+from seapost.runtime.jobs import search
 from seapost.testing import run_until_idle_async
 from tests.db.console.test_task_search import QUEUE, console, listed
 from tests.kit import commands
@@ -177,8 +178,8 @@ async def test_finished_calls_are_found_by_a_whole_argument(database, shop):
 async def test_a_search_that_runs_out_of_time_goes_on_where_it_stopped(database, shop, monkeypatch):
     """Each request reads a bounded number of calls."""
     ids = enqueue(database, shop[1], "ann", "bob", "eve", "ann", "tom")
-    monkeypatch.setattr(call_search, "SECONDS", 0)
-    monkeypatch.setattr(call_search, "PAGE_SIZE", 2)
+    monkeypatch.setattr(search, "SECONDS", 0)
+    monkeypatch.setattr(search, "PAGE_SIZE", 2)
     browser = console(database, payloads=True)
     pages = [await browser.get("/events", params={"q": "customer=ann"})]
     while more := [one for one in links(pages[-1]) if "cursor=" in one]:

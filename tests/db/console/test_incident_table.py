@@ -13,7 +13,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from seapost.console import Access, create_console
 from seapost.database.pool import open_pool
 from seapost.runtime import Operator
-from seapost.runtime.monitor import outbox_sampler
+from seapost.runtime.serving.monitor import outbox_sampler
 from seapost.telemetry.metrics import Metrics
 from tests.kit.clock import Clock
 from tests.kit.commands import seapost as command

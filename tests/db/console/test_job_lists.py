@@ -9,7 +9,8 @@ import pytest
 
 import seapost
 from seapost.errors import InvalidSetting
-from seapost.runtime import DeliveryFilter, Operator, Worker, call_search
+from seapost.runtime import DeliveryFilter, Operator, Worker
+from seapost.runtime.jobs import search
 from seapost.testing import run_until_idle_async
 from tests.db.console.test_calls import claim, command, shown
 from tests.db.console.test_task_search import QUEUE, console, listed
@@ -86,8 +87,8 @@ async def test_without_the_permission_a_search_matches_names_but_no_argument(dat
         job = jobs.task(name="shop.send_invoice")(refuse).enqueue(connection, "eve")
     operator = Operator(database.dsn)
     for text, expected in {"send_inv": [job], str(job): [job], "eve": [], "customer=eve": []}.items():
-        waiting = await call_search.find(operator, DeliveryFilter(), text, None, may_read=False, limit=9, seconds=60)
-        stored = await call_search.find_events(operator, seapost.runtime.EventFilter(), text, None, may_read=False)
+        waiting = await search.find(operator, DeliveryFilter(), text, None, may_read=False, limit=9, seconds=60)
+        stored = await search.find_events(operator, seapost.runtime.EventFilter(), text, None, may_read=False)
         for page in waiting, stored:
             assert [one.event_id for one in page.items] == expected, text
             assert not any(call.arguments for call in page.calls.values())

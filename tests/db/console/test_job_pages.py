@@ -8,7 +8,7 @@ import pytest
 
 import seapost
 from seapost.runtime import Operator
-from seapost.runtime.call_report import describe_call
+from seapost.runtime.jobs.report import describe_call
 from seapost.testing import run_until_idle_async
 from tests.db.console.test_calls import claim
 from tests.db.console.test_job_lists import enqueue, jobs, refuse  # noqa: F401 - a fixture

@@ -9,7 +9,7 @@ from jinja2 import ChoiceLoader, DictLoader
 from seapost.console import Access, Console, Section
 from seapost.errors import InvalidSetting
 from seapost.runtime import Operator
-from seapost.runtime.submissions import outbox_answers
+from seapost.runtime.serving.submissions import outbox_answers
 from tests.kit.console import TOKEN, fields
 from tests.kit.html_pages import mounted, visible
 

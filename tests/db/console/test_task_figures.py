@@ -12,8 +12,8 @@ from benchmarks import fill
 from seapost.database.pool import open_pool
 from seapost.dispatcher import heartbeat
 from seapost.runtime import Operator, Selection, Worker
-from seapost.runtime.monitor import outbox_sampler
-from seapost.runtime.task_table import read_tasks
+from seapost.runtime.jobs.task_table import read_tasks
+from seapost.runtime.serving.monitor import outbox_sampler
 from seapost.telemetry.metrics import Metrics
 from seapost.testing import run_until_idle_async
 from tests.db.console.test_calls import claim

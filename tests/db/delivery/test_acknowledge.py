@@ -7,7 +7,7 @@ import psycopg
 import pytest
 from psycopg import IsolationLevel
 
-from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject
+from seapost.inbox.receipts.writing import ConsumerReceiptWriter, ReceiptSubject
 from tests.kit import builders
 from tests.kit.builders import BILLING, PLACED, SEARCH, SHIPPED
 from tests.kit.clock import Clock

@@ -16,9 +16,9 @@ from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.settle import Settled, Settler
-from seapost.inbox import examine
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving import examine
+from seapost.inbox.receiving.receive import Receiving
 from seapost.transport.inprocess import InProcessTransport
 from tests.kit.builders import BILLING, PLACED, consumer_of
 from tests.kit.database import TestDatabase

@@ -8,7 +8,7 @@ import pytest
 from seapost.dispatcher import DestinationSettings
 from seapost.dispatcher.destination import Destination
 from seapost.dispatcher.poll import POLLS_PER_CLAIM
-from seapost.runtime.dispatching import assemble_dispatcher
+from seapost.runtime.workers.dispatching import assemble_dispatcher
 from seapost.store import delivery, dispatcher, health
 from tests.kit.builders import BILLING, PLACED, ROUTES
 from tests.kit.dispatching import DEFAULT_RECEIPTS, QUICK, ScriptedTransport, all_acknowledged, destination, serving

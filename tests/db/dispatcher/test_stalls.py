@@ -11,7 +11,7 @@ from seapost import runtime
 from seapost.dispatcher import link
 from seapost.dispatcher.destination import Destination
 from seapost.model.outcome import ErrorCode, Retryable
-from seapost.runtime.dispatching import assemble_dispatcher
+from seapost.runtime.workers.dispatching import assemble_dispatcher
 from seapost.transport import HttpTransport
 from seapost.transport.address import AddressPolicy
 from tests.kit.dispatching import DEFAULT_RECEIPTS, QUICK, QUICK_PROCESS, ScriptedTransport, all_acknowledged, serving

@@ -8,9 +8,9 @@ from psycopg import Connection
 
 from seapost.contracts.events import Event
 from seapost.database.installer import GuardLevel
+from seapost.inbox.handlers.metadata import Received
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.metadata import Received
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.transport.inprocess import InProcessTransport
 from tests.kit import builders
 from tests.kit.consumer import DEFINITION, EFFECT, NAME, ORDERED, Ordered, consumer
@@ -61,7 +61,7 @@ async def test_an_event_of_the_next_release_waits_for_a_process_that_knows_it(
     database: TestDatabase, source: TestDatabase, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Old and new dispatchers and consumers take from one queue: nothing is quarantined, passed over or done twice."""
-    monkeypatch.setattr("seapost.inbox.directory.REFRESH_SECONDS_MIN", 0.0)
+    monkeypatch.setattr("seapost.inbox.receiving.directory.REFRESH_SECONDS_MIN", 0.0)
     producer = Kernel(source.connect(autocommit=True))
     producer.register(DEFINITION)
     producer.activate("7", DEFINITION)

@@ -8,7 +8,7 @@ from uuid import UUID
 import psycopg
 import pytest
 
-from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject
+from seapost.inbox.receipts.writing import ConsumerReceiptWriter, ReceiptSubject
 from seapost.store.inbox import NewReceipt, receipt_arguments
 from tests.kit import builders
 from tests.kit.database import TestDatabase

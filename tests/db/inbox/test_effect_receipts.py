@@ -10,7 +10,7 @@ from seapost import Inbox
 from seapost.database.durability import AsyncDurableConnection
 from seapost.database.pool import open_pool
 from seapost.inbox.link import one_statement
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.store import handler_transaction as store
 from seapost.store.inbox import NewReceipt
 from tests.kit.consumer import DEFINITION, NAME, Ordered, claim, request_of

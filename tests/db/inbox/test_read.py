@@ -8,7 +8,7 @@ import httpx
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from seapost.inbox.read import ReceiptReadRequest, read_receipt
+from seapost.inbox.receipts.reading import ReceiptReadRequest, read_receipt
 from seapost.model.outcome import Acknowledged
 from seapost.server.receiver import create_app
 from seapost.transport import token, wire

@@ -14,7 +14,7 @@ import pytest
 from psycopg import Connection
 
 from seapost.database.pool import RoleTimeouts
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.telemetry import logging, tracing
 from tests.kit.backends import backends

@@ -37,7 +37,7 @@ async def test_unknown_version_waits_and_another_digest_never_passes(
     running: Consumer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """An unregistered definition is retried, even under a known version; another schema or algorithm is a conflict."""
-    monkeypatch.setattr("seapost.inbox.directory.REFRESH_SECONDS_MIN", 0.0)
+    monkeypatch.setattr("seapost.inbox.receiving.directory.REFRESH_SECONDS_MIN", 0.0)
     assert await code_of(running) == (Retryable, "dependency_unavailable")
     register(running, DEFINITION)
     assert await code_of(running) == (Acknowledged, "")

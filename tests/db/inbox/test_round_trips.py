@@ -10,7 +10,7 @@ from seapost.database.durability import AsyncDurableConnection, DurableConnectio
 from seapost.database.pool import open_pool, open_sync_pool
 from seapost.dispatcher.claim import Claimer
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.model.outcome import Acknowledged, Retryable
 from seapost.transport.inprocess import InProcessTransport
 from tests.kit.builders import BILLING, PLACED, consumer_of

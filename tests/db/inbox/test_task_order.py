@@ -8,7 +8,7 @@ import pytest
 
 from seapost import Inbox
 from seapost.database.pool import open_pool
-from seapost.inbox import receive
+from seapost.inbox.receiving import receive
 from seapost.model.task_names import TYPE_PREFIXES
 from seapost.tasks.calls import routed_event
 from tests.kit import builders

@@ -9,7 +9,7 @@ import seapost
 from seapost import runtime
 from seapost.console import Access, create_console
 from seapost.database.pool import open_pool
-from seapost.runtime.route_watch import Code, route_watch
+from seapost.runtime.workers.route_watch import Code, route_watch
 from seapost.telemetry import logging, metrics
 from seapost.testing import run_until_idle_async
 from tests.kit import commands

@@ -8,7 +8,7 @@ import pytest
 
 import seapost
 from seapost import runtime
-from seapost.runtime.route_watch import Code
+from seapost.runtime.workers.route_watch import Code
 from seapost.testing import run_until_idle_async
 from tests.db.operating.test_route_differences import ORDERED, PAID, compare, inbox, shop, shown
 from tests.kit import commands

@@ -9,8 +9,8 @@ import seapost
 from seapost import runtime
 from seapost.console import Access, create_console
 from seapost.errors import InvalidArgument, NotAuthorized
-from seapost.runtime.deploy import apply_after_migration
-from seapost.runtime.route_watch import Code
+from seapost.runtime.deployment.routes import apply_after_migration
+from seapost.runtime.workers.route_watch import Code
 from seapost.testing import run_until_idle_async
 from tests.db.operating.test_route_differences import ORDERED, PAID, compare, inbox, shop
 from tests.db.operating.test_route_gaps import NEW, OLD, append, apply, notice, run

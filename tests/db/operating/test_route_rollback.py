@@ -10,7 +10,7 @@ from seapost import runtime
 from seapost.database.installer import GuardLevel
 from seapost.errors import EventNotRoutable
 from seapost.outbox import route_check, routes
-from seapost.runtime.route_watch import Code
+from seapost.runtime.workers.route_watch import Code
 from seapost.testing import run_until_idle_async
 from tests.db.operating.test_route_differences import ORDERED, PAID, compare, inbox, shop, shown
 from tests.db.operating.test_route_gaps import NEW, OLD, append, apply, run
@@ -76,7 +76,7 @@ async def test_a_removed_event_type_can_be_appended_until_routes_apply(database,
     for name in destinations:
         assert (await run_until_idle_async(database, inbox(name, Ordered))).acknowledged == 1
     logged = []
-    monkeypatch.setattr("seapost.runtime.route_watch.log_difference", logged.append)
+    monkeypatch.setattr("seapost.runtime.workers.route_watch.log_difference", logged.append)
     await compare(database, Code([inbox("stock", Paid)], [after], ["stock"]))
     assert logged == []
     _a_minute_later(database)

@@ -7,7 +7,7 @@ import pytest
 
 from seapost.database.pool import open_pool
 from seapost.model.errors import EventsInUse, EventsStay
-from seapost.runtime.monitor import outbox_sampler
+from seapost.runtime.serving.monitor import outbox_sampler
 from seapost.store import retention as store
 from seapost.telemetry import metrics
 from seapost.upkeep.retention import Retention, RetentionSettings

@@ -11,7 +11,7 @@ from psycopg_pool import AsyncConnectionPool
 import seapost
 from seapost import runtime
 from seapost.runtime.operator.endpoints import read_endpoints
-from seapost.runtime.outbox_metrics import _Reader
+from seapost.runtime.workers.outbox_metrics import _Reader
 from seapost.store import health
 from seapost.telemetry import catalog, logging
 from seapost.telemetry.metrics import Metrics

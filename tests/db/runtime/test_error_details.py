@@ -9,8 +9,8 @@ from pydantic import field_validator
 
 import seapost
 from seapost import runtime
-from seapost.runtime import development
 from seapost.runtime.keys import ensure_pair
+from seapost.runtime.lifecycle import development
 from seapost.telemetry import logging, metrics
 from seapost.telemetry.error_details import shows_details
 from seapost.testing import run_until_idle

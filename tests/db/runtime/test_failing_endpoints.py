@@ -12,7 +12,7 @@ from seapost import runtime
 from seapost.database.pool import open_pool
 from seapost.dispatcher import heartbeat
 from seapost.model.causes import advice_for, cause_of
-from seapost.runtime.monitor import outbox_sampler
+from seapost.runtime.serving.monitor import outbox_sampler
 from seapost.telemetry.metrics import Metrics
 from tests.db.runtime.test_endpoints import LOOKUPS, declare, find, shop
 from tests.kit import commands, old_events

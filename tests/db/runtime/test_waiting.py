@@ -14,7 +14,8 @@ import pytest
 
 import seapost
 from seapost.errors import InvalidSetting, SchemaMissing
-from seapost.runtime import Receiver, Worker, load_settings, waiting
+from seapost.runtime import Receiver, Worker, load_settings
+from seapost.runtime.workers import waiting
 from tests.kit.commands import Running
 from tests.kit.consumer import Script, scripted_inbox
 from tests.kit.eventually import eventually, eventually_async
@@ -23,7 +24,8 @@ from tests.kit.serving import free_port
 
 JOBS = """
 import os, seapost
-from seapost.runtime import Worker, waiting
+from seapost.runtime import Worker
+from seapost.runtime.workers import waiting
 
 waiting.ROUND_SECONDS = 0.2
 jobs = seapost.Queue()

@@ -17,7 +17,7 @@ from seapost.database.installer import migrate
 from seapost.dispatcher import heartbeat
 from seapost.errors import InvalidSetting, UnsupportedDatabase
 from seapost.runtime import load_settings
-from seapost.runtime.changes import schema_changes
+from seapost.runtime.deployment.changes import schema_changes
 from seapost.testing import FakeConsumer, TestDatabase, run_until_idle
 from tests.kit import commands
 from tests.kit.console import TOKEN, client

@@ -3,7 +3,7 @@
 import pytest
 
 import seapost
-from seapost.runtime.deploy import apply_after_migration
+from seapost.runtime.deployment.routes import apply_after_migration
 from tests.kit.eventually import eventually_async
 from tests.kit.streams import Changed, ChangedAgain, Noted, stream
 

@@ -16,7 +16,7 @@ from seapost.database.installer import GuardLevel
 from seapost.model.errors import InvalidSetting
 from seapost.runtime import load_settings
 from seapost.runtime.keys import ensure_pair
-from seapost.runtime.maintenance import maintain
+from seapost.runtime.workers.maintenance import maintain
 from seapost.streams.messages import Writer
 from seapost.transport.brokers.interface import Message
 from seapost.transport.token import load_private_key

@@ -27,8 +27,8 @@ from sqlalchemy.orm import Session
 from seapost.adapters.asyncpg import AsyncpgTransactions
 from seapost.adapters.sqlalchemy import AsyncSessionTransactions, SessionTransactions
 from seapost.inbox.drivers import AsyncTransactions, Transactions
+from seapost.inbox.handlers.metadata import Received
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.metadata import Received
 from seapost.model.errors import Reject, Retry
 from tests.kit.consumer import NAME, Ordered
 from tests.kit.drivers.django_drivers import add_database, atomic, connections

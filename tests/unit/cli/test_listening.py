@@ -5,8 +5,8 @@ from pydantic import SecretStr
 
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.databases import direct_dsn_of
-from seapost.runtime.dispatching import listen_dsn
 from seapost.runtime.settings import DatabaseSettings
+from seapost.runtime.workers.dispatching import listen_dsn
 
 POOLED = "postgresql://app@pooler:6432/shop"
 DIRECT = "postgresql://app@database:5432/shop"

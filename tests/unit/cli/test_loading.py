@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.user_code import load, load_application, load_inboxes
+from seapost.runtime.lifecycle.user_code import load, load_application, load_inboxes
 
 MODULE = """\
 from seapost.inbox.inbox import Inbox

@@ -11,7 +11,7 @@ import pytest
 
 from seapost.dispatcher.liveness import LoopStatus
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.monitor import liveness, monitoring
+from seapost.runtime.serving.monitor import liveness, monitoring
 from seapost.telemetry import metrics
 
 TURNING = LoopStatus("billing/1", 0.5, 15.0)

@@ -8,10 +8,10 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from seapost.dispatcher.liveness import LoopStatus
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.monitor import monitoring
 from seapost.runtime.processes import health
 from seapost.runtime.processes.job import share
 from seapost.runtime.processes.supervisor import restart_delay
+from seapost.runtime.serving.monitor import monitoring
 from seapost.runtime.settings import load_settings
 from seapost.telemetry.metrics import Metrics
 

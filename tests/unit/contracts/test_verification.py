@@ -14,8 +14,8 @@ from seapost.contracts.envelope import Envelope, read_envelope
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, ReceiptRegistry
 from seapost.contracts.receipts import ConsumerReceipt, Receipt
 from seapost.contracts.verification import LocalVerifier, VerifiedReceipt, verify_acknowledgement, verify_by_contract
-from seapost.inbox.deciding_receipts import DecidedReceipts
-from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject
+from seapost.inbox.deciding.receipts import DecidedReceipts
+from seapost.inbox.receipts.writing import ConsumerReceiptWriter, ReceiptSubject
 from seapost.model.delivery import Claim
 from seapost.model.errors import ContractError, DigestMismatch, UnknownContract
 from seapost.model.outcome import Acknowledged

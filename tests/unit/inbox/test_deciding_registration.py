@@ -8,7 +8,7 @@ from seapost.contracts.events import Event
 from seapost.contracts.fields import Algorithm, Digest, Identifier, Timestamp
 from seapost.contracts.receipt_registry import kernel_receipts
 from seapost.contracts.receipts import ConsumerReceipt, Receipt
-from seapost.inbox.deciding import DecidingInbox
+from seapost.inbox.deciding.inbox import DecidingInbox
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import ContractError, InvalidSetting, UnknownContract
 from seapost.projections.projection import Projection

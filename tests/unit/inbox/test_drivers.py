@@ -9,9 +9,9 @@ import pytest
 from seapost.contracts.events import Event
 from seapost.inbox.drivers import AsyncOpened, AsyncTransactions, Opened, Transactions
 from seapost.inbox.failures import UNREACHABLE, NotOpened, outcome_of
-from seapost.inbox.guard import DatabaseTraits
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.transaction import HandlerTransaction
+from seapost.inbox.transactions.guard import DatabaseTraits
+from seapost.inbox.transactions.transaction import HandlerTransaction
 from seapost.model.errors import InvalidSetting
 from seapost.model.outcome import ErrorCode, Retryable
 

@@ -68,7 +68,7 @@ def raised(*frames: tuple[str, str], message: str = "ada") -> BaseException:
     return caught.value.with_traceback(caught.tb.tb_next)
 
 
-OWN = ("seapost.inbox.handler", "/venv/site-packages/seapost/inbox/handler.py")
+OWN = ("seapost.inbox.handlers.handler", "/venv/site-packages/seapost/inbox/handlers/handler.py")
 LIBRARY = ("stripe.api", "/venv/site-packages/stripe/api.py")
 
 

@@ -15,7 +15,7 @@ from seapost.contracts.identifiers import (
 )
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
 from seapost.contracts.receipts import ConsumerReceipt
-from seapost.inbox.receipts import ConsumerReceiptWriter, ReceiptSubject
+from seapost.inbox.receipts.writing import ConsumerReceiptWriter, ReceiptSubject
 from seapost.model.outcome import Acknowledged
 from tests.kit import builders
 

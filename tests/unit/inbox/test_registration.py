@@ -8,7 +8,7 @@ import pytest
 from seapost.contracts.events import Event
 from seapost.database.pool import open_pool
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.model.errors import ContractError, InvalidSetting
 from tests.kit.consumer import Ordered, Paid
 

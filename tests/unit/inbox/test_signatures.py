@@ -6,7 +6,7 @@ import pytest
 
 import seapost
 from seapost.errors import InvalidSetting
-from seapost.inbox.deciding import DecidingInbox
+from seapost.inbox.deciding.inbox import DecidingInbox
 
 
 class Placed(seapost.Event, type="order.placed@1", producer="shop"):

@@ -12,7 +12,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from seapost.database.pool import open_pool, open_sync_pool
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.model.errors import InvalidSetting
 from seapost.server.receiver import ReceiverSettings, create_app
 from seapost.transport import token, wire

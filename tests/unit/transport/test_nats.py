@@ -10,8 +10,9 @@ from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
 from seapost.contracts.verification import verify_acknowledgement
 from seapost.dispatcher import DestinationSettings, policy
 from seapost.model.errors import ContractError, InvalidSetting, InvalidToken
-from seapost.runtime import register_transport, transports
-from seapost.runtime.assembly import opened_destinations
+from seapost.runtime import register_transport
+from seapost.runtime.workers import transports
+from seapost.runtime.workers.assembly import opened_destinations
 from seapost.testing import FakeConsumer
 from seapost.transport import published
 from seapost.transport.nats.address import Address

@@ -11,7 +11,8 @@ import uvloop
 import seapost
 from seapost.errors import AddressRefused, InvalidSetting
 from seapost.model.outcome import Acknowledged
-from seapost.runtime import assembly, load_settings
+from seapost.runtime import load_settings
+from seapost.runtime.workers import assembly
 from seapost.transport.address import AddressPolicy
 from seapost.transport.webhook import WebhookTransport
 from seapost.transport.webhook_message import parse_headers

@@ -23,7 +23,7 @@ from seapost.cli.main import run
 from seapost.model.errors import InvalidSetting
 from seapost.model.outcome import Acknowledged
 from seapost.runtime.cli.exit_codes import ExitCode
-from seapost.runtime.user_code import load_application, load_projection
+from seapost.runtime.lifecycle.user_code import load_application, load_projection
 from seapost.testing.databases import DatabaseServer, TestDatabase
 
 LIVES = 8

@@ -26,7 +26,7 @@ from packages.oceanway.tests.kit.pipeline import Pipeline
 from packages.oceanway.tests.kit.retention import PER_RUN, simulated
 from seapost.database import migrate
 from seapost.errors import ArchiveUnreadable, InvalidSetting
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.projections.completeness import prove
 from seapost.projections.rebuild import Rebuild, RebuildSettings
 from seapost.upkeep.archive.source import ArchiveSource, registered_archives

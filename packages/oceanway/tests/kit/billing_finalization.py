@@ -27,7 +27,7 @@ from packages.oceanway.tests.kit.billing_finalization_commands import GATEWAY, c
 from packages.oceanway.tests.kit.billing_finalization_peers import Peers
 from packages.oceanway.tests.kit.billing_finalization_runs import MOMENT, Run, Told, new_run
 from seapost.database.pool import SyncPool, open_pool, open_sync_pool
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.model.delivery import Claim, Fence
 from seapost.model.delivery_set import DefinitionQuad, Member
 from seapost.model.outcome import Acknowledged, Outcome

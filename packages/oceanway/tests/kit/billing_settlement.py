@@ -40,10 +40,10 @@ from packages.oceanway.tests.kit.billing_settlement_facts import NOW, Run, Told
 from packages.oceanway.tests.kit.billing_settlement_peers import Peers
 from seapost.contracts.envelope import read_envelope
 from seapost.database.pool import SyncPool, open_pool, open_sync_pool
-from seapost.inbox.deciding import Arrived, Deciding, DecidingInbox
-from seapost.inbox.metadata import Received
-from seapost.inbox.receipts import ReceiptSubject
-from seapost.inbox.receive import Receiving
+from seapost.inbox.deciding.inbox import Arrived, Deciding, DecidingInbox
+from seapost.inbox.handlers.metadata import Received
+from seapost.inbox.receipts.writing import ReceiptSubject
+from seapost.inbox.receiving.receive import Receiving
 from seapost.model.delivery import Claim, Fence
 from seapost.model.delivery_set import DefinitionQuad, Member
 from seapost.model.outcome import Acknowledged, Outcome

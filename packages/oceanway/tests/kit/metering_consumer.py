@@ -13,8 +13,8 @@ from uuid import uuid4
 from oceanway.pipeline.metering.consumer import CONSUMER, DESTINATION, build_inbox
 from packages.oceanway.tests.kit.metering_facts import Told
 from seapost.database.pool import open_pool, open_sync_pool
-from seapost.inbox.deciding import DecidingInbox
-from seapost.inbox.receive import Receiving
+from seapost.inbox.deciding.inbox import DecidingInbox
+from seapost.inbox.receiving.receive import Receiving
 from seapost.model.delivery import Claim, Fence
 from seapost.model.delivery_set import DefinitionQuad, Member
 from seapost.model.outcome import Acknowledged, NonRetryable, Outcome

@@ -15,7 +15,7 @@ from psycopg import Connection, sql
 from oceanway.pipeline.operations.projector import CONSUMER, DESTINATION, build_projection
 from packages.oceanway.tests.kit.operations import Told
 from seapost.database.pool import open_pool, open_sync_pool
-from seapost.inbox.receive import Receiving
+from seapost.inbox.receiving.receive import Receiving
 from seapost.model.delivery import Claim, Fence
 from seapost.model.delivery_set import DefinitionQuad, Member, ProjectionTarget
 from seapost.model.outcome import Acknowledged, NonRetryable, Outcome

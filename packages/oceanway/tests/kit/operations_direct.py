@@ -28,8 +28,8 @@ from oceanway.pipeline.operations.projector import Handlers
 from oceanway.pipeline.operations.projector_cases import CaseHandlers
 from packages.oceanway.tests.kit.operations import MOMENT, Told
 from seapost.contracts.envelope import Aggregate, Correlation, Tenant
-from seapost.inbox.deciding import Arrived, Deciding
-from seapost.inbox.metadata import Received
+from seapost.inbox.deciding.inbox import Arrived, Deciding
+from seapost.inbox.handlers.metadata import Received
 
 if TYPE_CHECKING:
     from oceanway.pipeline.reads.client import Reader

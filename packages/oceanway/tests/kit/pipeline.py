@@ -23,7 +23,7 @@ from oceanway.runtime.composition import inboxes_of, receipts, register_reads, s
 from packages.oceanway.tests.kit.database import new_database
 from seapost.database.pool import AsyncPool, SyncPool, open_pool, open_sync_pool
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.receive import Receiving, needs_sync_pool
+from seapost.inbox.receiving.receive import Receiving, needs_sync_pool
 from seapost.testing import drain
 from seapost.testing.databases import DatabaseServer, TestDatabase
 from seapost.transport.token import TokenSigner

@@ -24,7 +24,7 @@ from oceanway.pipeline.billing.catch_up.watermark import Advanced, AlreadyObserv
 from oceanway.pipeline.billing.transitions.documents import Dimension, validation_for
 from packages.oceanway.tests.kit.billing_settlement_facts import NOW, STEP, Run, Told
 from seapost.contracts.envelope import read_envelope
-from seapost.inbox.metadata import Received
+from seapost.inbox.handlers.metadata import Received
 from seapost.model.errors import ContractError, DigestMismatch
 
 LATER = "2026-03-02T08:00:00.000000Z"

@@ -19,9 +19,9 @@ from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption, actor_name
 from seapost.runtime.cli.output import Fields, Output, Table
 from seapost.runtime.databases import dsn_of
+from seapost.runtime.lifecycle.user_code import load_projection
 from seapost.runtime.settings import load_settings
 from seapost.runtime.signals import interruptible
-from seapost.runtime.user_code import load_projection
 from seapost.store import archive as store
 from seapost.telemetry.metrics import release
 from seapost.upkeep.archive import custody

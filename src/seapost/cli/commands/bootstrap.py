@@ -19,9 +19,9 @@ from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption, actor_name
 from seapost.runtime.cli.output import Bar, Block, Fields, Output, Table
 from seapost.runtime.databases import direct_dsn_of
+from seapost.runtime.lifecycle.user_code import load_legacy_outbox
 from seapost.runtime.settings import load_settings
 from seapost.runtime.signals import stopping
-from seapost.runtime.user_code import load_legacy_outbox
 from seapost.store import bootstrap as store
 from seapost.upkeep.bootstrap import golden
 from seapost.upkeep.bootstrap.backfill import QUARANTINE_MAX_DEFAULT, Backfill, BackfillSettings, Progress

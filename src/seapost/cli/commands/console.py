@@ -14,7 +14,7 @@ from seapost.console.command import (
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption, LogLevelOption
 from seapost.runtime.databases import dsn_of
-from seapost.runtime.logs import configure_logging
+from seapost.runtime.lifecycle.logs import configure_logging
 from seapost.runtime.settings import load_settings
 
 

@@ -12,7 +12,7 @@ from seapost.contracts.typescript_export import export_typescript
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import JsonOption
 from seapost.runtime.cli.output import Output, Table
-from seapost.runtime.user_code import load_contracts
+from seapost.runtime.lifecycle.user_code import load_contracts
 
 AppOption = Annotated[
     str | None,

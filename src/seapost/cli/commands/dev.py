@@ -38,7 +38,7 @@ def dev(
     seapost.runtime.connect() then find too. Prints each delivery, and full tracebacks that can show application data.
     With the embedded server, the console shows payloads and error messages too.
     """
-    from seapost.runtime.development import develop  # noqa: PLC0415 - loads the dispatcher
+    from seapost.runtime.lifecycle.development import develop  # noqa: PLC0415 - loads the dispatcher
 
     database = load_settings(file=config, flags={("database", "dsn"): dsn}).database
     require_extras("`seapost dev`", *(["reload"] if reload else []), *([] if database.dsn else ["embedded"]))

@@ -8,10 +8,10 @@ from seapost import runtime
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption, LogLevelOption, LoopOption
 from seapost.runtime.cli.output import Output
-from seapost.runtime.event_loop import Loop
+from seapost.runtime.lifecycle.event_loop import Loop
+from seapost.runtime.lifecycle.user_code import load
 from seapost.runtime.processes.job import Job
 from seapost.runtime.settings import load_settings
-from seapost.runtime.user_code import load
 
 
 def dispatch(

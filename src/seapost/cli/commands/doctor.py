@@ -69,7 +69,7 @@ def doctor(
             name = f"{info.dbname} at {info.host or 'a local socket'}:{info.port}"
             return name, examination, defects
 
-    from seapost.runtime.transports import check_brokers  # noqa: PLC0415 - `--help` must not load the transports
+    from seapost.runtime.workers.transports import check_brokers  # noqa: PLC0415 - `--help` must not load the transports
 
     name, examination, defects = asyncio.run(run_checks())
     with output.progress("checking the brokers") if brokers else output.quiet():
@@ -81,7 +81,7 @@ def doctor(
         if not one.is_usable
     ]
     if settings.maintenance.archive_to is not None:
-        from seapost.runtime.maintenance import maintenance_problems  # noqa: PLC0415 - loads archives and projections
+        from seapost.runtime.workers.maintenance import maintenance_problems  # noqa: PLC0415 - loads archives and projections
 
         with output.progress("checking the archive location and the drill server"):
             defects += [Finding(FindingKind.WARNING, "maintenance", one) for one in maintenance_problems(settings)]

@@ -10,11 +10,11 @@ import typer
 
 from seapost.model.causes import cause_of
 from seapost.model.task_names import task_name
-from seapost.runtime.call_report import CallReport, Relative, describe_call
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, EventArgument, JsonOption
 from seapost.runtime.cli.output import Block, Fields, Output, Table, Verbatim, inert
-from seapost.runtime.masking import shown_payload
+from seapost.runtime.jobs.masking import shown_payload
+from seapost.runtime.jobs.report import CallReport, Relative, describe_call
 from seapost.runtime.operator.client import Operator
 from seapost.runtime.operator.results import EventDetails
 from seapost.runtime.settings import load_settings

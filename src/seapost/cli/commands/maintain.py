@@ -6,12 +6,12 @@ from typing import Annotated
 import typer
 from pydantic.alias_generators import to_camel
 
-from seapost.runtime import maintenance
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption
 from seapost.runtime.cli.output import Output, Table
 from seapost.runtime.settings import load_settings
 from seapost.runtime.signals import interruptible
+from seapost.runtime.workers import maintenance
 
 
 def maintain(

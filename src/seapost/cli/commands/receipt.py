@@ -18,8 +18,8 @@ from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, ConsumerOption, DsnOption, JsonOption
 from seapost.runtime.cli.output import Fields, Output
 from seapost.runtime.databases import Session, looking
+from seapost.runtime.lifecycle.user_code import load_application
 from seapost.runtime.settings import load_settings
-from seapost.runtime.user_code import load_application
 from seapost.store import status
 
 FILE_BYTES_MAX: Final = 1_048_576

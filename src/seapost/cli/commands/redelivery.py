@@ -15,7 +15,7 @@ from seapost.model.redelivery import Problem, RedeliveryJob, RedeliveryOptions, 
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, DsnOption, JsonOption, LimitOption
 from seapost.runtime.cli.output import Fields, Output, Table
-from seapost.runtime.identity import actor_name
+from seapost.runtime.lifecycle.identity import actor_name
 from seapost.runtime.operator.redelivery import Redelivery
 from seapost.runtime.settings import load_settings
 

@@ -33,9 +33,9 @@ from seapost.runtime.cli.options import (
 )
 from seapost.runtime.cli.output import Output, Table
 from seapost.runtime.databases import acting, looking
-from seapost.runtime.deploy import log_activation, readers_of
+from seapost.runtime.deployment.routes import log_activation, readers_of
+from seapost.runtime.lifecycle.user_code import load_application
 from seapost.runtime.settings import DatabaseSettings, Settings, load_settings
-from seapost.runtime.user_code import load_application
 from seapost.store import delivery_set as store
 from seapost.telemetry.metrics import release
 

@@ -9,9 +9,9 @@ from seapost.model.extras import require_extras
 from seapost.runtime.cli.exit_codes import ABANDONED, ExitCode
 from seapost.runtime.cli.options import ConfigOption, JsonOption, LogLevelOption, LoopOption
 from seapost.runtime.cli.output import Output
-from seapost.runtime.event_loop import Loop
+from seapost.runtime.lifecycle.event_loop import Loop
+from seapost.runtime.lifecycle.user_code import load_inboxes
 from seapost.runtime.settings import load_settings
-from seapost.runtime.user_code import load_inboxes
 
 
 def serve(

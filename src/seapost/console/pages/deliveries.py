@@ -12,7 +12,7 @@ from seapost.model.deliveries import ALL_STATES, STATES, DeliveryFilter
 from seapost.model.errors import InvalidSetting
 from seapost.model.outcome import ErrorCode
 from seapost.runtime import Operator
-from seapost.runtime.call_search import SECONDS, find, unsearched_note
+from seapost.runtime.jobs.search import SECONDS, find, unsearched_note
 from seapost.runtime.operator.present import other_name, unmatched_types
 
 PAGE_SIZE: Final = 50

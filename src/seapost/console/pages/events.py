@@ -10,9 +10,9 @@ from seapost.console.visit import Visit
 from seapost.model.deliveries import ALL_STATES
 from seapost.model.errors import InvalidSetting
 from seapost.runtime import EventFilter, Operator
-from seapost.runtime.call_report import call_states, describe_call
-from seapost.runtime.call_search import find_events, unsearched_note
-from seapost.runtime.masking import shown_payload
+from seapost.runtime.jobs.masking import shown_payload
+from seapost.runtime.jobs.report import call_states, describe_call
+from seapost.runtime.jobs.search import find_events, unsearched_note
 from seapost.runtime.operator.present import other_name, unknown_destinations, unmatched_types
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger

@@ -8,7 +8,7 @@ from seapost.console.visit import Visit
 from seapost.model.health import Diagnosis
 from seapost.model.task_names import DESTINATION_PREFIXES
 from seapost.runtime import Operator
-from seapost.runtime.task_table import read_tasks
+from seapost.runtime.jobs.task_table import read_tasks
 
 
 async def home(visit: Visit, operator: Operator) -> Response:

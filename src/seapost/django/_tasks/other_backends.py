@@ -8,8 +8,8 @@ from uuid import NAMESPACE_OID, uuid5
 
 from seapost.contracts.envelope import SINGLE_TENANT, Aggregate, Correlation
 from seapost.django._tasks.packages import TaskResult, in_use, path_of
-from seapost.inbox.caller import Caller
-from seapost.inbox.metadata import RUNNING, Received, RunningCall
+from seapost.inbox.effects.caller import Caller
+from seapost.inbox.handlers.metadata import RUNNING, Received, RunningCall
 from seapost.model.task_names import DESTINATION_PREFIX
 from seapost.tasks.calls import queue_event, stored_name, task_event
 

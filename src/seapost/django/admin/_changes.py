@@ -21,7 +21,7 @@ from seapost.runtime import Operator
 from seapost.runtime.operator import cancelling
 from seapost.runtime.operator.arguments import check_uuid
 from seapost.runtime.operator.changes import Change, EventIds, Preview
-from seapost.runtime.submissions import once, outbox_answers
+from seapost.runtime.serving.submissions import once, outbox_answers
 
 _BUTTONS = ("retire_all", "retry_all", "retire", "retry")
 

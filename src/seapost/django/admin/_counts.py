@@ -8,7 +8,7 @@ from seapost import runtime
 from seapost.console.formats import duration
 from seapost.model.deliveries import STATES, WAITING
 from seapost.model.task_names import DESTINATION_PREFIXES, TaskCount
-from seapost.runtime.task_table import FAILED, NOT_RUNNING, Figure, TaskRow, read_tasks
+from seapost.runtime.jobs.task_table import FAILED, NOT_RUNNING, Figure, TaskRow, read_tasks
 from seapost.store import delivery_list, health, schedules
 
 FILTERS: Final[Mapping[str, Sequence[str]]] = {

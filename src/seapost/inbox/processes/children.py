@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Final
 from uuid import UUID
 
 from seapost.database.pool import AsyncPool
-from seapost.inbox.caller import Caller
-from seapost.inbox.examine import Accepted
+from seapost.inbox.effects.caller import Caller
 from seapost.inbox.failures import NoProcess, Paused
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import one_statement
 from seapost.inbox.processes.messages import Job, Order
 from seapost.inbox.processes.spawning import INITIALIZER_MISSING, Spawning
 from seapost.inbox.processes.supervision import GRACE_SECONDS, Supervision
+from seapost.inbox.receiving.examine import Accepted
 from seapost.store import owners
 from seapost.telemetry import tracing
 

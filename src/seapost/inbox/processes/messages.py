@@ -8,7 +8,7 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from seapost.inbox.failures import Cancelled, HandlerTimedOut, Paused
-from seapost.inbox.receipts import ReceiptSubject
+from seapost.inbox.receipts.writing import ReceiptSubject
 from seapost.transport.protocol import IncomingDelivery
 
 CLEAN_UP_SECONDS: Final = 30.0

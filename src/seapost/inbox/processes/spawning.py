@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, NamedTuple, Self
 
-from seapost.inbox.permits import Permits
+from seapost.inbox.effects.permits import Permits
 from seapost.model.errors import InvalidSetting
 
 INITIALIZER_MISSING: Final = (

@@ -3,11 +3,11 @@
 from functools import partial
 
 from seapost.database.pool import AsyncPool, SyncPool
-from seapost.inbox.deciding import DecidingInbox
+from seapost.inbox.deciding.inbox import DecidingInbox
 from seapost.inbox.drivers import CONCURRENCY, Transactions
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import open_transaction, open_transaction_async
-from seapost.inbox.transaction import Open
+from seapost.inbox.transactions.transaction import Open
 
 
 def connections_of(

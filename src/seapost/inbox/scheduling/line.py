@@ -5,7 +5,7 @@ The claim decides what a failure means for later calls; see `line_retried`.
 
 from collections.abc import Hashable, Mapping, Sequence
 
-from seapost.inbox.examine import Accepted
+from seapost.inbox.receiving.examine import Accepted
 from seapost.model.causes import holds_line
 from seapost.model.outcome import Outcome
 from seapost.transport.protocol import IncomingDelivery

@@ -31,7 +31,7 @@ from seapost.inbox.scheduling.pacing import (
     Pace,
 )
 from seapost.inbox.scheduling.workers import Ended
-from seapost.inbox.transaction import HandlerTransaction
+from seapost.inbox.transactions.transaction import HandlerTransaction
 from seapost.model.marks import NO_RESULTS
 from seapost.telemetry import metrics
 

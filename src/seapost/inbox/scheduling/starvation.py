@@ -7,7 +7,7 @@ from threading import get_ident
 from time import monotonic, process_time, thread_time
 from typing import Any, Final
 
-from seapost.inbox.stepping import stepped
+from seapost.inbox.scheduling.stepping import stepped
 
 HELD_SECONDS_MIN: Final = 0.01  # a call that blocks or computes for less is not judged
 READING_SECONDS: Final = HELD_SECONDS_MIN / 10  # how long a reading of the CPU clocks is reused

@@ -7,8 +7,8 @@ from uuid import UUID
 
 import typer
 
-from seapost.runtime.event_loop import Loop
-from seapost.runtime.identity import actor_name as actor_name  # noqa: PLC0414 - re-exported
+from seapost.runtime.lifecycle.event_loop import Loop
+from seapost.runtime.lifecycle.identity import actor_name as actor_name  # noqa: PLC0414 - re-exported
 
 
 class LogLevel(StrEnum):

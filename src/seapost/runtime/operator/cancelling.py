@@ -3,8 +3,8 @@
 from uuid import UUID
 
 from seapost.model.errors import UnknownEvent
-from seapost.runtime.call_report import STOPPING, CallReport, call_states, describe_call
 from seapost.runtime.databases import acting
+from seapost.runtime.jobs.report import STOPPING, CallReport, call_states, describe_call
 from seapost.runtime.operator.client import Operator
 from seapost.store import call_facts
 

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from uuid import UUID
 
 from seapost.model.deliveries import DeliveryFilter
-from seapost.runtime.call_search import SECONDS, find
+from seapost.runtime.jobs.search import SECONDS, find
 from seapost.runtime.operator.client import Operator
 from seapost.runtime.operator.deliveries import SELECTION_MAX, cursor_before
 from seapost.store.celery_retries import Message, messages

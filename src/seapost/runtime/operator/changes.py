@@ -14,8 +14,8 @@ from seapost.model.deliveries import LEASED, STATES, WAITING, DeliveryFilter, De
 from seapost.model.errors import InvalidSetting
 from seapost.model.redelivery import LEFT_OUT_BY_RULE, JobKind, Selection, left_out_lines
 from seapost.model.task_names import task_name
-from seapost.runtime.call_search import InThread, find, read_calls, unsearched_note
-from seapost.runtime.calls import shortened
+from seapost.runtime.jobs.display import shortened
+from seapost.runtime.jobs.search import InThread, find, read_calls, unsearched_note
 from seapost.runtime.operator.brief_jobs import run_briefly
 from seapost.runtime.operator.celery_retries import retries_among, successors
 from seapost.runtime.operator.client import Operator

@@ -23,7 +23,7 @@ from seapost.model.inspection import (
     RouteVersion,
 )
 from seapost.runtime.databases import acting
-from seapost.runtime.identity import actor_name
+from seapost.runtime.lifecycle.identity import actor_name
 from seapost.runtime.operator.activity import MINUTES_MAX, read_activity
 from seapost.runtime.operator.arguments import (
     BAD_CURSOR,

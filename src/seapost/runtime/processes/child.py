@@ -11,13 +11,13 @@ from contextlib import suppress
 from dataclasses import replace
 from multiprocessing.connection import Connection
 
-from seapost.runtime import dispatching
 from seapost.runtime.cli.failures import Failure, debugging, failure_of
-from seapost.runtime.event_loop import exit_after, run_worker
-from seapost.runtime.logs import configure_logging
+from seapost.runtime.lifecycle.event_loop import exit_after, run_worker
+from seapost.runtime.lifecycle.logs import configure_logging
+from seapost.runtime.lifecycle.user_code import load
 from seapost.runtime.processes.job import LOOPBACK, Job, Started, Stopped, share
 from seapost.runtime.signals import STOP_SIGNALS, StopSignals
-from seapost.runtime.user_code import load
+from seapost.runtime.workers import dispatching
 
 
 class _Parent:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from seapost.model.errors import InvalidSetting
-from seapost.runtime.event_loop import CLEANUP_SECONDS, Loop
+from seapost.runtime.lifecycle.event_loop import CLEANUP_SECONDS, Loop
 from seapost.runtime.settings import DestinationEntry, Settings
 
 LOOPBACK: Final = "127.0.0.1"

@@ -17,11 +17,11 @@ from typing import Final
 from seapost.runtime.cli.exit_codes import ABANDONED, ExitCode
 from seapost.runtime.cli.failures import ChildFailed, Failure
 from seapost.runtime.databases import dsn_of
-from seapost.runtime.monitor import monitoring
 from seapost.runtime.processes.health import Health
 from seapost.runtime.processes.job import Job, Started, Stopped
+from seapost.runtime.serving.monitor import monitoring
+from seapost.runtime.serving.sockets import base_url
 from seapost.runtime.signals import STOP_SIGNALS, URGENT_ORDERS
-from seapost.runtime.sockets import base_url
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 

@@ -15,7 +15,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from seapost.cli.main import COMMANDS, run
 from seapost.django import checks, project
 from seapost.model.errors import SeapostError
-from seapost.runtime.user_code import load
+from seapost.runtime.lifecycle.user_code import load
 
 _DELIVERING: Final = frozenset({"serve", "consume", "dispatch", "dev"})
 _APP: Final = re.compile(r"(?:--app=)?([^\W\d][\w.]*:[^\W\d][\w.]*)")

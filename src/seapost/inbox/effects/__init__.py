@@ -1,0 +1,1 @@
+"""Runs effects, tasks and `prepare` functions outside the transaction that writes their receipts."""

@@ -1,0 +1,289 @@
+"""Keeps a delivery with the process that runs its function, until the function ends or is stopped (DLV-23).
+
+A second delivery of such an event starts nothing: it waits for the outcome of the first. In one process it joins that
+event directly. For other processes, a function that outlasts a few seconds or its call gets a row in `inbox_owner`,
+which expires unless it is renewed. A failure that no call is waiting for stays in that row for the next delivery.
+A first attempt can have no other owner, so quick events cost no statement.
+"""
+
+import asyncio
+import logging
+import math
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from time import monotonic
+from typing import Any, Final
+from uuid import UUID, uuid4
+
+from psycopg import AsyncConnection
+
+from seapost.database.pool import AsyncPool
+from seapost.database.stand_in import Renewal
+from seapost.inbox.effects.caller import Caller
+from seapost.inbox.inbox import Inbox
+from seapost.inbox.link import one_statement
+from seapost.inbox.scheduling.answers import DEFERRED, Answers
+from seapost.inbox.scheduling.backlog import Call, Pending, State
+from seapost.model.failure import Blame, Want
+from seapost.model.health import OVERDUE_ADVICE
+from seapost.model.outcome import Acknowledged, ErrorCode, Outcome
+from seapost.model.task_names import TYPE_PREFIXES, task_fields
+from seapost.store import owners
+from seapost.store.owners import Failed
+from seapost.telemetry import sentry
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.error_details import place_of_thread
+from seapost.telemetry.logging import get_logger
+from seapost.transport.deadline import RUNNING, margin_seconds
+
+LEASE_SECONDS: Final = 30.0
+RENEWALS_PER_LEASE: Final = 6
+SLOW_SECONDS: Final = 2.0
+TICK_SECONDS: Final = 0.5
+STATEMENT_SECONDS_MAX: Final = 10.0
+RELEASE_SECONDS_MAX: Final = 1.0
+EXIT_SECONDS: Final = 5.0
+"""An abandoned thread runs until its process has exited. Exit functions delay that, such as Sentry's by two seconds."""
+BLOCKED_SECONDS_MAX: Final = 600.0
+"""An event loop that is blocked for longer counts as dead (DLV-26)."""
+
+
+class Ownership:
+    """The unfinished events of one inbox in this process; all methods but `missed` run on the event loop.
+
+    Args:
+        start: runs events of one call that no process is running.
+    """
+
+    def __init__(self, inbox: Inbox, pool: AsyncPool, start: Callable[[Sequence[Pending]], None]) -> None:
+        self._key = inbox.key
+        self._pool = pool
+        self._start = start
+        self._answers = Answers(inbox)
+        self._id = uuid4()
+        self._open: dict[int, Pending] = {}  # by the number that is the event's ID
+        self._joined: dict[Pending, list[Pending]] = {}  # the later deliveries of an open event
+        self.overdue: dict[Pending, Caller] = {}
+        self._failures: dict[UUID, Failed] = {}  # not yet stored
+        self._written: set[UUID] = set()
+        self._written_at = -math.inf
+        self._next_write = asyncio.Event()
+        self._has_news = asyncio.Event()
+        self._keeper: asyncio.Task[None] | None = None
+        self._is_stopped = False
+
+    async def claim(self, events: Sequence[Pending]) -> None:
+        """Start the events of a call, except those whose function is running already."""
+        own = self._register(events)
+        if retried := [event for event in own if event.item.delivery.attempt_number > 1]:
+            try:
+                async with asyncio.timeout(events[0].call.seconds_left):
+                    await self._ask(retried)
+            except Exception as error:  # noqa: BLE001 - whatever the database raises, nothing has started
+                outcome = self._answers.unavailable(error)
+                for event in own:
+                    event.answer(outcome)
+        if events[0].call.runs:
+            _defer_followers(events)
+        self._start([event for event in own if event.state is State.QUEUED])
+
+    def release(self, events: Sequence[Pending]) -> None:
+        """Their call has ended. Forget these events, except those whose function goes on in this process."""
+        for event in events:
+            key = event.item.delivery.event_id.int
+            if self._open.get(key) is not event or event.state is State.ELSEWHERE:
+                event.answer(self._running(key))
+            elif event.is_answered:
+                del self._open[key]
+            else:
+                event.call.outcomes[event.position], event.on_answer = self._running(key), self._ended
+                self._has_news.set()
+
+    def mark_overdue(self, event: Pending, caller: Caller) -> None:
+        """Report a function that has outlasted its timeout, and goes on. Without a set timeout, it may be healthy."""
+        self.overdue[event], delivery = caller, event.item.delivery
+        with sentry.resumed(event.item.scope, delivery):
+            get_logger("seapost.inbox").log(
+                logging.WARNING if caller.is_timeout_default else logging.ERROR,
+                LogEvent.FUNCTION_OVERDUE,
+                consumer=self._key,
+                event_id=event.item.event_id,
+                event_type=delivery.event_type,
+                **task_fields(delivery.event_type, delivery.envelope, delivery.attempt_number),
+                place=_place(caller),
+                advice=OVERDUE_ADVICE,
+            )
+
+    def _running(self, key: int) -> Outcome:
+        """A message tells the dispatcher that the function is overdue, and where it is."""
+        if (first := self._open.get(key)) is None or first not in self.overdue:
+            return RUNNING
+        if (caller := self.overdue[first]).deadline > monotonic():  # it has finished a step since
+            return RUNNING
+        limit = "" if caller.is_timeout_default else f" after {caller.timeout_seconds:g} s"
+        return replace(RUNNING, message=(_place(caller) or "an unknown line") + limit)
+
+    async def announce(self, call: Call) -> None:
+        """Before a call answers that functions are running, write their rows; the next call may reach any process."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(margin_seconds(call.timeout_seconds) / 2):
+                await self._next_write.wait()
+
+    def events(self, *states: State) -> list[Pending]:
+        """The events in these states."""
+        return [event for event in self._open.values() if event.state in states]
+
+    def stop(self) -> list[Pending]:
+        """Start nothing from now on, and return the events that this process has not finished."""
+        self._is_stopped = True
+        for event in self.events(State.ELSEWHERE):
+            event.answer(RUNNING)
+        return [event for event in self._open.values() if not event.is_answered]
+
+    async def aclose(self, in_threads: set[UUID]) -> None:
+        """Delete this process's rows, so that another takes over at once. Those of `in_threads` outlast its exit."""
+        if self._keeper is not None and self._keeper.cancel():
+            await asyncio.wait([self._keeper])
+        with suppress(TimeoutError):
+            async with asyncio.timeout(RELEASE_SECONDS_MAX):
+                await self._write(in_threads)
+
+    def missed(self, blocked_seconds: float) -> list[Renewal]:
+        """For the thread that stands in for a blocked loop. Waiting events get rows too: they may start afterwards."""
+        here = (one for one in list(self._open.values()) if one.state in (State.QUEUED, State.RUNNING, State.RETURNED))
+        held = {one.item.event_id for one in here}
+        is_due = held != self._written or monotonic() - self._written_at >= LEASE_SECONDS / RENEWALS_PER_LEASE
+        renewal = partial(self._hold, held, {}, LEASE_SECONDS)
+        return [renewal] if held and is_due and blocked_seconds < BLOCKED_SECONDS_MAX else []
+
+    def _register(self, events: Sequence[Pending]) -> list[Pending]:
+        """The events that are new to this process. The others join the delivery that came first."""
+        own: list[Pending] = []
+        for event in events:
+            key = event.item.delivery.event_id.int
+            if self._is_stopped:
+                event.answer(DEFERRED)
+            elif (first := self._open.get(key)) is None or first.is_answered:
+                self._open[key] = event
+                own.append(event)
+            else:
+                first.on_answer = self._ended
+                event.join()
+                self._joined[first] = [*(one for one in self._joined.get(first, ()) if not one.is_answered), event]
+        if own and (self._keeper is None or self._keeper.done()):
+            self._keeper = asyncio.create_task(self._keep())
+        return own
+
+    def _ended(self, event: Pending, outcome: Outcome) -> None:
+        """Pass an outcome on to the deliveries that wait for it, or else keep a failure for the next."""
+        if self._open.get(event.item.event_id.int) is event:
+            del self._open[event.item.event_id.int]
+        is_deferral = _is_deferral(outcome)
+        waiting = [one for one in self._joined.pop(event, ()) if not one.is_answered]
+        for one in waiting:
+            if not is_deferral and one.item.delivery.digest == event.item.delivery.digest:
+                one.answer(outcome)
+            else:
+                asyncio.get_running_loop().call_soon(self._try_again, one)
+        if event.call.is_closed and not (waiting or is_deferral or isinstance(outcome, Acknowledged)):
+            self._failures[event.item.event_id] = outcome
+
+    def _try_again(self, event: Pending) -> None:
+        """What the event had joined gave it no outcome. The keeper asks whether another process runs it."""
+        if not event.is_answered and self._register([event]):
+            self._watch(event)
+
+    def _watch(self, event: Pending) -> None:
+        event.on_answer = self._ended
+        event.watch()
+
+    async def _ask(self, events: Sequence[Pending]) -> None:
+        """Watch the events that have an owner, and answer those whose owner has left a failure."""
+        calls = [one.item.event_id for one in events if one.item.delivery.event_type.startswith(TYPE_PREFIXES)]
+        event_ids, unstored = [one.item.event_id for one in events], dict.fromkeys(self._failures)
+        async with self._pool.connection() as connection:
+            is_after_outage = self._pool.outage.is_within(LEASE_SECONDS)
+            found = await owners.find(connection, self._key, event_ids, is_after_outage=is_after_outage)
+            placed = await owners.with_place(connection, calls) if calls else ()
+            cancelled = await owners.cancelled(connection, calls) if calls else ()
+        found = unstored | found  # a failure that an outage has kept from its row is awaited like a running function
+        for event in events:
+            event.item.has_place |= event.item.event_id in placed
+            event.item.is_cancelled = event.item.event_id in cancelled  # perhaps only after its last attempt had ended
+            if event.state in (State.RETURNED, State.ANSWERED):
+                continue
+            if event.item.event_id not in found:
+                event.requeue()
+            elif (failure := found[event.item.event_id]) is not None:
+                event.answer(failure)
+            elif event.call.is_stopping():
+                event.answer(RUNNING)
+            else:
+                self._watch(event)
+
+    async def _keep(self) -> None:
+        """Renew this process's rows and follow those of others, while there are any."""
+        while self._open or self._written or self._failures:
+            timer = asyncio.get_running_loop().call_later(TICK_SECONDS, self._has_news.set)
+            await self._has_news.wait()
+            timer.cancel()
+            self._has_news.clear()
+            written, self._next_write = self._next_write, asyncio.Event()
+            await self._write()
+            written.set()
+            if watched := self.events(State.ELSEWHERE):
+                try:
+                    async with asyncio.timeout(STATEMENT_SECONDS_MAX):
+                        await self._ask(watched)
+                except Exception as error:  # noqa: BLE001 - logged; the events go on waiting
+                    self._answers.unavailable(error)
+                free = [event for event in watched if event.state is State.QUEUED]
+                for call in {event.call for event in free}:
+                    self._start([event for event in free if event.call is call])
+
+    async def _write(self, abandoned: set[UUID] | None = None) -> None:
+        """Make this process's rows say what it runs, if that has changed or their renewal is due."""
+        now, failures = monotonic(), self._failures.copy()
+        here = self.events(State.RUNNING, State.RETURNED)
+        running = {one.item.event_id for one in here if one.call.is_closed or now - one.started_at >= SLOW_SECONDS}
+        is_due = running and now - self._written_at >= LEASE_SECONDS / RENEWALS_PER_LEASE
+        if not (is_due or failures or abandoned or running != self._written):
+            return
+        seconds = EXIT_SECONDS if abandoned else LEASE_SECONDS
+        try:
+            async with asyncio.timeout(STATEMENT_SECONDS_MAX), one_statement(self._pool) as connection:
+                await self._hold(abandoned or running, failures, seconds, connection)
+        except Exception as error:  # noqa: BLE001 - logged, and tried again at the next tick
+            self._answers.unavailable(error)
+            return
+        self._failures = {key: one for key, one in self._failures.items() if failures.get(key) is not one}
+
+    async def _hold(
+        self, running: set[UUID], failures: dict[UUID, Failed], seconds: float, connection: AsyncConnection[Any]
+    ) -> None:
+        sent_at = monotonic()
+        await owners.hold(connection, self._key, self._id, running, failures, lease_seconds=seconds)
+        self._written, self._written_at = running, sent_at
+
+
+def _place(caller: Caller) -> str | None:
+    return "its own process" if caller.has_child else place_of_thread(caller.thread)
+
+
+def _is_deferral(outcome: Outcome) -> bool:
+    """Whether the function was not run to its end, unlike one that raised `Snooze` or `Retry(code="deferred")`."""
+    if isinstance(outcome, Acknowledged) or outcome.code is not ErrorCode.DEFERRED:
+        return False
+    return outcome.failure.blame is not Blame.EVENT and outcome.failure.wants is not Want.DELAY
+
+
+def _defer_followers(events: Sequence[Pending]) -> None:
+    """No event of a run starts while an earlier one waits for its owner."""
+    waiting: set[UUID] = set()
+    for event in events:
+        if event.item.run is not None and event.state not in (State.QUEUED, State.ANSWERED):
+            waiting.add(event.item.run)
+        elif event.item.run in waiting:
+            event.answer(DEFERRED)

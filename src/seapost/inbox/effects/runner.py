@@ -1,0 +1,392 @@
+"""Runs effects and `prepare` functions: look for a receipt, then call the function without a connection.
+
+An effect's receipt is written when it returns, however late that is. Effects that finish together, or while
+others wait, share the transaction that writes their receipts. The result of `prepare` goes to the scheduler instead.
+"""
+
+import asyncio
+from collections import deque
+from collections.abc import Collection, Coroutine, Sequence
+from contextlib import suppress
+from datetime import datetime
+from functools import partial
+from itertools import islice
+from sys import getsizeof
+from threading import get_ident
+from time import monotonic
+from typing import Any, Final, cast
+from uuid import UUID
+
+from seapost.database.pool import AsyncPool
+from seapost.inbox.effects.caller import Caller
+from seapost.inbox.effects.ownership import Ownership
+from seapost.inbox.effects.sharing import Sharing
+from seapost.inbox.failures import Cancelled, HandlerTimedOut, has_lost_database, may_restart
+from seapost.inbox.handlers.selecting import timeout_of
+from seapost.inbox.inbox import Inbox
+from seapost.inbox.link import one_statement
+from seapost.inbox.processes.children import Children
+from seapost.inbox.scheduling.answers import DEFERRED, INTERRUPTED, Answers, uncounted
+from seapost.inbox.scheduling.backlog import Call, Pending, State
+from seapost.inbox.scheduling.function_queue import FunctionQueue, Run
+from seapost.inbox.scheduling.pacing import EVENTS_MAX
+from seapost.inbox.scheduling.scheduler import Scheduler
+from seapost.inbox.scheduling.starvation import Usage
+from seapost.inbox.scheduling.workers import Ended, Workers, error_of
+from seapost.inbox.transactions.transaction import call_outside, new_receipt, span
+from seapost.model.durations import Durations
+from seapost.model.marks import NO_RESULTS
+from seapost.model.single_start import SingleStart
+from seapost.store import handler_transaction as store
+from seapost.store.inbox import KnownReceipt, NewReceipt, ReceiptWithValue
+from seapost.telemetry import metrics, sentry, tracing
+from seapost.transport.deadline import BUSY
+
+RECORD_AGAIN_SECONDS: Final = 1.0
+RECORD_EVERY_SECONDS: Final = 0.01
+"""While events wait for a function, its receipts are written at this interval. A commit costs several quick calls."""
+UNWRITTEN_BYTES_MAX: Final = 8 * 2**20
+"""No call starts while kept values of this size wait for the database, and no statement has many more."""
+
+
+class Effects:
+    """The effects and `prepare` functions of one inbox; all methods run on the event loop."""
+
+    def __init__(self, inbox: Inbox, pool: AsyncPool, scheduler: Scheduler, ownership: Ownership) -> None:
+        self._inbox = inbox
+        self._pool = pool
+        self._scheduler = scheduler
+        self._ownership = ownership
+        self._workers = Workers(inbox)
+        self._answers = Answers(inbox)
+        self.queues = {
+            handler.event: FunctionQueue(inbox.name, handler, limits, self._time_up)
+            for handler in inbox.handlers.values()
+            if (limits := (handler.prepare or handler).effect) is not None
+        }
+        self._performed: dict[Pending, NewReceipt] = {}
+        self._unwritten_bytes = 0  # of the values in those receipts
+        self._sharing: Sharing | None = getattr(inbox, "sharing", None)  # only a `TaskQueue` has these
+        self._durations: Durations | None = getattr(inbox, "durations", None)
+        self._children: Children | None = None
+        self._unended: set[Run] = set()  # also after their timeout
+        self._admitting: set[asyncio.Task[None]] = set()
+        self._recorder: asyncio.Task[None] | None = None
+        self._record_now = asyncio.Event()
+        self._probe: asyncio.Task[None] | None = None
+        self._is_closed = self._is_traced = False
+        scheduler.on_progress = self._pump_all
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a function is running, or its receipt is being written."""
+        return bool(self._performed or self._ownership.overdue) or any(one.taken for one in self.queues.values())
+
+    def ready(self) -> None:
+        """Raise while no effect could run."""
+        self._workers.ready()
+
+    def add(self, events: Sequence[Pending]) -> None:
+        """Run the functions of those events of a call that have no receipt."""
+        self._is_traced = tracing.is_recording()
+        if self._children is None and (spawning := getattr(self._inbox, "spawning", None)):  # of a `TaskQueue`
+            self._children = Children(self._inbox, spawning, self._pool)
+        self._spawn(self._admit(events))
+
+    def _spawn(self, step: Coroutine[Any, Any, None]) -> None:
+        self._admitting.add(task := asyncio.create_task(step))
+        task.add_done_callback(self._admitting.discard)
+
+    def give_back(self, call: Call) -> None:
+        """Release the events of a call that wait for a place, and forget those that have an outcome."""
+        for queue in self.queues.values():
+            for event in queue.waiting:
+                if event.call is call:
+                    event.give_back()
+            queue.waiting = deque(event for event in queue.waiting if not event.is_answered)
+
+    @property
+    def in_threads(self) -> set[UUID]:
+        """The events whose functions still run in threads, which nothing can stop."""
+        return {run.event.item.event_id for run in self._unended if run.caller.thread and not run.caller.has_child}
+
+    async def aclose(self) -> None:
+        """Abandon the running functions, and receipts that are not written yet."""
+        self._is_closed = True
+        if self._children:
+            await self._children.aclose()
+        for queue in self.queues.values():
+            queue.stop_looking()
+            while queue.running:
+                ended, run = queue.running.popitem()
+                self._workers.abandon(ended, run.event.item.event_id)
+                self._ended(queue, run, ended)
+        tasks = [task for task in (*self._admitting, self._recorder, self._probe) if task is not None and task.cancel()]
+        await asyncio.gather(self._workers.aclose(), *tasks, return_exceptions=True)
+
+    async def _admit(self, events: Sequence[Pending]) -> None:
+        """Answer the events that have a receipt, and queue the others."""
+        for start in range(0, len(events), EVENTS_MAX):
+            part = events[start : start + EVENTS_MAX]
+            try:
+                async with asyncio.timeout(part[0].call.seconds_left):
+                    known, _ = await self._transact(part, ())
+                for event in part:
+                    queue, single = self.queues[event.item.handler.event], event.single_start
+                    if known and event.item.event_id in known:
+                        event.answer(self._answers.known(event.item, known[event.item.event_id]))
+                    elif event.item.is_cancelled:
+                        event.answer(Cancelled.outcome)
+                    elif single and single.is_spent:
+                        event.answer(INTERRUPTED)
+                    else:
+                        if single and (queue.waiting or queue.is_full):
+                            await single.postpone()
+                        queue.add(event)
+            except Exception as error:  # noqa: BLE001 - whatever the database raises, no effect has run
+                outcome = self._answers.unavailable(error)
+                for event in events[start:]:
+                    event.answer(uncounted(outcome) if event.single_start else outcome)
+                return
+            self._pump_all()
+
+    def _pump_all(self) -> None:
+        for queue in self.queues.values():
+            self._pump(queue)
+
+    def _pump(self, queue: FunctionQueue) -> None:
+        now = monotonic()
+        is_held = self._is_closed or self._probe or (queue.handler.prepare and self._scheduler.is_behind)
+        while queue.waiting and not (is_held or queue.is_full) and self._capacity():
+            if (event := queue.waiting.popleft()).state is not State.QUEUED:
+                continue
+            if event.call.is_stopping():
+                event.answer(DEFERRED)
+            elif self._workers.refuses(event.item.event_id):
+                event.answer(self._answers.failed(event.item.delivery, HandlerTimedOut()))
+            elif single := event.single_start:
+                event.start(now)
+                queue.reserved.add(event)
+                self._spawn(self._start_once(queue, event, single))
+            else:
+                self._start(queue, event, now)
+        if not self._unended:  # no later receipt could share the commit, and under a frozen clock no timer ends
+            self._record_now.set()
+
+    def _capacity(self) -> int:
+        """How many events the next call may start. Large values hold calls back, and under `Sharing` slow receipts."""
+        if self._unwritten_bytes >= UNWRITTEN_BYTES_MAX:
+            return 0
+        if self._sharing is None:
+            return 1
+        unrecorded = len(self._performed) + sum(len(run.shared) or 1 for run in self._unended)
+        return max(0, min(self._sharing.size_max, self._sharing.unrecorded_max - unrecorded))
+
+    def _share(self, queue: FunctionQueue, first: Pending, now: float) -> list[Pending]:
+        """Start the events of a shared call, if there is to be one. It would have no span for each."""
+        if self._sharing is None or first.size_max == 1 or self._is_traced or not self._sharing.is_ready():
+            return []
+        events, capacity = [first], self._capacity()
+        while queue.waiting and len(events) < capacity:
+            if (event := queue.waiting[0]).state is not State.QUEUED or event.size_max == 1:
+                break
+            queue.waiting.popleft().start(now)
+            events.append(event)
+        return events
+
+    async def _start_once(self, queue: FunctionQueue, event: Pending, single: SingleStart) -> None:
+        """Commit the mark first. The function's timeout begins afterwards."""
+        try:
+            refusal = None if await single.mark() else BUSY
+        except Exception as error:  # noqa: BLE001 - whatever the database raises, the function has not run
+            refusal = uncounted(self._answers.unavailable(error))
+        finally:
+            queue.reserved.discard(event)
+        if refusal is not None:
+            event.answer(refusal)
+        elif event.state is State.RUNNING:
+            self._start(queue, event, monotonic())
+        self._pump(queue)
+
+    def _start(self, queue: FunctionQueue, event: Pending, now: float) -> None:
+        event.start(now)
+        calls = queue.taken + 1
+        handler = event.item.handler.prepare or event.item.handler
+        seconds, is_default = timeout_of(self._inbox, handler), handler.timeout_seconds is None
+        on_earlier = partial(asyncio.get_running_loop().call_soon_threadsafe, queue.look_by)
+        event.item.caller = caller = Caller(seconds, is_default, now + seconds, event.call.is_stopping, on_earlier)
+        caller.in_child = self._children.run if self._children else None
+        shared = self._share(queue, event, now) if self._sharing else ()
+        self._unended.add(run := Run(event, caller, calls, queue.ramp.started(calls, now) if queue.ramp else 0, shared))
+        ended = self._workers.start(partial(self._perform, queue, run, caller), is_async=handler.is_async)
+        queue.look_by(now + seconds)
+        queue.running[ended] = run
+        ended.add_done_callback(partial(self._ended, queue, run))
+        if queue.sampling is None and queue.is_full:
+            queue.sample()
+
+    async def _perform(self, queue: FunctionQueue, run: Run, caller: Caller) -> None:
+        if self._sharing and run.shared:
+            caller.thread = get_ident()
+            run.result = self._sharing.function([one.item.take_event() for one in run.shared])
+            return
+        item, usage = run.event.item, Usage()
+        handler = item.handler.prepare or item.handler
+        item.scope = sentry.enter(item.delivery)
+        try:
+            with span(self._inbox, item) if self._is_traced or item.opened.traceparent else tracing.NOTHING:
+                if handler.is_async:
+                    call = handler.call_async(None, item.take_event(), item)
+                    run.result = await queue.starvation.timed(call, usage)
+                else:
+                    run.result = call_outside(self._inbox, handler, item, caller)
+        finally:
+            usage.stop()
+            run.usage = usage
+
+    def _time_up(self, queue: FunctionQueue, run: Run, ended: Ended) -> None:
+        """A coroutine is cancelled. A thread cannot be stopped, so it only becomes overdue (DLV-32)."""
+        if isinstance(ended, asyncio.Task):
+            ended.add_done_callback(partial(self._answers.ended_late, run.event.item))
+        else:
+            self._ownership.mark_overdue(run.event, run.caller)
+            queue.mark_overdue(run)
+        self._ended(queue, run, ended)
+
+    def _ended(self, queue: FunctionQueue, run: Run, ended: Ended) -> None:
+        """The function has ended or its time is up. After a timeout, this is called again when the function ends."""
+        event, now = run.event, monotonic()
+        if ended.done():
+            self._unended.discard(run)
+            queue.overdue.discard(run)
+            event.item.caller = None  # or the garbage collector would visit it until the batch has ended
+            if run.shared:
+                self._shared_call_ended(queue, run, ended, now)
+                return
+        error = error_of(ended) if ended.done() else HandlerTimedOut()
+        if error is None and self._durations:
+            self._durations.add(event.item.delivery.envelope, now - run.started_at)
+        if queue.running.pop(ended, None) is None:
+            self._ownership.overdue.pop(event, None)
+            if error is not None:
+                self._failed(event, error)
+            elif not (self._is_closed or isinstance(ended, asyncio.Task)):  # a task was cancelled
+                self._succeeded(event, run.result)
+            self._pump(queue)
+            return
+        if not queue.handler.prepare:
+            metrics.apply_seconds(self._inbox.name, now - event.started_at)
+        queue.measure(run, error, now)
+        if error is None:
+            self._succeeded(event, run.result)
+        else:
+            self._workers.abandon(ended, event.item.event_id)
+            if event not in self._ownership.overdue:
+                self._failed(event, error)
+        self._pump(queue)
+
+    def _shared_call_ended(self, queue: FunctionQueue, run: Run, ended: Ended, now: float) -> None:
+        """The events that it has left run next, each alone."""
+        self._ownership.overdue.pop(run.event, None)
+        if queue.running.pop(ended, None):
+            queue.measure(run, None, now)
+        for position, event in enumerate(run.shared):
+            if position in cast("Collection[int]", run.result or ()):
+                metrics.apply_seconds(self._inbox.name, (now - event.started_at) / len(run.shared))
+                self._succeeded(event, None)
+            elif event.state is State.RUNNING:
+                event.requeue()
+                event.size_max = 1
+                event.give_back() if event.call.is_closed else queue.waiting.appendleft(event)
+        self._pump(queue)
+
+    def _failed(self, event: Pending, error: BaseException) -> None:
+        if event.state is State.RUNNING:
+            if event.single_start and may_restart(error):
+                event.single_start.revoke()
+            outcome = self._answers.failed(event.item, error, is_effect=not event.item.handler.prepare)
+            # systemd and Heroku signal every process, so the stop itself may have killed the function's programs.
+            event.answer(uncounted(outcome) if event.call.is_stopping() and not event.single_start else outcome)
+        if not (self._probe or self._is_closed) and has_lost_database(error):
+            self._probe = asyncio.create_task(self._await_database(event))
+
+    async def _await_database(self, event: Pending) -> None:
+        """A function has lost a database. If that is ours, the waiting ones would only fail too, so none starts."""
+        while self._probe:
+            try:
+                await self._transact([event], ())
+                self._probe = None
+            except Exception as error:  # noqa: BLE001 - whatever the database raises
+                self._answers.unavailable(error)
+                await asyncio.sleep(RECORD_AGAIN_SECONDS)
+        self._pump_all()
+
+    def _succeeded(self, event: Pending, result: object) -> None:
+        if event.state in (State.RETURNED, State.ANSWERED):
+            return
+        event.returned()
+        if event.item.handler.prepare is not None:
+            event.item.prepare(result)
+            self._scheduler.prepared(event)
+            return
+        try:
+            self._performed[event] = receipt = new_receipt(self._inbox, event.item, result)
+            self._unwritten_bytes += _value_bytes(receipt)
+            if event.single_start:
+                self.queues[event.item.handler.event].reserved.add(event)
+                self._record_now.set()
+        except Exception as error:  # noqa: BLE001 - a custom receipt writer may raise
+            event.answer(self._answers.unavailable(error, label=NO_RESULTS))
+        if self._sharing or not self.queues[event.item.handler.event].waiting:  # shared calls wait for receipts
+            self._record_now.set()
+        if self._recorder is None or self._recorder.done():
+            self._recorder = asyncio.create_task(self._write_receipts())
+
+    async def _write_receipts(self) -> None:
+        """Keep trying while the database fails. The deliveries stay with this process, so no effect is repeated."""
+        while events := self._next_receipts():
+            if len(events) == len(self._performed):
+                self._record_now.clear()
+            try:
+                known, committed_at = await self._transact(events, [self._performed[event] for event in events])
+            except Exception as error:  # noqa: BLE001 - see above
+                self._answers.unavailable(error, label=NO_RESULTS)
+                await asyncio.sleep(RECORD_AGAIN_SECONDS)
+                continue
+            metrics.received(self._inbox.name, "applied", number=len(events) - len(known))
+            for event in events:
+                self._unwritten_bytes -= _value_bytes(self._performed.pop(event))
+                self.queues[event.item.handler.event].reserved.discard(event)
+                try:
+                    if known and event.item.event_id in known:
+                        event.answer(self._answers.known(event.item, known[event.item.event_id]))
+                    else:
+                        event.answer(self._answers.applied(event.item, committed_at))
+                except Exception as error:  # noqa: BLE001 - a custom receipt writer may raise
+                    event.answer(self._answers.unavailable(error, label=NO_RESULTS))
+            self._pump_all()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(RECORD_EVERY_SECONDS):
+                    await self._record_now.wait()
+
+    def _next_receipts(self) -> list[Pending]:
+        """The events whose receipts fit one statement."""
+        events, size = list[Pending](), 0
+        for event, receipt in islice(self._performed.items(), EVENTS_MAX):
+            events.append(event)
+            if (size := size + _value_bytes(receipt)) >= UNWRITTEN_BYTES_MAX:
+                break
+        return events
+
+    async def _transact(
+        self, events: Sequence[Pending], receipts: Sequence[NewReceipt]
+    ) -> tuple[dict[UUID, KnownReceipt], datetime]:
+        """Read the receipts of these events, and write those of `receipts` that are missing."""
+        key, digests = self._inbox.key, [(event.item.event_id, event.item.delivery.digest) for event in events]
+        async with one_statement(self._pool) as connection:
+            return await store.meet_and_record(connection, consumer=key, events=digests, receipts=receipts)
+
+
+def _value_bytes(receipt: NewReceipt) -> int:
+    """The memory that the receipt's value takes."""
+    return getsizeof(receipt.value) if isinstance(receipt, ReceiptWithValue) else 0

@@ -1,0 +1,1 @@
+"""Declares and runs an application's functions that find webhook endpoints."""

@@ -1,0 +1,50 @@
+"""What a batch handler gets beside its events."""
+
+from collections.abc import Sequence
+from functools import cached_property
+from typing import Protocol
+
+from seapost.contracts.envelope import Tenant
+from seapost.inbox.failures import TenantsMixed
+from seapost.inbox.handlers.metadata import Received
+
+
+class _Item(Protocol):
+    @property
+    def received(self) -> Received: ...
+
+    @property
+    def prepared(self) -> object: ...
+
+
+class Batch:
+    """The metadata of several events.
+
+    Attributes:
+        refusal: what an append has raised, which the handler may have caught.
+    """
+
+    def __init__(self, items: Sequence[_Item]) -> None:
+        self._items = items
+        self.refusal: TenantsMixed | None = None
+
+    @property
+    def received(self) -> list[Received]:
+        """That of each event."""
+        return [item.received for item in self._items]
+
+    @property
+    def prepared(self) -> list[object]:
+        """The result of `prepare` for each event."""
+        return [item.prepared for item in self._items]
+
+    @cached_property
+    def _tenants(self) -> list[Tenant]:
+        return list({one.tenant for one in self.received})
+
+    def tenant(self) -> Tenant:
+        """The one that an append inherits."""
+        if len(self._tenants) > 1:
+            self.refusal = TenantsMixed()
+            raise self.refusal
+        return self._tenants[0]

@@ -1,0 +1,103 @@
+"""The metadata that a handler gets with its event."""
+
+from collections.abc import Generator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from types import SimpleNamespace
+from typing import Final, Protocol, Self, cast
+from uuid import UUID, uuid5
+
+from seapost.contracts.envelope import SINGLE_TENANT, Aggregate, Correlation, Envelope, Tenant
+from seapost.inbox.effects.caller import Caller
+from seapost.model.errors import InvalidSetting
+
+
+@dataclass(frozen=True, slots=True)
+class Received:
+    """Metadata of the event being handled; the optional last parameter of a handler.
+
+    Attributes:
+        attempt_number: 1 for the first delivery of this event to this consumer. A higher number does not imply that an
+            earlier attempt committed anything.
+        consumer: the name of the inbox.
+        is_last_attempt: a failure now reaches the destination's `max_attempts`, and so quarantines the delivery. A
+            redelivery starts a new count.
+    """
+
+    event_id: UUID
+    event_type: str
+    schema_version: str
+    producer: str
+    aggregate: Aggregate
+    tenant: Tenant
+    correlation: Correlation
+    occurred_at: datetime
+    attempt_number: int
+    consumer: str = field(default="", compare=False)
+    is_last_attempt: bool = field(default=False, kw_only=True)
+    _has_failed: bool = field(default=False, kw_only=True, compare=False, repr=False)
+
+    @property
+    def idempotency_key(self) -> str:
+        """A UUID that is the same on every attempt of this event at this consumer, and different at other consumers."""
+        return str(uuid5(self.event_id, self.consumer))
+
+    @classmethod
+    def of(cls, envelope: Envelope, attempt_number: int, consumer: str = "", *, is_last_attempt: bool = False) -> Self:
+        """Build the metadata from an envelope and an attempt number."""
+        return cls(
+            event_id=envelope.event_id,
+            event_type=envelope.event_type,
+            schema_version=envelope.event_schema_version,
+            producer=envelope.producer,
+            aggregate=envelope.aggregate,
+            tenant=envelope.tenant,
+            correlation=envelope.correlation,
+            occurred_at=envelope.occurred_at,
+            attempt_number=attempt_number,
+            consumer=consumer,
+            is_last_attempt=is_last_attempt,
+        )
+
+
+class RunningCall(Protocol):
+    """A call of a task. Most tasks never read their metadata, so it is built on first use."""
+
+    caller: Caller | None
+    has_place: bool
+    """It has committed steps. A first attempt does not ask the database."""
+
+    @property
+    def received(self) -> Received:
+        """The call's metadata."""
+        ...
+
+
+RUNNING: Final[ContextVar[RunningCall | None]] = ContextVar("seapost_task", default=None)
+
+
+def received() -> Received:
+    """The running task's metadata, such as `idempotency_key`. Raises `InvalidSetting` in a direct call."""
+    if (found := RUNNING.get()) is None:
+        raise InvalidSetting("No task is running. In a test, enqueue the task and call run_until_idle.")
+    return found.received
+
+
+@contextmanager
+def stand_in_call() -> Generator[None]:
+    """For a block that enters an adapter's `context` only to inspect its sessions, as that may call `received()`."""
+    nil, now = UUID(int=0), datetime.now(UTC)
+    aggregate, correlation = Aggregate("none", str(nil), 1), Correlation(str(nil))
+    received = Received(nil, "", "", "", aggregate, SINGLE_TENANT, correlation, now, 1)
+    token = RUNNING.set(cast("RunningCall", SimpleNamespace(received=received)))
+    try:
+        yield
+    finally:
+        RUNNING.reset(token)
+
+
+def is_first_failure(received: Received) -> bool:
+    """Whether a failure now would be the first, apart from attempts whose worker ended. Known only in process."""
+    return not received._has_failed  # noqa: SLF001  # pyright: ignore[reportPrivateUsage] - not public

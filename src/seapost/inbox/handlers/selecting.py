@@ -1,0 +1,48 @@
+"""An inbox whose one event type has several functions, of which each event selects one."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Collection
+from typing import Final
+
+from seapost.contracts.events import Event
+from seapost.inbox.handlers.handler import Handler
+from seapost.inbox.inbox import Inbox
+
+HANDLER_TIMEOUT_SECONDS: Final = 600.0
+"""A thread that outlasts this default keeps its delivery (DLV-23)."""
+
+
+class SelectingInbox(Inbox, ABC):
+    """Its registered function is an effect, whose concurrency all selected effects share.
+
+    Attributes:
+        transactions_max: the limit that all selected handlers share.
+    """
+
+    transactions_max: int
+
+    @property
+    @abstractmethod
+    def selectable(self) -> Collection[Handler]:
+        """All that `select` can return."""
+
+    @abstractmethod
+    def select(self, event: Event) -> Handler | None:
+        """The event's function, or None for the registered one."""
+
+
+def functions_of(inbox: Inbox) -> list[Handler]:
+    """Every function that the inbox can run. They decide which pools it needs."""
+    return [*inbox.handlers.values(), *(inbox.selectable if isinstance(inbox, SelectingInbox) else ())]
+
+
+def timeout_of(inbox: Inbox, handler: Handler) -> float:
+    """How long one call of the function may run."""
+    return handler.timeout_seconds or inbox.handler_timeout_seconds or HANDLER_TIMEOUT_SECONDS
+
+
+def transactions_of(inbox: Inbox, connections: int) -> int:
+    """The most handler transactions at a time, on a pool of that size."""
+    if inbox.is_in_line:
+        return 1
+    return min(connections, inbox.transactions_max) if isinstance(inbox, SelectingInbox) else connections

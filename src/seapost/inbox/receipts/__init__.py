@@ -1,0 +1,1 @@
+"""Builds the receipts of handled events, and looks them up."""

@@ -1,0 +1,1 @@
+"""Receives a request: validates its deliveries, and passes each to its handler."""

@@ -1,0 +1,70 @@
+"""Stores what a projection was offered and did not apply: failed events, and revisions that are not routed to it."""
+
+import asyncio
+from typing import Final
+
+from seapost.database.pool import AsyncPool
+from seapost.inbox.receiving.examine import Accepted, Refused
+from seapost.inbox.scheduling.answers import DEFERRED, Answers
+from seapost.inbox.scheduling.backlog import Call
+from seapost.model.delivery_set import ProjectionTarget
+from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
+from seapost.store import projections
+from seapost.transport.protocol import DeliveryRequest
+
+KEEP_SECONDS_MAX: Final = 2.0
+_UNREADABLE: Final = frozenset({ErrorCode.SCHEMA_UNKNOWN, ErrorCode.SCHEMA_INVALID})
+
+
+class Offers:
+    """Does nothing for an inbox that is no projection."""
+
+    def __init__(self, target: ProjectionTarget | None, pool: AsyncPool, answers: Answers) -> None:
+        self._target, self._pool, self._answers = target, pool, answers
+
+    async def keep(self, call: Call, request: DeliveryRequest, offered: set[int]) -> None:
+        """Store what a projection failed to apply, for proofs and later versions. Only then is a rejection final."""
+        if self._target is None:
+            return
+        failed = {at: request.deliveries[at] for at in offered if _is_failure(call.outcomes.get(at, DEFERRED))}
+        if not self._target.concurrent:  # a feed would leave out what a cutover has held back, and overtake it
+            failed = {at: one for at, one in failed.items() if not _is_held_back(call.outcomes[at])}
+        if not failed:
+            return
+        try:
+            async with asyncio.timeout(KEEP_SECONDS_MAX), self._pool.connection() as connection:
+                events = [(one.event_id, one.envelope) for one in failed.values()]
+                await projections.offer(connection, target=self._target, events=events)
+        except Exception as error:  # noqa: BLE001 - the database cannot store them now: try again later
+            final = [at for at in failed if isinstance(call.outcomes[at], NonRetryable)]
+            if final:
+                call.outcomes.update(dict.fromkeys(final, self._answers.unavailable(error)))
+
+    async def note_revisions(self, request: DeliveryRequest, accepted: dict[int, Accepted]) -> None:
+        """Store what the producer says about the earlier revisions of the aggregates that it delivers."""
+        if not request.revisions or self._target is None:
+            return
+        delivered = [item.received for item in accepted.values()]
+        keys = {(one.producer, one.aggregate.kind, one.aggregate.id) for one in delivered}
+        revisions = [one for one in request.revisions if (one.producer, one.kind, one.id) in keys]
+        try:
+            async with asyncio.timeout(request.timeout_seconds), self._pool.connection() as connection:
+                await projections.note_revisions_async(connection, revisions=revisions)
+        except Exception as error:  # noqa: BLE001 - logged; the events go on waiting, and ask again
+            self._answers.unavailable(error)
+
+
+def is_genuine(found: Accepted | Refused) -> bool:
+    """Whether a delivery's digest, identity and route are right, whatever this version makes of its payload."""
+    return isinstance(found, Accepted) or (
+        isinstance(found.outcome, NonRetryable) and found.outcome.code in _UNREADABLE
+    )
+
+
+def _is_held_back(outcome: Outcome) -> bool:
+    return isinstance(outcome, Retryable) and outcome.failure.is_general
+
+
+def _is_failure(outcome: Outcome) -> bool:
+    """Whether the version could not apply the event. A deferred one was not tried."""
+    return not isinstance(outcome, Acknowledged) and outcome.code not in {ErrorCode.DEFERRED, ErrorCode.DIGEST_CONFLICT}

@@ -1,0 +1,337 @@
+"""Receives a batch of deliveries: validates them, runs their handlers, and answers for each before the deadline.
+
+The receipt table of the consumer's database is the only authority. The batch is a transport detail: `scheduler` cuts
+it into transactions, and `effects` runs the functions that need none. The deadline ends the call, not the work: an
+event whose function has started is answered as running, and `ownership` keeps it with this process.
+"""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
+from functools import partial
+from time import monotonic
+from typing import Final, Self
+from uuid import UUID
+
+from seapost.database.pool import AsyncPool, SyncPool
+from seapost.database.stand_in import Renewal, standing_in
+from seapost.inbox.drivers import Transactions
+from seapost.inbox.effects.ownership import TICK_SECONDS, Ownership
+from seapost.inbox.effects.runner import Effects
+from seapost.inbox.handlers.handler import Handler
+from seapost.inbox.handlers.selecting import SelectingInbox, functions_of
+from seapost.inbox.inbox import Inbox
+from seapost.inbox.receiving.database_check import DatabaseCheck
+from seapost.inbox.receiving.directory import UNREGISTERED, MemberDirectory
+from seapost.inbox.receiving.examine import Accepted, Examiner
+from seapost.inbox.receiving.offers import Offers, is_genuine
+from seapost.inbox.receiving.sampling import inbox_sampler
+from seapost.inbox.scheduling.answers import DEFERRED, Answers
+from seapost.inbox.scheduling.backlog import Call, Pending, State
+from seapost.inbox.scheduling.line import Line
+from seapost.inbox.scheduling.scheduler import Scheduler
+from seapost.inbox.scheduling.workers import CLOSE_SECONDS
+from seapost.model.errors import InvalidSetting, SeapostError
+from seapost.model.failure import Blame, Failure, Want
+from seapost.model.marks import DEFINITION_REQUESTED
+from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
+from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.logging import get_logger
+from seapost.transport.deadline import BUSY, IS_STOPPING, UNFINISHED
+from seapost.transport.occupancy import Occupancy
+from seapost.transport.progress import reporting
+from seapost.transport.protocol import DeliveryRequest
+
+_REQUEST: Final = Retryable(
+    ErrorCode.DEPENDENCY_UNAVAILABLE, DEFINITION_REQUESTED, failure=Failure(Blame.NONE, wants=Want.DEFINITION)
+)
+CLOSE_POLL_SECONDS: Final = 0.01
+GIVE_BACK_SECONDS: Final = 1.5
+"""A call that reports its progress releases the events that have found no place for so long."""
+NAMED_MAX: Final = 100
+
+_log = get_logger("seapost.inbox")
+
+
+class Receiving:
+    """Runs an inbox on its connection pools. Transports call `receive`.
+
+    Args:
+        pool: used for delivery set and receipt lookups and for asynchronous handlers. Its session timeouts also apply
+            to the handlers' transactions.
+        sync_pool: required if any transactional handler is synchronous.
+        concurrency: maximum concurrent handler transactions. Defaults to the size of the handlers' pool, the `threads`
+            of a synchronous adapter, or 16 for an asynchronous adapter.
+        check: the readiness check of the database, if several inboxes share one.
+        owner_pool: records which functions this process runs. Defaults to `pool`, which slow asynchronous handlers
+            can exhaust.
+
+    Attributes:
+        abandoned: the number of events that were started but not finished at shutdown. They will run again.
+
+    The caller opens and closes the pools.
+    """
+
+    def __init__(
+        self,
+        inbox: Inbox,
+        pool: AsyncPool,
+        sync_pool: SyncPool | None = None,
+        *,
+        concurrency: int | None = None,
+        check: DatabaseCheck | None = None,
+        owner_pool: AsyncPool | None = None,
+    ) -> None:
+        if sync_pool is None and needs_sync_pool(inbox):
+            raise InvalidSetting(f"The inbox {inbox.name} has synchronous handlers and needs a synchronous pool.")
+        if concurrency is not None and concurrency < 1:
+            raise InvalidSetting(f"concurrency: must be at least 1, not {concurrency}.")
+        self.inbox = inbox.close()
+        self.pool = pool
+        self._directory = MemberDirectory(pool)
+        self.check = check or DatabaseCheck(pool, self._directory)
+        self._answers = Answers(inbox)
+        self._offers = Offers(inbox.projection, pool, self._answers)
+        self._scheduler = Scheduler(inbox, pool, sync_pool, concurrency)
+        self._ownership = Ownership(inbox, owner_pool or pool, self._start)
+        self._effects = Effects(inbox, pool, self._scheduler, self._ownership)
+        self.abandoned = 0
+        self._calls: set[Call] = set()
+        self._is_stopping = False
+        self.sampler = inbox_sampler(inbox, self.check.pool, self.ready)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_exception: object) -> None:
+        await self.aclose()
+
+    def stop(self) -> None:
+        """Start no more events: they are answered as `deferred`. Running handlers go on."""
+        self._is_stopping = True
+
+    def log_running(self) -> None:
+        """Name what runs when a stop begins, because the process may be killed before the stop ends."""
+        self._scheduler.mark_started()
+        for event in self._ownership.events(State.RUNNING)[:NAMED_MAX]:
+            self._answers.still_running(event.item.delivery, monotonic() - event.started_at)
+
+    def end_calls(self) -> None:
+        """Let the waiting calls answer now, as at their deadline. Their functions go on."""
+        for call in self._calls:
+            call.answered.set()
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a handler or its commit is still running."""
+        return self._scheduler.is_busy or self._effects.is_busy
+
+    @property
+    def marks_starts(self) -> bool:
+        """Whether it has effects that obey `IncomingDelivery.start`. A relay only publishes, so it may repeat that."""
+        is_relay = getattr(self.inbox, "sharing", None) is not None
+        return not is_relay and any(one.effect for one in self.inbox.handlers.values())
+
+    def occupancy(self, handler: Handler) -> Occupancy:
+        """Of the first function that the handler's events run."""
+        queue = self._effects.queues.get(handler.event)
+        if queue and isinstance(self.inbox, SelectingInbox):  # a claim cannot tell its two kinds of function apart
+            both = queue.occupancy(), self._scheduler.occupancy(handler)
+            busy = [one for one in both if one.running] or both
+            seconds = max((one.seconds for one in busy if one.seconds is not None), default=None)
+            return Occupancy(min(one.places for one in busy), sum(one.running for one in busy), seconds)
+        return queue.occupancy() if queue else self._scheduler.occupancy(handler)
+
+    async def aclose(self) -> None:
+        """Give running functions a moment to finish, then abandon them, roll back and stop the threads."""
+        self.stop()
+        deadline = monotonic() + CLOSE_SECONDS
+        while self.is_busy and monotonic() < deadline:  # noqa: ASYNC110
+            await asyncio.sleep(CLOSE_POLL_SECONDS)
+        self._scheduler.mark_started()
+        for event in self._ownership.stop():
+            if event.state is not State.QUEUED:
+                self.abandoned += 1
+                self._answers.abandoned(event.item, monotonic() - event.started_at)
+            event.answer(DEFERRED if event.state is State.QUEUED else UNFINISHED)
+        await asyncio.gather(self.sampler.aclose(), self._scheduler.aclose(), self._effects.aclose())
+        await self._ownership.aclose(self._effects.in_threads)
+        if self.abandoned:
+            _log.error(LogEvent.INBOX_ABANDONED, consumer=self.inbox.name, events=self.abandoned)
+        if isinstance(self.inbox.transactions, Transactions):
+            await asyncio.to_thread(self.inbox.transactions.close)
+
+    async def ready(self) -> None:
+        """Raise unless the database answers and handlers can run."""
+        self._effects.ready()
+        await self._scheduler.ready()
+        if self._scheduler.is_saturated:  # handlers hold every connection, which shows that they work
+            return
+        if not await self.check.is_writable():
+            raise SeapostError(f"The database of the inbox {self.inbox.name} is read-only.")
+
+    async def receive(self, request: DeliveryRequest) -> list[Outcome]:
+        """Return one outcome per delivery, in order. Invalid events and database errors become outcomes too."""
+        deliveries = request.deliveries
+        if (request.destination, request.consumer_name) != (self.inbox.destination, self.inbox.name):
+            return [NonRetryable(ErrorCode.IDENTITY_CONFLICT)] * len(deliveries)
+        is_caller_stopping = IS_STOPPING.get()
+        call = Call(request.timeout_seconds, lambda: self._is_stopping or is_caller_stopping())
+        call.has_tenant_limit = request.has_tenant_limit
+        try:
+            await self._learn_definitions(request)
+        except Exception as error:  # noqa: BLE001 - the registry cannot be read: try again later
+            return [self._answers.unavailable(error)] * len(deliveries)
+        accepted: dict[int, Accepted] = {}
+        offered: set[int] = set()
+        may_ask = not (self.inbox.require_registration or request.definitions)
+        examiner = Examiner(self.inbox, self._directory)
+        for position, delivery in enumerate(deliveries):
+            try:
+                found = examiner.examine(delivery)
+            except Exception as error:  # noqa: BLE001 - a validator of the event class may raise anything
+                call.outcomes[position] = self._answers.failed(delivery, error)
+                offered.add(position)
+                continue
+            if self.inbox.projection is not None and is_genuine(found):
+                offered.add(position)
+            if isinstance(found, Accepted):
+                accepted[position] = found
+            elif may_ask and found.outcome is UNREGISTERED:
+                call.outcomes[position] = _REQUEST
+            else:
+                call.outcomes[position] = self._answers.refused(delivery, found)
+        if self.inbox.is_in_line:
+            call.line = Line(deliveries, accepted)
+        elif request.runs:
+            call.runs = _mark_runs(request, accepted)
+        await self._offers.note_revisions(request, accepted)
+        with reporting(request.on_progress, partial(self._look, call, request)):
+            await self._apply_all(call, accepted)
+            await self._offers.keep(call, request, offered)
+        outcomes = [call.outcomes.get(position, DEFERRED) for position in range(len(deliveries))]
+        self._answers.count(outcome for outcome in outcomes if outcome is not _REQUEST)
+        return outcomes
+
+    async def _learn_definitions(self, request: DeliveryRequest) -> None:
+        definitions = [delivery.definition for delivery in request.deliveries]
+        if not self._directory.knows(definitions):
+            async with asyncio.timeout(request.timeout_seconds):
+                if not self.inbox.require_registration:
+                    await self._directory.accept(request)
+                await self._directory.know(definitions)
+
+    def _look(self, call: Call, request: DeliveryRequest) -> tuple[dict[UUID, Outcome], dict[UUID, float]]:
+        """The outcomes of a call so far, and since when each of its running events has run."""
+        if monotonic() - call.began_at >= GIVE_BACK_SECONDS:
+            self._effects.give_back(call)
+            self._scheduler.give_back(call)
+        ids = [delivery.event_id for delivery in request.deliveries]
+        started = (one for one in call.events if one.state in (State.JOINED, State.ELSEWHERE, State.RUNNING))
+        running = {one.item.event_id: one.started_at for one in started} | self._scheduler.running(call)
+        is_projection = self.inbox.projection is not None  # its rejections are reported once they are stored
+        ended = {at: one for at, one in call.outcomes.items() if not (is_projection and isinstance(one, NonRetryable))}
+        return {ids[position]: outcome for position, outcome in ended.items()}, running
+
+    async def _apply_all(self, call: Call, accepted: dict[int, Accepted]) -> None:
+        """Apply each event once; a second copy of it gets the first one's outcome."""
+        first: dict[int, int] = {}  # by the number that is the event's id, which hashes and sorts faster than the id
+        batch: dict[int, Accepted] = {}
+        later: list[dict[int, Accepted]] = []
+        copies: list[tuple[int, int]] = []
+        for position, item in accepted.items():
+            original = first.setdefault(item.delivery.event_id.int, position)
+            if original == position:
+                batch[position] = item
+            elif accepted[original].delivery.digest == item.delivery.digest:
+                copies.append((position, original))
+            else:
+                later.append({position: item})  # the same id with other content: compared with the committed receipt
+        try:
+            for items in (batch, *later):
+                if not call.unanswered and (events := self._scheduler.admit(call, items)):
+                    await self._apply(call, events)
+        except asyncio.CancelledError:
+            if call.unanswered and call.is_stopping():  # the leases are released next, while the functions still run
+                call.is_closed = True
+                await self._ownership.announce(call)
+            raise
+        finally:
+            call.is_closed, call.events = True, ()
+            self._scheduler.forget(call)
+        if call.unanswered:
+            await self._ownership.announce(call)
+        for position, original in copies:
+            call.outcomes[position] = call.outcomes.get(original, DEFERRED)
+
+    async def _apply(self, call: Call, events: Sequence[Pending]) -> None:
+        """Wait for the outcomes of distinct events until the deadline. Those still unanswered then are running."""
+        call.expect(events)
+        self._calls.add(call)
+        seconds = call.seconds_left
+        timer = None if seconds is None else asyncio.get_running_loop().call_later(seconds, call.answered.set)
+        try:
+            await self._ownership.claim(events)
+            await call.answered.wait()
+        finally:
+            if timer is not None:
+                timer.cancel()
+            self._calls.discard(call)
+            if call.unanswered:
+                is_busy = self._scheduler.is_saturated or self._effects.is_busy
+                self._scheduler.withdraw(call, BUSY if is_busy else DEFERRED)
+                self._effects.give_back(call)
+            self._ownership.release(events)
+
+    def _start(self, events: Sequence[Pending]) -> None:
+        """Start events of one call that no process is running."""
+        inside: list[Pending] = []
+        outside: list[Pending] = []
+        for event in events:
+            handler, start = event.item.handler, event.item.delivery.start
+            if start and start.is_spent and handler.effect is None:  # it has no mark: a lost lease has used its attempt
+                event.answer(NonRetryable(ErrorCode.POLICY_MAX_ATTEMPTS))
+            else:
+                (inside if handler.effect is None and handler.prepare is None else outside).append(event)
+        if inside:
+            self._scheduler.add(inside)
+        if outside:
+            self._effects.add(outside)
+
+
+def _mark_runs(request: DeliveryRequest, accepted: dict[int, Accepted]) -> list[list[int]]:
+    """Tell each event its run, and return the positions of each run."""
+    runs: dict[UUID, list[int]] = {head: [] for head in request.runs.values()}
+    for position, delivery in enumerate(request.deliveries):
+        if (head := request.runs.get(delivery.event_id, delivery.event_id)) in runs:
+            runs[head].append(position)
+    runs = {head: positions for head, positions in runs.items() if len(positions) > 1}
+    for head, positions in runs.items():
+        for position in accepted.keys() & positions:
+            accepted[position].run = head
+    return list(runs.values())
+
+
+def needs_sync_pool(inbox: Inbox) -> bool:
+    """Whether a handler is a plain function that works on a psycopg connection."""
+    return inbox.transactions is None and any(
+        not handler.is_async and handler.effect is None for handler in functions_of(inbox)
+    )
+
+
+def keeping_events(receivings: Sequence[Receiving]) -> AbstractContextManager[None]:
+    """Keep the events of these inboxes of one database while the event loop is blocked, for a remote dispatcher."""
+    owners = [one._ownership for one in receivings]  # noqa: SLF001  # pyright: ignore[reportPrivateUsage] - not public
+
+    def due(blocked_seconds: float) -> list[Renewal]:
+        return [renewal for one in owners for renewal in one.missed(blocked_seconds)]
+
+    def log(error: Exception) -> None:
+        _log.error(LogEvent.INBOX_UNAVAILABLE, reason="the event loop is blocked", exc_info=error)
+
+    return standing_in(receivings[0].pool, due, tick_seconds=TICK_SECONDS, on_error=log)
+
+
+def share_pool(receiving: Receiving) -> None:
+    """For an inbox without an explicit concurrency; see `Scheduler.share_pool`."""
+    receiving._scheduler.share_pool()  # noqa: SLF001  # pyright: ignore[reportPrivateUsage] - not a public method

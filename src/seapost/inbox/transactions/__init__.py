@@ -1,0 +1,1 @@
+"""The transaction around a handler, and the guards that keep its writes and its receipt together."""

@@ -1,0 +1,1 @@
+"""The steps of a deployment: migrating the schema, applying routes and checking privileges."""

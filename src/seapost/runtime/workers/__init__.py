@@ -1,0 +1,1 @@
+"""Assembles workers from the settings: their pools, inboxes, transports and background loops."""
