@@ -13,6 +13,8 @@ VENV := .venv
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check --quiet --quiet
 PROJECTS := . packages/orbit packages/oceanway
+PROJECT_FILES := $(wildcard $(addsuffix /pyproject.toml,$(PROJECTS)))
+DISTRIBUTIONS := seapost seapost-orbit seapost-oceanway
 EDITABLE := $(addprefix --editable ,$(PROJECTS))
 
 WHAT ?=
@@ -90,25 +92,26 @@ generate: manifest orbit-docs docs ## Regenerate the schema manifests and refere
 UV := build/uv/bin/uv
 UV_COMPILE = $(UV) pip compile --quiet --universal --python-version 3.14 \
 	--no-emit-index-url --generate-hashes --no-header
-USER_EXTRAS := alembic all asyncpg celery django kafka rabbitmq sqlalchemy testing
-NEWEST_COMPILE = $(UV_COMPILE) $(addprefix --extra ,$(USER_EXTRAS)) --group build --group newest \
-	pyproject.toml requirements/platforms.in
+# $(call compile,EXTRAS,OCEANWAY_EXTRAS): lock the dependencies of the three projects, with these extras of Seapost and
+# OceanWay. The projects are named by their paths, so that uv looks for none of them on an index.
+compile = printf '%s\n' '.[$(1)]' ./packages/orbit './packages/oceanway[$(2)]' | $(UV_COMPILE) - --group build \
+	$(addprefix --no-emit-package ,$(DISTRIBUTIONS))
+USER_EXTRAS := alembic,all,asyncpg,celery,django,kafka,rabbitmq,sqlalchemy,testing
+GATEWAY_EXTRAS := litellm,server,stripe
+NEWEST_COMPILE = $(call compile,$(USER_EXTRAS),xlsx) --group newest requirements/platforms.in
 # For Python 3.15, `lock` checks glibc 2.39 instead; see check_python.
 PLATFORMS := {x86_64,aarch64}-{manylinux_2_28,apple-darwin}
 
 lock: $(UV) ## Regenerate the pinned, hashed requirement files (UPGRADE=--upgrade)
-	@$(UV_COMPILE) $(UPGRADE) --extra dev --group build pyproject.toml requirements/platforms.in -o requirements/dev.txt
-	@$(UV_COMPILE) $(UPGRADE) --extra all --group build \
-		--constraint requirements/dev.txt pyproject.toml requirements/platforms.in -o requirements/runtime.txt
+	@$(call compile,dev,xlsx) $(UPGRADE) requirements/platforms.in -o requirements/dev.txt
+	@$(call compile,all,xlsx) $(UPGRADE) --constraint requirements/dev.txt requirements/platforms.in -o requirements/runtime.txt
 	@$(UV_COMPILE) $(UPGRADE) --no-deps requirements/demo.in -o requirements/demo.txt
 	@for lock in bench bench-arq; do $(UV_COMPILE) $(UPGRADE) requirements/$$lock.in -o requirements/$$lock.txt; done
 	@for lock in celery django; do $(UV_COMPILE) $(UPGRADE) --no-deps requirements/$$lock.in -o requirements/$$lock.txt; done
 	@$(UV_COMPILE) $(UPGRADE) requirements/twine.in -o requirements/twine.txt
-	@$(UV_COMPILE) $(UPGRADE) --group build pyproject.toml requirements/providers.in -o requirements/providers.txt
-	@$(UV_COMPILE) $(UPGRADE) $(addprefix --extra ,console embedded litellm stripe) --group build \
-		pyproject.toml requirements/gateway.in -o requirements/gateway.txt
-	@$(UV_COMPILE) $(UPGRADE) --resolution lowest-direct $(addprefix --extra ,$(USER_EXTRAS)) --group build --group lowest \
-		pyproject.toml -o requirements/lowest.txt
+	@$(call compile,remote,) $(UPGRADE) requirements/providers.in -o requirements/providers.txt
+	@$(call compile,embedded,$(GATEWAY_EXTRAS)) $(UPGRADE) requirements/gateway.in -o requirements/gateway.txt
+	@$(call compile,$(USER_EXTRAS),xlsx) $(UPGRADE) --resolution lowest-direct --group lowest -o requirements/lowest.txt
 	@$(NEWEST_COMPILE) $(UPGRADE) -o requirements/newest.txt
 	@for platform in $(PLATFORMS); do for python in 3.14 3.15; do for lock in runtime dev; do \
 		[[ $$python != 3.15 ]] || platform=$${platform/2_28/2_39}; \
@@ -142,11 +145,13 @@ $(BIN)/python:
 	@$(PYTHON) -m venv $(VENV) || { rm -f $@; exit 1; }
 
 # `make demo` needs only the runtime lock; the development lock holds the same pins and more.
-$(VENV)/.runtime: requirements/runtime.txt requirements/demo.txt pyproject.toml | $(BIN)/python
+# Up to 0.14.0, `seapost` owned all three commands, and pip would remove them after installing their new owners.
+$(VENV)/.runtime: requirements/runtime.txt requirements/demo.txt $(PROJECT_FILES) | $(BIN)/python
 	@$(call check_python,$(BIN)/python,Delete the folder $(VENV).)
 	@echo "setting up $(VENV) (runtime, $$($(BIN)/python -V))"
 	@$(PIP) install --require-hashes --no-deps --only-binary :all: -r requirements/runtime.txt
 	@$(PIP) install --require-hashes --no-deps --no-build-isolation -r requirements/demo.txt
+	@$(PIP) uninstall --yes seapost
 	@$(PIP) install --no-deps --no-build-isolation $(EDITABLE)
 	@touch $@
 

@@ -30,7 +30,7 @@ LOWEST_TESTS := tests/durability tests/compat/test_dependencies.py tests/conform
 	packages/orbit/tests/e2e/test_conformance.py packages/orbit/tests/e2e/test_http_problems.py \
 	$(addprefix tests/unit/,cli console contracts server telemetry transport)
 
-$(LOWEST)/.installed: requirements/lowest.txt pyproject.toml | $(BIN)/python
+$(LOWEST)/.installed: requirements/lowest.txt $(PROJECT_FILES) | $(BIN)/python
 	@$(BIN)/python -c 'import sys; sys.exit(sys.version_info >= (3, 15) and "The lowest versions have wheels for Python 3.14 only")'
 	@echo "setting up $(LOWEST)"
 	@$(BIN)/python -m venv --clear $(LOWEST)
@@ -62,7 +62,7 @@ build/unlocked.txt: $(UV)
 	@$(NEWEST_COMPILE) --upgrade -o $@
 
 # The stamp has the lock's name, so that a locked run never reuses an unlocked environment.
-$(NEWEST)/.$(notdir $(NEWEST_LOCK)): $(NEWEST_LOCK) pyproject.toml | $(BIN)/python
+$(NEWEST)/.$(notdir $(NEWEST_LOCK)): $(NEWEST_LOCK) $(PROJECT_FILES) | $(BIN)/python
 	@echo "setting up $(NEWEST)"
 	@$(BIN)/python -m venv --clear $(NEWEST)
 	@$(NEWEST)/bin/pip -qq install --no-compile --require-hashes --no-deps --only-binary :all: -r $<
@@ -85,7 +85,7 @@ with_oldest = export PYTHONPATH="$(CURDIR)/build/oldest-$(1)" $(TEST_ENV); \
 
 PROVIDERS := build/providers
 
-$(PROVIDERS)/.installed: requirements/providers.txt pyproject.toml | $(BIN)/python
+$(PROVIDERS)/.installed: requirements/providers.txt $(PROJECT_FILES) | $(BIN)/python
 	@echo "setting up $(PROVIDERS)"
 	@$(BIN)/python -m venv --clear $(PROVIDERS)
 	@$(PROVIDERS)/bin/pip -qq install --no-compile --require-hashes --no-deps --only-binary :all: -r requirements/providers.txt
@@ -94,7 +94,7 @@ $(PROVIDERS)/.installed: requirements/providers.txt pyproject.toml | $(BIN)/pyth
 
 GATEWAY := build/gateway
 
-$(GATEWAY)/.installed: requirements/gateway.txt pyproject.toml | $(BIN)/python
+$(GATEWAY)/.installed: requirements/gateway.txt $(PROJECT_FILES) | $(BIN)/python
 	@echo "setting up $(GATEWAY)"
 	@$(BIN)/python -m venv --clear $(GATEWAY)
 	@$(GATEWAY)/bin/pip -qq install --no-compile --require-hashes --no-deps --only-binary :all: -r requirements/gateway.txt

@@ -4,14 +4,13 @@ import ast
 import re
 import subprocess
 import sys
-import tomllib
 from importlib import import_module
 
 import pytest
 from packaging.requirements import Requirement
 from packaging.version import Version
 
-from tests.kit.tree import ROOT, source_files
+from tests.kit.tree import ROOT, project_table, source_files
 
 PACKAGES = ("seapost", "orbit", "oceanway")
 PRIVATE = re.compile(r"_(?!_.*__$)\w+")
@@ -112,10 +111,14 @@ def test_the_guard_finds_each_kind_of_internal(source, expected):
 
 
 def test_the_lowest_lock_pins_every_declared_minimum():
-    """`make test-lowest` runs exactly the versions that pyproject.toml promises; `make lock` updates the lock."""
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-    extras = [lines for name, lines in project["optional-dependencies"].items() if name not in {"dev", "docs"}]
-    declared = [Requirement(line) for lines in (project["dependencies"], *extras) for line in lines]
+    """`make test-lowest` runs exactly the versions that the projects promise; `make lock` updates the lock."""
+    declared = [
+        Requirement(line)
+        for project in map(project_table, PACKAGES)
+        for name, lines in {"base": project["dependencies"], **project["optional-dependencies"]}.items()
+        if name not in {"dev", "docs"}
+        for line in lines
+    ]
     minimum = {one.name: Version(rule.version) for one in declared for rule in one.specifier if rule.operator == ">="}
     # `make verify WHAT=gateway` runs the minimum of LiteLLM and Stripe.
     lock = "".join((ROOT / "requirements" / name).read_text(encoding="utf-8") for name in ("lowest.txt", "gateway.in"))

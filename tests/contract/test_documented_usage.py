@@ -20,7 +20,7 @@ from orbit.cli.main import app as orbit
 from seapost.cli.main import program
 from seapost.runtime.settings import known_fields
 from tests.compat.releases import LAST
-from tests.kit.tree import ROOT, relative, source_files
+from tests.kit.tree import PROJECTS, ROOT, project_table, relative, source_files
 
 # The specifications also describe commands that are not built.
 PAGES = sorted(
@@ -169,8 +169,8 @@ def test_messages_recommend_only_what_exists():
     variables |= {f"OCEANWAY_{section}_{name}".upper() for section, values in OceanwaySettings() for name, _ in values}
     named = set(re.findall(r"\b(?:SEAPOST|ORBIT|OCEANWAY)_[A-Z_]*[A-Z]\b", prose))
     assert {name for name in named if "X" not in name.split("_")} - variables == set()
-    extras = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]["optional-dependencies"]
-    assert {a or b for a, b in re.findall(r"seapost\[([a-z]+)\]|`([a-z]+)` extra", prose)} <= set(extras)
+    extras = {extra for name in PROJECTS for extra in project_table(name)["optional-dependencies"]}
+    assert {a or b for a, b in re.findall(r"seapost\[([a-z]+)\]|`([a-z]+)` extra", prose)} <= extras
 
 
 @pytest.mark.parametrize("name", ["seapost", "orbit", "oceanway"])

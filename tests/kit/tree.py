@@ -2,6 +2,7 @@
 
 import re
 import subprocess
+import tomllib
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -50,6 +51,11 @@ class SqlObject:
         """The test ID: the path under `sql/`, prefixed with the schema unless that is `seapost`."""
         name = self.path.relative_to(self.root).as_posix()
         return name if self.root == SQL else f"{self.root.parent.name}/{name}"
+
+
+def project_table(name: str) -> dict:
+    """Return the `[project]` table of the distribution with this import name."""
+    return tomllib.loads((PROJECTS[name] / "pyproject.toml").read_text(encoding="utf-8"))["project"]
 
 
 @cache

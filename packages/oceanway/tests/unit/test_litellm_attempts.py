@@ -1,7 +1,6 @@
 """What the plug-in makes of a broken stream, and of the version of LiteLLM."""
 
 import json
-import tomllib
 from datetime import UTC, datetime
 
 import pytest
@@ -10,7 +9,7 @@ from oceanway.litellm import versions
 from oceanway.litellm.attempts import Attempt, was_not_served
 from oceanway.litellm.deployments import Deployment
 from oceanway.litellm.spool import ProviderCall
-from tests.kit.documents import ROOT
+from tests.kit.tree import project_table
 
 START = {"type": "message_start", "message": {"id": "msg_1", "usage": {"input_tokens": 90, "output_tokens": 1}}}
 TEXT = {"type": "content_block_delta", "delta": {"type": "text_delta", "text": "a"}}
@@ -146,6 +145,6 @@ def test_a_version_outside_the_extras_range_gets_a_warning(version, warns, tmp_p
     (tmp_path / "litellm.dist-info").mkdir()
     (tmp_path / "litellm.dist-info/METADATA").write_text(f"Name: litellm\nVersion: {version}\n")
     monkeypatch.syspath_prepend(tmp_path)
-    [extra] = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]["litellm"]
+    [extra] = project_table("oceanway")["optional-dependencies"]["litellm"]
     versions.warn_if_untested()
     assert (f"{extra.replace('[proxy]', '')}. With LiteLLM {version}," in caplog.text) is warns

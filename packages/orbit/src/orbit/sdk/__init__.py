@@ -5,11 +5,6 @@ automatically after your handler returns. The SDK depends on httpx2, websockets 
 server.
 """
 
-from importlib.util import find_spec as _find_spec
-
-if _find_spec("websockets") is None:
-    raise ModuleNotFoundError("orbit.sdk needs the `sdk` extra: pip install 'seapost[sdk]'", name="websockets")
-
 from orbit.model.exact_json import RawJson, RawNumber
 from orbit.sdk.batches import NewTask, TaskResult
 from orbit.sdk.connection import AsyncEventConnection, EventConnection
