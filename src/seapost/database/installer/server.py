@@ -82,9 +82,8 @@ def take_ownership(connection: Connection, tree: SqlTree, role: str, repairs: Se
     user = _user(connection)
     owner, name = sql.Identifier(role), sql.Identifier(tree.schema)
     try:
-        with connection.transaction():
-            _become(connection, role, user)
-            connection.execute("reset role")
+        _become(connection, role, user)
+        connection.execute("reset role")
     except psycopg.errors.InsufficientPrivilege as error:
         statement = sql.SQL("grant {} to {}").format(owner, sql.Identifier(user.name)).as_string(connection)
         raise UnsupportedDatabase(
