@@ -80,6 +80,8 @@ from .harness.supervisor import inherited_environment as inherited_environment
 from .harness.supervisor import last_lines as last_lines
 from .inbox.receiving.receive import Receiving as Receiving
 from .inbox.receiving.receive import needs_sync_pool as needs_sync_pool
+from .model.extras import extra_of as extra_of
+from .model.extras import require_extras as require_extras
 from .projections.completeness import prove as prove
 from .projections.cutover import Cutover as Cutover
 from .projections.cutover import CutoverSettings as CutoverSettings
@@ -91,7 +93,6 @@ from .projections.rebuild import RebuildSettings as RebuildSettings
 from .runtime.cli.exit_codes import ExitCode as ExitCode
 from .runtime.cli.failures import Failure as Failure
 from .runtime.cli.failures import failure_of as failure_of
-from .runtime.cli.failures import require_extras as require_extras
 from .runtime.cli.findings import AuditOption as AuditOption
 from .runtime.cli.findings import examination_blocks as examination_blocks
 from .runtime.cli.options import JsonOption as JsonOption

@@ -1,17 +1,19 @@
-"""A plain producer and worker need no extra. `make verify WHAT=install` repeats this where none is installed."""
+"""What happens without an extra, whose modules are hidden here. `tests/install` tries real installations."""
 
 import os
 import signal
 import subprocess
 import sys
-import tomllib
 
 import pytest
 
+import seapost
 from seapost.model.errors import InvalidSetting
+from seapost.runtime import Worker
 from seapost.transport import HttpTransport
-from tests.kit.documents import BIN, ROOT
+from tests.kit.documents import BIN
 from tests.kit.eventually import eventually
+from tests.kit.serving import free_port
 
 APP = """
 import seapost
@@ -36,19 +38,72 @@ seapost.transport.HttpTransport("https://billing.example")  # loads its client, 
 with seapost.runtime.connect() as connection:
     seapost.append(connection, app.OrderPlaced(order_id=int(sys.argv[1])))
 """
+SUBSCRIPTION = {"URL": "kafka://127.0.0.1", "SUBSCRIBER": "shop", "PUBLIC_KEY_FILES": "orders.pem"}
 WORKERS = (
     ["seapost", "dispatch", "--app", "app:billing"],
     ["python", "-c", "import app, seapost.runtime; seapost.runtime.Worker(app.shop, app.billing).run()"],
 )
 
 
-def test_httpx_is_an_extra_that_a_supplied_transport_asks_for(monkeypatch):
-    """The error gives the command that installs it."""
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-    assert [line for line in project["dependencies"] if line.partition(">")[0] == "httpx"] == []
-    monkeypatch.setitem(sys.modules, "httpx", None)
-    with pytest.raises(InvalidSetting, match=r"transport=.* needs the `httpx` extra: pip install 'seapost\[httpx\]'"):
-        HttpTransport("https://billing.example", transport=object())
+class Paid(seapost.Event, type="order.paid@1"):
+    """An event for a customer's endpoints."""
+
+
+@pytest.mark.parametrize(
+    ("module", "options", "extra"), [("httpx", {"transport": object()}, "httpx"), ("aiohttp", {}, "remote")]
+)
+def test_a_transport_asks_for_its_extra(module, options, extra, monkeypatch):
+    """The error says what to install."""
+    monkeypatch.setitem(sys.modules, module, None)
+    with pytest.raises(InvalidSetting, match=rf"needs the `{extra}` extra: install `seapost\[{extra}\]`"):
+        HttpTransport("https://billing.example", **options)
+
+
+def _with_lookup():
+    shop = seapost.Application("shop")
+    shop.route(Paid, seapost.Destination("billing", webhook=seapost.EndpointLookup(lambda _transaction, _event: None)))
+    return shop
+
+
+@pytest.mark.parametrize(
+    ("variables", "application", "message"),
+    [
+        ({"DESTINATIONS_BILLING_URL": "https://billing.example"}, None, "billing.url: https:// needs the `remote`"),
+        ({"DESTINATIONS_BILLING_URL": "nats://127.0.0.1"}, None, "billing.url: nats:// needs the `nats`"),
+        (
+            {f"SUBSCRIPTIONS_ORDERS_{name}": value for name, value in SUBSCRIPTION.items()},
+            None,
+            "subscriptions.orders.url: kafka:// needs the `kafka`",
+        ),
+        ({}, _with_lookup, "billing: an EndpointLookup needs the `remote`"),
+    ],
+    ids=["http", "nats", "subscription", "lookup"],
+)
+async def test_an_embedded_worker_names_the_extra_before_it_connects(variables, application, message, monkeypatch):
+    """`lifespan` outlasts an outage, so a later check would let the application start with a worker that cannot."""
+    monkeypatch.setitem(sys.modules, "cryptography", None)
+    for name, value in variables.items():
+        monkeypatch.setenv(f"SEAPOST_{name}", value)
+    parts = [seapost.Inbox("mail"), *([application()] if application else [])]
+    with pytest.raises(InvalidSetting, match=message):
+        async with Worker(*parts, dsn=f"host=127.0.0.1 port={free_port()}").lifespan():
+            pass
+
+
+@pytest.mark.parametrize(("name", "hidden"), [("orbit", "seapost"), ("oceanway", "cryptography")])
+def test_a_products_command_and_console_name_its_server_extra(name, hidden):
+    """The command prints one line, and an import ends with it."""
+
+    def errors_of(code, *arguments):
+        command = [sys.executable, "-c", f"import sys; sys.modules.update({hidden}=None, jwt=None); {code}", *arguments]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        assert done.returncode
+        return done.stderr.splitlines()
+
+    remedy = f"needs the `server` extra: install `seapost` and `seapost-{name}[server]` in one command"
+    [line] = errors_of(f"from {name}.cli.main import main; main()", "doctor")
+    assert line.startswith(f"{name}: This command {remedy}")
+    assert remedy in errors_of(f"import {name}.console")[-1]
 
 
 @pytest.mark.scenario

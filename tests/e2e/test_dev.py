@@ -92,7 +92,7 @@ def test_dev_runs_without_the_console_extra(database, tmp_path):
     program = "import sys; sys.modules['jinja2'] = None; from seapost.cli.main import main; main()"
     arguments = ["-c", program, "dev", "app.py", "--no-reload", "--dsn", database.dsn]
     done = finished(Path(sys.executable), arguments, folder=tmp_path, env=None)
-    assert "Console: not started. The console needs the `console` extra: pip install 'seapost[console]'" in done.stdout
+    assert "Console: not started. The console needs the `console` extra: install `seapost[console]`" in done.stdout
     assert done.stdout.endswith("loaded\n")
 
 

@@ -136,6 +136,7 @@ class HttpTransport(BaseTransport):
         self._last_hold: Retryable | None = None
         self._client: Client
         if transport is None:
+            require_extras("HttpTransport", "remote")
             from seapost.transport.connection import CheckedClient  # noqa: PLC0415 - loads aiohttp
 
             self._client = CheckedClient(

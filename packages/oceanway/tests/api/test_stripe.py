@@ -299,7 +299,7 @@ def test_what_the_endpoint_refuses(api, client, http, tenant, take, pi, monkeypa
     assert client.account("acme").balance == 1
     assert StripeEndpoint(api.pools[Database.BILLING], test_mode=True).take(played)["status"] == "booked"
     monkeypatch.setitem(sys.modules, "stripe", None)
-    with pytest.raises(InvalidSetting, match=r"seapost\[stripe\]"):
+    with pytest.raises(InvalidSetting, match=r"seapost-oceanway\[stripe\]"):
         StripeEndpoint(api.pools[Database.BILLING], ["whsec_a"])
     with pytest.raises(InvalidSetting, match="whsec_"):
         load_settings(None, {"OCEANWAY_STRIPE_SECRETS": "sk_live_1"})

@@ -213,7 +213,7 @@ def test_a_workbook_has_the_limit_of_other_files_once_unpacked(read, monkeypatch
             read(content)
     content = workbook(HEADER, *ROWS)
     monkeypatch.setitem(sys.modules, "openpyxl", None)
-    with pytest.raises(UnreadableFile, match=r"seapost\[xlsx\]"):
+    with pytest.raises(UnreadableFile, match=r"seapost-oceanway\[xlsx\]"):
         read(content)
 
 

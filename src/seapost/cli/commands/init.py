@@ -16,6 +16,7 @@ from seapost.database.embedded import EmbeddedServer
 from seapost.database.installer import GuardLevel
 from seapost.database.pool import SECRET_PARAMETERS, check_dsn
 from seapost.model.errors import InvalidSetting
+from seapost.model.extras import require_extras
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import JsonOption
 from seapost.runtime.cli.output import Output, Table, to_json, write_stdout
@@ -64,6 +65,7 @@ def init(
     """
     output = Output(as_json=as_json)
     folder = file.absolute().parent
+    require_extras("`seapost init` creates a key pair, which", "remote")
     from seapost.runtime import keys  # noqa: PLC0415 - cryptography is slow to load, and other commands need none
 
     if keys_only:

@@ -49,7 +49,7 @@ def serve(
         },
     )
     runtime.configure_logging(settings.log.level, output=settings.log.output)
-    require_extras("`seapost serve`", "server", unused=("websockets",))
+    require_extras("`seapost serve`", "server")
     inboxes = [inbox for name in application for inbox in load_inboxes(name)]
     report = runtime.Receiver(*inboxes, settings=settings, wait_seconds=wait).run(loop=loop)
     Output(as_json=as_json).emit(report, "stopped" if report["drained"] else ABANDONED)

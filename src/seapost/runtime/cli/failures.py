@@ -12,11 +12,11 @@ import typer
 from seapost.model import errors
 from seapost.model.commands import as_typed
 from seapost.model.errors import SeapostError
-from seapost.model.extras import extra_of, needs, require_extras
+from seapost.model.extras import extra_of, needs
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.output import OutputLost
 
-__all__ = ["DEBUG_VARIABLE", "ChildFailed", "Failure", "debugging", "failure_of", "require_extras"]
+__all__ = ["DEBUG_VARIABLE", "ChildFailed", "Failure", "debugging", "failure_of"]
 
 DEBUG_VARIABLE: Final = "SEAPOST_DEBUG"
 """If this variable is 1, an unexpected error also shows its source location, for bug reports."""

@@ -16,6 +16,7 @@ from seapost.inbox.handlers.selecting import SelectingInbox
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receiving.receive import Receiving
 from seapost.model.errors import InvalidSetting
+from seapost.model.extras import require_extras
 from seapost.outbox.application import Application
 from seapost.runtime.cli.exit_codes import ABANDONED, ExitCode
 from seapost.runtime.databases import direct_dsn_of, dsn_of
@@ -69,7 +70,7 @@ def plan_work(
     """Decide what to serve, before anything is opened.
 
     Raises:
-        InvalidSetting: there is nothing to serve, or something that nothing says how to reach.
+        InvalidSetting: there is nothing to serve, or something that nothing says how to reach, or an extra is missing.
     """
     inboxes = [inbox for one in loaded for inbox in one.inboxes]
     applications = [one.application for one in loaded if one.application is not None]
@@ -78,6 +79,7 @@ def plan_work(
         if isinstance(inbox, SelectingInbox) and not inbox.selectable and inbox.destination in destinations:
             # The worker would look healthy, and run nothing.
             raise InvalidSetting(f"{inbox.name} has no tasks. Import their modules before the worker starts.")
+    _require_extras(settings, destinations, inboxes)
     return Work(
         settings=settings,
         destinations=destinations,
@@ -86,6 +88,20 @@ def plan_work(
         applications=applications,
         wait_seconds=wait_seconds,
     )
+
+
+def _require_extras(settings: Settings, destinations: Mapping[str, DestinationEntry], inboxes: Sequence[Inbox]) -> None:
+    """Raise `InvalidSetting` now, because an embedded worker may open its transports long after it has started."""
+    urls = {f"subscriptions.{name}": given.url for name, given in settings.subscriptions.items()}
+    for name in sorted(destinations.keys() - {inbox.destination for inbox in inboxes}):
+        if (url := destinations[name].address.url) is None:
+            require_extras(f"destinations.{name}: an EndpointLookup", "remote")
+        else:
+            urls[f"destinations.{name}"] = url
+    for section, url in urls.items():
+        from seapost.runtime.workers.transports import require_libraries  # noqa: PLC0415 - loads the brokers
+
+        require_libraries(section, url)
 
 
 async def run(work: Work, control: Callable[[StopSignals], None] | None = None) -> tuple[dict[str, object], ExitCode]:

@@ -15,7 +15,7 @@ from seapost.model.errors import InvalidSetting
 from seapost.model.extras import require_extras
 from seapost.runtime.settings import AddressSettings, Settings
 from seapost.transport.brokers.interface import Broker, BrokerUnavailable
-from seapost.transport.brokers.schemes import broker_of
+from seapost.transport.brokers.schemes import broker_of, extra_of_broker
 from seapost.transport.brokers.settings import BrokerSettings
 from seapost.transport.lookup import ReceiptReader
 from seapost.transport.nats.address import SCHEMES, Address
@@ -50,6 +50,7 @@ class Endpoint:
 
     def dispatcher_keys(self) -> tuple[TokenSigner, TokenVerifier]:
         """The dispatcher's signer, and its verifier for the messages of this destination's consumers."""
+        require_extras(f"destinations.{self.destination}: signing", "remote")
         from seapost.runtime.keys import signing_key, trusted_keys  # noqa: PLC0415 - cryptography takes 8 MiB
         from seapost.transport.token import TokenSigner, TokenVerifier  # noqa: PLC0415
 
@@ -61,6 +62,7 @@ class Endpoint:
 
     def consumer_keys(self) -> tuple[TokenSigner, TokenVerifier]:
         """A consumer's signer, and its verifier for the messages of dispatchers."""
+        require_extras(f"destinations.{self.destination}: signing", "remote")
         from seapost.runtime.keys import signing_key, trusted_keys  # noqa: PLC0415 - as above
         from seapost.transport.token import TokenSigner, TokenVerifier  # noqa: PLC0415
 
@@ -113,6 +115,13 @@ def factories_of(endpoint: Endpoint) -> Factories | None:
         if name.startswith(foreign):
             raise InvalidSetting(f"{section}.{name}: must not be set for a URL with the scheme {scheme}.")
     return _registered.get(scheme)
+
+
+def require_libraries(section: str, url: str) -> None:
+    """Raise `InvalidSetting` if the URL of this section of the settings needs an extra that is not installed."""
+    scheme = url.partition(":")[0].lower()
+    if extra := "remote" if scheme in _HTTP else extra_of_broker(url):
+        require_extras(f"{section}.url: {scheme}://", extra)
 
 
 def open_broker(stream: str, url: str, settings: BrokerSettings, *, ca_file: Path | None, section: str) -> Broker:

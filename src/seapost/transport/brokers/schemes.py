@@ -23,6 +23,12 @@ _KINDS: Final = {
 }
 
 
+def extra_of_broker(url: str) -> str | None:
+    """The extra with the client library for this URL, if its scheme is a broker's."""
+    kind = _KINDS.get(url.partition(":")[0].lower())
+    return kind and kind.extra
+
+
 def broker_of(stream: str, url: str, settings: BrokerSettings, ca_file: Path | None = None) -> Broker:
     """Validate the settings and build the broker. An `InvalidSetting` never quotes a value."""
     scheme = url.partition(":")[0].lower()

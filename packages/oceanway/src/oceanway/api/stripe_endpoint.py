@@ -10,6 +10,7 @@ from starlette.concurrency import run_in_threadpool
 
 from oceanway.api import payments, stripe_events
 from oceanway.api.requests import BODY_BYTES_MAX, BODY_SECONDS_MAX, read_json
+from oceanway.contracts.extras import needs
 from seapost.errors import EventNotRoutable, InvalidSetting
 from seapost.internal import Kind, Metric, SyncPool, get_logger, metrics, read_body
 
@@ -44,7 +45,7 @@ class StripeEndpoint:
             try:
                 self._stripe = import_module("stripe")
             except ImportError:
-                raise InvalidSetting("stripe.secrets: needs Stripe's library; install `seapost[stripe]`.") from None
+                raise InvalidSetting(needs("stripe.secrets: the endpoint", "stripe")) from None
 
     async def receive(self, request: Request) -> dict[str, str]:
         """Verify and book one event."""

@@ -3,8 +3,9 @@
 import psycopg
 
 from oceanway.cli.exit_codes import ExitCode
+from oceanway.contracts.extras import needs
 from oceanway.installation.errors import ReleaseIncomplete
-from seapost.internal import Failure
+from seapost.internal import Failure, extra_of
 from seapost.internal import failure_of as kernel_failure_of
 
 
@@ -16,6 +17,8 @@ def failure_of(error: BaseException) -> Failure:
         case Unavailable() | NotFound():
             code = ExitCode.NOT_FOUND if isinstance(error, NotFound) else ExitCode.UNREACHABLE
             return Failure(code, type(error).__name__, " ".join(str(error).split()))
+        case ModuleNotFoundError() if extra_of(error) in {"remote", "httpx", "server", "console"}:
+            return Failure(ExitCode.SETTING, "InvalidSetting", needs("This command", "server"))
         case ReleaseIncomplete():
             return Failure(ExitCode.RELEASE, type(error).__name__, " ".join(str(error).split()))
         case psycopg.errors.UndefinedTable() | psycopg.errors.UndefinedFunction() | psycopg.errors.InvalidSchemaName():

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 import typer
 
 from oceanway.cli.exit_codes import ExitCode
-from seapost.internal import add_commands, leave, new_program, run_program
+from seapost.internal import add_commands, leave, new_program, run_program, write_stderr
 
 if TYPE_CHECKING:
     from seapost.internal import Failure
@@ -81,7 +81,13 @@ def main() -> None:
 
 def run(arguments: Sequence[str]) -> ExitCode:
     """Run one command line; returns its exit code and raises nothing."""
-    return ExitCode(run_program(program(arguments), "oceanway", arguments, failure_of))
+    try:
+        app = program(arguments)
+    except ModuleNotFoundError as error:  # most commands import a library of the `server` extra
+        failure = failure_of(error)
+        write_stderr(f"oceanway: {failure.message}")
+        return ExitCode(failure.code)
+    return ExitCode(run_program(app, "oceanway", arguments, failure_of))
 
 
 def failure_of(error: BaseException) -> Failure:

@@ -9,6 +9,7 @@ from itertools import islice
 from typing import Any, Final, NamedTuple
 from zipfile import ZipFile
 
+from oceanway.contracts.extras import needs
 from oceanway.imports.columns import TITLE_LINES_MAX, Columns
 from oceanway.imports.options import UnreadableFile
 
@@ -53,7 +54,7 @@ def as_csv(content: bytes, size_max: int, columns: Columns) -> tuple[str, Sheet]
     except UnreadableFile:
         raise
     except ModuleNotFoundError:
-        raise UnreadableFile("A workbook needs the `xlsx` extra: pip install 'seapost[xlsx]'") from None
+        raise UnreadableFile(needs("A workbook", "xlsx")) from None
     except Exception as error:  # the library passes on whatever a damaged file causes
         raise UnreadableFile("The file is an archive or a damaged workbook; extract or save it as CSV.") from error
     csv.writer(text := io.StringIO(), lineterminator="\n").writerows(row + [""] * (width - len(row)) for row in rows)

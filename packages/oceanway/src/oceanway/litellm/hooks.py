@@ -19,6 +19,7 @@ from uuid import uuid4
 from fastapi import HTTPException
 
 from oceanway.client import AsyncClient
+from oceanway.contracts.extras import needs
 from oceanway.litellm import relays, requests, settings, watching
 from oceanway.litellm.attempts import Attempt, Request, is_only_usage, was_not_served
 from oceanway.litellm.biller import Biller
@@ -47,7 +48,7 @@ _IS_FREE: Final = ContextVar[bool]("oceanway_is_free", default=False)
 def start() -> Billing:
     """The plug-in of this process. An error here stops the proxy."""
     if not all(hasattr(CustomLogger, name) for name in _HOOKS):
-        raise InvalidSetting("oceanway.litellm: this LiteLLM is too old; install seapost[litellm].")
+        raise InvalidSetting(needs("oceanway.litellm: this LiteLLM is too old. The plug-in", "litellm"))
     if proxy.proxy_config.get_config_state().get("assistant_settings"):
         raise InvalidSetting("assistant_settings: remove them; no hook sees the Assistants API, so it would be free.")
     chosen = settings.read(member(getattr(litellm, "callback_settings", None), "oceanway"))
