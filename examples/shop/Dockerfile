@@ -1,7 +1,7 @@
 # One image for both services. Build it from the root of the repository, as compose.yaml does.
 FROM python:3.15-slim
 
-COPY pyproject.toml README.md LICENSE /build/
+COPY pyproject.toml PACKAGE.md LICENSE /build/
 COPY src /build/src
 RUN pip install --no-cache-dir '/build[server,sqlalchemy,alembic]' && rm -r /build
 

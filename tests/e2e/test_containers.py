@@ -24,6 +24,7 @@ from examples.shop.__main__ import trade
 from tests.kit.deployments import SECONDS_MAX, Site, Started, new_site
 from tests.kit.documents import ROOT
 from tests.kit.eventually import eventually
+from tests.kit.tree import project_table
 
 EXAMPLE: Final = ROOT / "examples/shop"
 DOCKERFILE: Final = (EXAMPLE / "Dockerfile").read_text()
@@ -67,6 +68,13 @@ def _build(site: Site) -> dict[str, Any]:
             (programs / "seapost").chmod(0o755)
             return user
     pytest.skip("only root can run this Python installation")
+
+
+def test_the_image_copies_what_building_the_wheel_needs() -> None:
+    """Hatch fails without the description or the licence."""
+    copied = " ".join(re.findall(r"^COPY (.+) /build/", DOCKERFILE, re.MULTILINE)).split()
+    project = project_table("seapost")
+    assert {"pyproject.toml", "src", project["readme"], *project["license-files"]} <= set(copied)
 
 
 @pytest.mark.scenario
