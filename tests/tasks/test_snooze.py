@@ -17,6 +17,7 @@ pytestmark = pytest.mark.req("TSK-32")
 MINUTE = timedelta(minutes=1)
 WAIT = "select round(extract(epoch from available_at - finished_at)) from seapost.delivery_ready, (%s) as f"
 WAIT %= "select max(finished_at) as finished_at from seapost.delivery_attempt_finish"
+HEARTBEAT = "select seapost.dispatcher_report_v1('queue-default', 'w', 'host', 1, 1, 'running', 0, 0, '{}', null)"
 POLL = """
 jobs = seapost.Queue()
 
@@ -123,7 +124,10 @@ def test_a_snoozing_job_is_neither_late_nor_failed(database, tmp_path):
     job = provider.enqueue()
     provider.connection.execute("update seapost.delivery_ready set created_at = created_at - interval '1 day'")
     run_until_idle(database, provider.jobs)
-    [queue] = asyncio.run(Operator(database.dsn).status()).destinations
+    provider.connection.execute(HEARTBEAT)
+    status = asyncio.run(Operator(database.dsn).status())
+    [queue], [diagnosis] = status.destinations, status.diagnoses.values()
+    assert diagnosis.message == "Nothing is due now: 1 pending until later, as after a snooze."
     shown, listed = (
         commands.seapost(*words, "--json", "--dsn", database.dsn, folder=tmp_path).stdout
         for words in (["event", "show", str(job)], ["delivery", "list", "--state", "pending"])
