@@ -12,13 +12,9 @@ from collections.abc import Iterable, Sequence
 from functools import cache
 from typing import Final
 
-from seapost.model.task_names import CELERY_PREFIX
-
 _TEXT_LENGTH_MAX: Final = 40
 _CASED_CODE_POINT_MAX: Final = 0x1EFFF
 _NOT_AS_STORED: Final = re.compile(r"""[\s(),=:"'\[\]{}\\*…?\x00-\x1f\ud800-\udfff]""")
-_ENCODED: Final = (r"\\u", r'"args":\{', f'"task":"{CELERY_PREFIX}')
-"""Signs of arguments that are not stored as plain text: an escaped letter, JSON in a string, or Celery's message."""
 
 
 class Narrowing:
@@ -46,7 +42,7 @@ def _pattern(folded: str) -> str:
     forms = _forms()
     letters = "".join(_any_of(one + forms.get(one, "")) for one in folded)
     expanding = [_any_of(forms[one]) for one in forms if len(one) > 1 and {*one} & {*folded}]  # as ß becomes ss
-    return "|".join([letters, *expanding, *_ENCODED])
+    return "|".join([letters, *expanding])
 
 
 def _any_of(letters: str) -> str:

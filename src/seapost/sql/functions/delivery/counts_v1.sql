@@ -17,7 +17,7 @@ as $$
     select l.state, e.event_type, e.aggregate_kind, e.deliveries
     from (select l.state, array_agg(l.event_id order by l.event_id) as ids
           from seapost.delivery_list_v3(p_destination, p_states, null, null, null, null, null, false,
-              '00000000-0000-0000-0000-000000000000', p_scan, 1000000) as l
+              '00000000-0000-0000-0000-000000000000', p_scan, 1000000, p_causes => false) as l
           group by l.state) as l
     cross join lateral (
         select e.event_type, e.aggregate_kind,

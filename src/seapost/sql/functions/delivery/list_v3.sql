@@ -7,13 +7,13 @@
 -- The state retired lists stored events instead, with their last error and the time of their retirement.
 -- `p_messages` adds the error's message, and `message_id`, a digest of it that `p_message_id` matches.
 -- A follow-up that waits for its group is scheduled without a time, and `since` is when it was enqueued (TSK-38).
--- `p_narrowing` is as in task_may_match.
+-- `p_narrowing` is as in task_may_match. Without `p_causes`, a last error is read only if the state depends on it.
 -- Locks: none.
 -- Errors: SP013 invalid argument.
 create or replace function seapost.delivery_list_v3(
     p_destination text, p_states text[], p_type text, p_error_code text, p_cause text, p_key text, p_message_id text,
     p_messages boolean, p_after uuid, p_scan int, p_limit int, p_since timestamptz default null,
-    p_narrowing jsonb default null
+    p_narrowing jsonb default null, p_causes boolean default true
 )
 returns table (
     event_id uuid, state text, since timestamptz, available_at timestamptz, error_code text, error_ref text, cause text,
@@ -75,8 +75,13 @@ begin
               select r.event_id, r.member_id, r.attempt_count, r.created_at as since, r.available_at,
                   case when r.scheduled then case when r.available_at > v_now then 'scheduled' else 'pending' end
                        when r.blocked then 'blocked'
-                       when r.attempt_count = 0 or seapost.task_is_paused(r.event_id, p_destination) then 'pending'
-                       when r.failure_count + r.lost_count > 0 then 'retrying' end as state,  -- null: see below
+                       when r.attempt_count = 0 then 'pending'
+                       -- The times tell a snooze from a backoff, so a long list of either reads no history.
+                       when r.available_at > v_now and r.created_at = r.available_at then 'pending'
+                       when r.failure_count + r.lost_count = 0 then null  -- see below
+                       when r.available_at > v_now and r.created_at <= v_now then 'retrying'
+                       when seapost.task_is_paused(r.event_id, p_destination) then 'pending'
+                       else 'retrying' end as state,
                   null as reason, null as ref, null::timestamptz as reviewed_at, null::bigint as attempt_id
               from seapost.delivery_ready as r where r.event_id = any (v_waiting) and r.destination = p_destination
               union all
@@ -102,7 +107,7 @@ begin
     left join lateral (
         select f.error_code, f.error_ref, f.outcome, s.attempt_id
         from (select s.attempt_id from seapost.delivery_attempt_start as s
-              where d.attempt_count > 0 and s.event_id = d.event_id
+              where d.attempt_count > 0 and (p_causes or d.state is null) and s.event_id = d.event_id
                 and s.destination = p_destination and s.attempt_number <= d.attempt_count
               order by s.attempt_number desc) as s
         cross join lateral (
@@ -113,8 +118,8 @@ begin
         limit 1) as f on f.outcome in (2, 4) or d.state = 'retired'
     cross join lateral (
         -- An attempted delivery without counted failures is either an uncounted retry or a redelivery.
-        select coalesce(d.state, case when x.code is null or x.ref in ('rate_limit', 'after_step') then 'pending'
-                                 else 'retrying' end) as state, x.code, x.ref,
+        select coalesce(d.state, case when x.code is null or x.ref in ('rate_limit', 'after_step', 'was_snoozed')
+                                 then 'pending' else 'retrying' end) as state, x.code, x.ref,
             -- The same rule as `cause_of` in Python. A counted repetition would make the pattern much slower.
             case when strpos(reverse(x.ref), '-') between 17 and 33 and x.ref ~ '^[a-z_]+(-\w+)?-[0-9a-f]+$'
                  then left(x.ref, -strpos(reverse(x.ref), '-'))
