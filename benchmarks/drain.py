@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from benchmarks.events import Measured
 from seapost.database.pool import open_pool
-from seapost.dispatcher.destination import Destination
+from seapost.dispatcher.destination import OpenDestination
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
 from seapost.inbox.drivers import CONCURRENCY
@@ -88,7 +88,7 @@ async def dispatching(
     async with open_pool(dsn, part="dispatcher", size_max=lanes + 2) as pool:
         line = DestinationSettings(name=destination, batch_size=batch, lanes=lanes)
         dispatcher = Dispatcher(
-            pool, [Destination(line, transport)], listen_dsn=dsn if listening else None, settings=settings
+            pool, [OpenDestination(line, transport)], listen_dsn=dsn if listening else None, settings=settings
         )
         task = asyncio.create_task(dispatcher.run())
         try:

@@ -23,7 +23,7 @@ from seapost.contracts.envelope import PreparedEvent, Tenant, build_envelope
 from seapost.contracts.events import Event
 from seapost.database.installer import GuardLevel, migrate
 from seapost.database.pool import open_pool
-from seapost.dispatcher.destination import Destination
+from seapost.dispatcher.destination import OpenDestination
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings, pool_size
 from seapost.harness.percentiles import percentile
@@ -138,7 +138,7 @@ async def _dispatching(dsn: str, lines: Sequence[tuple[DestinationSettings, Tran
     async with open_pool(dsn, part="dispatcher", size_max=size, role="seapost_dispatcher") as pool:
         dispatcher = Dispatcher(
             pool,
-            [Destination(line, transport) for line, transport in lines],
+            [OpenDestination(line, transport) for line, transport in lines],
             listen_dsn=dsn,
             listen_role="seapost_dispatcher",
             settings=settings,
@@ -171,7 +171,7 @@ async def _produce(dsn: str, sources: Sequence[Source], seconds: float, warm_up_
                     prepared.append((_event(source.kind, source.tenant, number), source.watched))
             last = now
             if prepared:
-                await outbox.append_async(connection, outbox.Batch([one.envelope for one, _ in prepared]))
+                await outbox.append_async(connection, outbox.AppendArguments([one.envelope for one, _ in prepared]))
                 if now - started > warm_up_seconds:
                     moment = time.monotonic()
                     committed.update((UUID(str(one.event_id)), moment) for one, watched in prepared if watched)
@@ -207,9 +207,9 @@ async def _claims_needed(dsn: str, *, batch: int, claims_max: int) -> int | None
     async with await psycopg.AsyncConnection.connect(dsn, autocommit=True) as connection:
         for start in range(0, BACKLOG, 1_000):
             events = [_event(Healthy, "a", number).envelope for number in range(start, start + 1_000)]
-            await outbox.append_async(connection, outbox.Batch(events))
+            await outbox.append_async(connection, outbox.AppendArguments(events))
         lone = _event(Healthy, "b", BACKLOG)
-        await outbox.append_async(connection, outbox.Batch([lone.envelope]))
+        await outbox.append_async(connection, outbox.AppendArguments([lone.envelope]))
         for number in range(1, claims_max + 1):
             claims = await delivery.claim(
                 connection,

@@ -74,7 +74,7 @@ INTERNAL: Final = frozenset(
         "Folded.of",
         "LegacyOutbox.converts",
         "LegacyOutbox.event_of",
-        "LegacyOutbox.is_owed",
+        "LegacyOutbox.must_reach",
         "LegacyOutbox.zone",
         "Projection.makes_receipts",
         "Projection.pairs",

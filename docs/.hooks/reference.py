@@ -186,10 +186,10 @@ def _settings() -> Iterator[str]:
     )
     sections: dict[str, list[SettingField]] = {}
     for field in known_fields():
-        sections.setdefault(field.place[0], []).append(field)
+        sections.setdefault(field.key_path[0], []).append(field)
     for section, fields in sections.items():
         yield ""
-        yield f"## [{section}.NAME]" if MANY in fields[0].place else f"## [{section}]"
+        yield f"## [{section}.NAME]" if MANY in fields[0].key_path else f"## [{section}]"
         yield ""
         yield DESCRIPTIONS["sections"][section]
         yield ""
@@ -197,7 +197,7 @@ def _settings() -> Iterator[str]:
 
 
 def _dotted(field: SettingField) -> str:
-    return ".".join("NAME" if part == MANY else part for part in field.place)
+    return ".".join("NAME" if part == MANY else part for part in field.key_path)
 
 
 def _default(field: SettingField) -> str:
@@ -211,7 +211,7 @@ def _setting(field: SettingField) -> tuple[str, ...]:
         meaning += "."
     if note := DESCRIPTIONS["unset"].get(_dotted(field)):
         meaning += " " + note.format(field.default)
-    name = f"`{field.place[-1]}`<br><small>`{field.variable}`</small>"
+    name = f"`{field.key_path[-1]}`<br><small>`{field.variable}`</small>"
     return (name, _default(field), f"*{field.kind[0].upper()}{field.kind[1:]}.* {meaning}")
 
 

@@ -9,7 +9,7 @@ from .console.command import PortOption as PortOption
 from .console.command import PrefixOption as PrefixOption
 from .console.command import require_extra as require_extra
 from .console.serving import serving_in_background as serving_in_background
-from .contracts.canonical import Limits as Limits
+from .contracts.canonical import DocumentLimits as DocumentLimits
 from .contracts.canonical import check_canonical as check_canonical
 from .contracts.canonical import encode as encode
 from .contracts.canonical import parse as parse
@@ -66,7 +66,7 @@ from .database.sessions import connect as connect
 from .database.sessions import connect_async as connect_async
 from .database.sqlstates import is_unavailable as is_unavailable
 from .database.urls import fallback_dsn as fallback_dsn
-from .dispatcher.destination import Destination as Destination
+from .dispatcher.destination import OpenDestination as OpenDestination
 from .dispatcher.dispatcher import Dispatcher as Dispatcher
 from .dispatcher.liveness import LoopHeartbeat as LoopHeartbeat
 from .dispatcher.liveness import LoopStatus as LoopStatus
@@ -91,7 +91,7 @@ from .projections.rebuild import Rebuild as Rebuild
 from .projections.rebuild import RebuildReport as RebuildReport
 from .projections.rebuild import RebuildSettings as RebuildSettings
 from .runtime.cli.exit_codes import ExitCode as ExitCode
-from .runtime.cli.failures import Failure as Failure
+from .runtime.cli.failures import CommandFailure as CommandFailure
 from .runtime.cli.failures import failure_of as failure_of
 from .runtime.cli.findings import AuditOption as AuditOption
 from .runtime.cli.findings import examination_blocks as examination_blocks
@@ -114,7 +114,7 @@ from .runtime.http import HttpServer as HttpServer
 from .runtime.http import listen as listen
 from .runtime.http import url_of as url_of
 from .runtime.operator.audit import audit_findings as audit_findings
-from .runtime.operator.audit import hold_findings as hold_findings
+from .runtime.operator.audit import pause_findings as pause_findings
 from .runtime.serving.monitor import monitoring as monitoring
 from .runtime.settings import DatabaseSettings as DatabaseSettings
 from .runtime.settings.loader import find_file as find_file
@@ -165,4 +165,4 @@ from .transport.token import key_id as key_id
 from .transport.token import load_private_key as load_private_key
 from .transport.token import load_public_key as load_public_key
 from .transport.webhook import WebhookTransport as WebhookTransport
-from .upkeep.archive.places import open_place as open_place
+from .upkeep.archive.storage import open_storage as open_storage

@@ -13,7 +13,7 @@ from seapost.upkeep.bootstrap import golden
 from seapost.upkeep.bootstrap.backfill import Backfill, BackfillReport, BackfillSettings
 from seapost.upkeep.bootstrap.golden import Finished
 from seapost.upkeep.bootstrap.legacy import LegacyOutbox
-from seapost.upkeep.bootstrap.reading import Reading
+from seapost.upkeep.bootstrap.reading import LegacyReader
 from tests.bootstrap.legacy import DECLARATION, TABLE, Row
 from tests.kit.database import TestDatabase
 from tests.kit.kernel import Kernel
@@ -42,10 +42,10 @@ def declared() -> type[LegacyOutbox]:
 
 
 @contextmanager
-def reading(database: TestDatabase, source: LegacyOutbox | None = None) -> Generator[Reading]:
+def reading(database: TestDatabase, source: LegacyOutbox | None = None) -> Generator[LegacyReader]:
     """A session like that of the command, with no more rights than a keeper who may read the old table."""
     with psycopg.connect(database.dsn, autocommit=True) as connection:
-        yield Reading(declared()() if source is None else source, keeper(connection))
+        yield LegacyReader(declared()() if source is None else source, keeper(connection))
 
 
 def keeper(connection: psycopg.Connection[Any]) -> psycopg.Connection[Any]:

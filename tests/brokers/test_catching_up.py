@@ -8,7 +8,7 @@ import pytest
 
 from seapost.runtime.workers import transports
 from seapost.streams.catching_up import STUCK_SECONDS, CatchingUp
-from seapost.transport.brokers.interface import Backlog, Confirmed
+from seapost.transport.brokers.interface import Confirmed, SubscriptionBacklog
 from tests.brokers.test_end_to_end import kafka, nats
 from tests.kit.eventually import eventually_async
 from tests.kit.streams import Stream, has_step
@@ -23,7 +23,7 @@ def read_at(*measurements, waited_seconds=0):
     """What is read after each of these spans, which are measured at the times 0, 1, 2 and so on."""
     catching_up, found = CatchingUp(), []
     for at, spans in enumerate(measurements):
-        catching_up.observe(Backlog(at, dict(enumerate(spans))))
+        catching_up.observe(SubscriptionBacklog(at, dict(enumerate(spans))))
         catching_up.waited_seconds += waited_seconds
         found.append(catching_up.read_at)
     return found

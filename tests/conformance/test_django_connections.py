@@ -18,7 +18,7 @@ import seapost
 from seapost.database.slots import Slots
 from seapost.inbox import drivers
 from seapost.inbox.scheduling.workers import Workers
-from seapost.store.schedules import Stored
+from seapost.store.schedules import StoredSchedule
 from tests.kit.drivers.django_drivers import add_database, connections
 from tests.kit.eventually import eventually, eventually_async
 
@@ -58,7 +58,7 @@ def _calls(alias, kind):
         if kind != "tick":
             return await workers.start(work, is_async=kind == "task")
         now = datetime.now(UTC)
-        stored = Stored("0 2 * * *", "UTC", now, uuid4(), 0, now, is_outdated=False)
+        stored = StoredSchedule("0 2 * * *", "UTC", now, uuid4(), 0, now, is_outdated=False)
         return (await asyncio.gather(shop.schedules[0].build(stored), return_exceptions=True))[0]
 
     shop.route(Night, "billing")

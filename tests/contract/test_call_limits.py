@@ -15,7 +15,7 @@ from seapost.model.causes import SKIPPED, cause_of, is_in_doubt
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.failure import Blame, Failure
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Retryable
-from seapost.server.receiver import ReceiverSettings, create_app
+from seapost.server.receiver import RequestLimits, create_app
 from seapost.transport import wire
 from seapost.transport.address import AddressPolicy
 from seapost.transport.http import HttpLimits, HttpTransport
@@ -46,7 +46,7 @@ def app_of(receive=acknowledge, ready=None, **settings):
     """A receiver around a scripted inbox."""
     inbox = SimpleNamespace(destination=NAME, name=NAME, projection=None)
     receiving = SimpleNamespace(inbox=inbox, pool=None, receive=receive, ready=ready)
-    return create_app([receiving], verifier=None, settings=ReceiverSettings(**settings))
+    return create_app([receiving], verifier=None, settings=RequestLimits(**settings))
 
 
 def client_of(app):
@@ -192,7 +192,7 @@ async def test_retry_after_ends_the_call(status):
     busy = always(response(b"", status=status, headers="retry-after: 120\r\n"))
     async with peer(busy) as url, HttpTransport(url, policy=LOOPBACK, limits=ONE_PER_REQUEST) as transport:
         first, second = await transport.deliver([claim(), claim()], timeout_seconds=20)
-    assert first.holds_destination
+    assert first.pauses_destination
     assert second == DEFERRED
 
 

@@ -102,7 +102,7 @@ def test_the_python_reference_has_signatures_and_docstrings(reference):
 
 def _settings_files() -> Iterator[tuple[str, str]]:
     """Every TOML block of the documentation that has a section of ours."""
-    sections = {field.place[0] for field in known_fields() if field.place[0] != MANY}
+    sections = {field.key_path[0] for field in known_fields() if field.key_path[0] != MANY}
     for page in sorted([*ROOT.glob("docs/**/*.md"), *ROOT.glob("design/**/*.md")]):
         text = page.read_text(encoding="utf-8")
         for position, match in enumerate(

@@ -154,7 +154,7 @@ def test_no_files_import_each_other() -> None:
             named = {f"{package}.{member}" for member in re.findall(r"\w+", members)} & paths.keys()
             found |= named or {package or module}
         imports[name] = (found & paths.keys()) - {name}
-    assert {"seapost.dispatcher.policy", "seapost.dispatcher.link"} <= imports["seapost.dispatcher.call"]
+    assert {"seapost.dispatcher.policy", "seapost.dispatcher.link"} <= imports["seapost.dispatcher.request"]
     TopologicalSorter(imports).prepare()
 
 

@@ -11,7 +11,7 @@ from psycopg import sql
 
 from seapost.model.errors import InvalidSetting, WrongIsolation
 from seapost.projections.batch_reader import OnPoison
-from seapost.projections.completeness import Comparison, compare, prove
+from seapost.projections.completeness import ProofComparison, compare, prove
 from seapost.projections.observations import Observation, accept, apply_observations
 from seapost.projections.semantic_check import CheckResult
 from seapost.store import completeness as store
@@ -37,7 +37,7 @@ def built(database: TestDatabase, kernel: Kernel, events: int = 40) -> list[byte
     return envelopes
 
 
-def summary(comparison: Comparison) -> tuple[str, str, str, str | None, str | None]:
+def summary(comparison: ProofComparison) -> tuple[str, str, str, str | None, str | None]:
     """The five words of an answer."""
     return (
         comparison.verification_state,

@@ -11,7 +11,7 @@ import pytest
 
 from seapost.database.installer import GuardLevel
 from seapost.database.pool import open_pool
-from seapost.dispatcher.destination import Destination
+from seapost.dispatcher.destination import OpenDestination
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receipts.reading import ReceiptReadRequest, read_receipt
@@ -82,7 +82,7 @@ async def delivering(
                 transports.append(LosingFirst(InProcessTransport(receiving.receive)))
             stack.push_async_callback(transports[-1].aclose)
         destinations = [
-            Destination(replace(QUICK, name=inbox.destination), transport)
+            OpenDestination(replace(QUICK, name=inbox.destination), transport)
             for inbox, transport in zip(inboxes, transports, strict=True)
         ]
         dispatcher = Dispatcher(pool, destinations, settings=QUICK_PROCESS, receipts=RECEIPTS, metrics=Metrics())

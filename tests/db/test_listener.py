@@ -12,7 +12,7 @@ import pytest
 from psycopg import AsyncConnection, conninfo
 
 from seapost.database import listener as listener_module
-from seapost.database.listener import Listener, ListenerTimes
+from seapost.database.listener import ChannelListener, ListenerTimes
 from seapost.model.errors import InvalidSetting, UnsupportedDatabase
 from tests.kit.database import DatabaseServer, TestDatabase
 from tests.kit.eventually import eventually_async
@@ -42,7 +42,7 @@ class Ear:
     def __init__(self, dsn: str, times: ListenerTimes) -> None:
         self.heard: asyncio.Queue[tuple[str, float]] = asyncio.Queue()
         self.sweeps = 0
-        self.listener = Listener(
+        self.listener = ChannelListener(
             dsn,
             on_notify=lambda payload: self.heard.put_nowait((payload, time.perf_counter())),
             on_connected=self._sweep,
@@ -175,7 +175,7 @@ async def test_a_pooler_ends_the_listener(empty_database: TestDatabase, monkeypa
 
     monkeypatch.setattr("seapost.database.listener.refuse_pooler", pooled)
     with pytest.raises(UnsupportedDatabase):
-        await Listener(empty_database.dsn, on_notify=lambda _: None).run()
+        await ChannelListener(empty_database.dsn, on_notify=lambda _: None).run()
 
 
 async def test_an_unreachable_server_is_tried_again(empty_database: TestDatabase) -> None:
@@ -183,7 +183,7 @@ async def test_an_unreachable_server_is_tried_again(empty_database: TestDatabase
     with socket.create_server(("127.0.0.1", 0)) as reserved:
         port = reserved.getsockname()[1]
     dsn = f"postgresql://app:s3cret@127.0.0.1:{port}/x"
-    listener = Listener(dsn, on_notify=lambda _: None, times=QUICK)
+    listener = ChannelListener(dsn, on_notify=lambda _: None, times=QUICK)
     task = asyncio.create_task(listener.run())
     await eventually_async(lambda: listener.last_error, what="an error")
     assert not task.done()
@@ -197,7 +197,7 @@ async def test_an_unreachable_server_is_tried_again(empty_database: TestDatabase
 async def test_a_listener_without_declarations_says_so(empty_database: TestDatabase) -> None:
     """Declaring on a listener that was made without store functions is a mistake of the caller."""
     with pytest.raises(InvalidSetting):
-        await Listener(empty_database.dsn, on_notify=lambda _: None).declare("billing")
+        await ChannelListener(empty_database.dsn, on_notify=lambda _: None).declare("billing")
 
 
 def test_delays_grow_and_stay_below_their_limit() -> None:
@@ -218,7 +218,7 @@ async def test_a_stop_does_not_wait_for_a_session_that_is_being_opened(
             proxy.hold()
 
         monkeypatch.setattr(listener_module, "refuse_pooler", fall_silent)
-        listener = Listener(proxy.dsn(empty_database.dsn), on_notify=lambda _: None)
+        listener = ChannelListener(proxy.dsn(empty_database.dsn), on_notify=lambda _: None)
         task = asyncio.create_task(listener.run())
         await eventually_async(lambda: proxy.is_holding(Way.UP), what="a statement on its way")
         began = time.monotonic()

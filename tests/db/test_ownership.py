@@ -21,8 +21,8 @@ from seapost.projections.rebuild import Rebuild
 from seapost.store import archive
 from seapost.testing import run_until_idle
 from seapost.upkeep.archive.drill import Drill
-from seapost.upkeep.archive.places import Folder
 from seapost.upkeep.archive.reading import Archive, places_at
+from seapost.upkeep.archive.storage import Folder
 from seapost.upkeep.retention import Retention
 from tests.kit import accounts, archives, old_events
 from tests.kit.clock import Clock

@@ -10,9 +10,9 @@ import pytest
 from seapost.database.installer import GuardLevel
 from seapost.projections.completeness import prove
 from seapost.testing import run_until_idle
-from seapost.upkeep.archive.places import Folder
 from seapost.upkeep.archive.reading import Archive
-from seapost.upkeep.archive.source import owed_envelopes
+from seapost.upkeep.archive.source import applicable_envelopes
+from seapost.upkeep.archive.storage import Folder
 from seapost.upkeep.producers import Producers
 from tests.db.test_projection_replay import COMPLETE, GAPS, movements, route_others
 from tests.kit import accounts as kit
@@ -129,4 +129,4 @@ def test_an_archive_does_not_supply_a_cancelled_event(database, kernel, tmp_path
     run_until_idle(database, kit.accounts("1").inbox)
     [sealed] = archives.export(database, tmp_path)
     assert archives.envelopes(tmp_path, sealed) == envelopes
-    assert list(owed_envelopes(Archive(Folder(tmp_path).inside(sealed.source_id)))) == envelopes[1:]
+    assert list(applicable_envelopes(Archive(Folder(tmp_path).inside(sealed.source_id)))) == envelopes[1:]

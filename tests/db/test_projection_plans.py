@@ -8,7 +8,7 @@ import pytest
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.store import inbox, projections
 from seapost.store.inbox import NewReceipt
-from seapost.store.projections import Advance, AggregateKey, Gap
+from seapost.store.projections import AggregateKey, Gap, RevisionAdvance
 from tests.kit import builders
 from tests.kit.database import TestDatabase
 from tests.kit.kernel import Kernel
@@ -55,7 +55,7 @@ def _fill_and_measure(kernel: Kernel, start: int, end: int) -> dict[str, int]:
         with connection.transaction():
             projections.meet(connection, target=TARGET, token=None, event_ids=[], keys=part)
             projections.wait(connection, target=TARGET, gaps=[Gap(key, 1, 2) for key in part])
-            moved = [Advance(key, 0, 1, event_id) for key, event_id in zip(part, event_ids[at:], strict=False)]
+            moved = [RevisionAdvance(key, 0, 1, event_id) for key, event_id in zip(part, event_ids[at:], strict=False)]
             projections.advance(connection, target=TARGET, advances=moved)
             receipts = [NewReceipt(one, bytes(32), "r", b"{}") for one in event_ids[at : at + 1000]]
             inbox.record(connection, consumer="c", receipts=receipts)

@@ -13,7 +13,7 @@ from seapost.model.errors import ClaimFenced, InvalidSetting, ProjectionChanged,
 from seapost.model.outcome import Acknowledged
 from seapost.projections.batch_reader import Feeder, OnPoison, Poisoned
 from seapost.projections.feed import Feed
-from seapost.projections.rebuild import Progress, Rebuild, RebuildSettings
+from seapost.projections.rebuild import Rebuild, RebuildProgress, RebuildSettings
 from seapost.store import projection_feed as store
 from tests.kit import accounts as kit
 from tests.kit.database import TestDatabase
@@ -89,7 +89,7 @@ def test_a_claim_that_was_taken_over_applies_nothing_more(database: TestDatabase
                 token=old,
                 after=store.FIRST,
                 limit=10,
-                slot=store.Slot(0, 1),
+                slot=store.FeedShard(0, 1),
             )
             new = store.claim(connection, target=projection.target, actor="second")
         with pytest.raises(ClaimFenced):
@@ -286,7 +286,7 @@ def test_a_migration_runs_once_with_the_registration(database: TestDatabase, ker
 def test_progress_is_told_and_the_rate_is_kept(database: TestDatabase, kernel: Kernel) -> None:
     """The callback counts up to what is expected; a limited rebuild takes at least the time its rate asks for."""
     kernel.append(*kit.movements(5, 10, 60))
-    told: list[Progress] = []
+    told: list[RebuildProgress] = []
     settings = RebuildSettings(role=kit.ROLE, rate=200, batch=10, workers=1)
     report = Rebuild(kit.accounts("2"), database.dsn, actor="tester", settings=settings).run(told.append)
     assert (told[-1].done, told[-1].expected, told[-1].seconds_left) == (60, 60, 0)

@@ -17,7 +17,7 @@ from seapost.projections.rebuild import Rebuild
 from seapost.runtime import Operator
 from seapost.runtime.operator.diagnosis import Evidence, diagnose
 from seapost.store import projection_changes, route_differences
-from seapost.store.health import Failure
+from seapost.store.health import FailedDelivery
 from seapost.testing import run_until_idle
 from seapost.testing.rolled_back import Lent
 from tests.db.test_projection_lines import FAILED, Line
@@ -117,7 +117,7 @@ def test_a_delivery_that_a_cutover_held_back_is_no_alarm(database, kind, is_alar
     line.fail(0, kind)
     found = status(database)
     assert bool(found.projection_notices) == is_alarm
-    failure = Failure(line.ids[0], *kind[:2])
+    failure = FailedDelivery(line.ids[0], *kind[:2])
     worker = SimpleNamespace(state="running" if is_alarm else "throttled")
     seen = Evidence(found.destinations[0], [worker], (), failure, None, None, ["user.named@1"], is_moving=True)
     assert diagnose(seen).severity == ("warning" if is_alarm else "ok")

@@ -6,7 +6,7 @@ import pytest
 
 from seapost.database.installer import GuardLevel
 from seapost.inbox.receipts.reading import ReceiptReadRequest
-from seapost.inbox.receiving.versions import by_place
+from seapost.inbox.receiving.versions import by_consumer
 from seapost.model.errors import InvalidSetting
 from seapost.model.outcome import Acknowledged
 from seapost.transport.protocol import pack
@@ -83,7 +83,7 @@ async def test_one_consumer_serves_two_versions_and_each_delivery_meets_its_own(
     """In one batch of both, every receipt is of the version that the event froze; so is the one that is read later."""
     batch = [event(parcel, 1), event(parcel, 1, version="2"), event(parcel, 2), event(parcel, 2, version="2")]
     async with running(shared, parcels("1").inbox) as first, running(shared, parcels("2").inbox) as second:
-        [versions] = by_place([first.receiving, second.receiving]).values()
+        [versions] = by_consumer([first.receiving, second.receiving]).values()
         await versions.ready()
         (parcel_of_all,) = pack(batch)
         answers = await versions.receive(parcel_of_all.request)
@@ -95,7 +95,7 @@ async def test_one_consumer_serves_two_versions_and_each_delivery_meets_its_own(
             found = await versions.read(_question(receipt))
             assert (found.result, found.receipt) == ("found", receipt.canonical().decode())
         with pytest.raises(InvalidSetting, match="Two inboxes serve views as viewer"):
-            by_place([first.receiving, first.receiving])
+            by_consumer([first.receiving, first.receiving])
 
 
 def _question(receipt: ViewReceipt) -> ReceiptReadRequest:

@@ -6,7 +6,7 @@ from uuid import uuid4
 
 import pytest
 
-from seapost.projections.completeness import COMPLETE, Comparison, Proof, compare, prove
+from seapost.projections.completeness import COMPLETE, Proof, ProofComparison, compare, prove
 from seapost.projections.observations import Observation, accept
 from tests.kit import accounts as kit
 from tests.kit.database import TestDatabase
@@ -139,7 +139,7 @@ def _prove(kernel: Kernel, *, rehash: bool = False) -> Proof:
     return prove(kernel.connection, kit.accounts("2"), rehash=rehash)
 
 
-def _compare(kernel: Kernel) -> Comparison:
+def _compare(kernel: Kernel) -> ProofComparison:
     return compare(kernel.connection, kit.accounts("2"))
 
 

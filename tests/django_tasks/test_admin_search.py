@@ -110,7 +110,7 @@ class Narrowing(TransactionTestCase):
         counts = dict.fromkeys(jobs, 1) | {"hunter2": 0, "hunter3": 0, "order FILLER-14": 2}
         for page, texts in ((LIST, counts), (LIST + "calls/", ["иван", "hunter2"])):
             for text in texts:
-                with patch.object(job_search, "call_in", wraps=job_search.call_in) as masking:
+                with patch.object(job_search, "job_in", wraps=job_search.job_in) as masking:
                     with patch.multiple(job_search, PAGE_SIZE=5, SECONDS=600):
                         found = self.client.get(page, {"q": text})
                 self.assertEqual(len(found.context["rows"]), counts[text], text)

@@ -85,7 +85,7 @@ IMPATIENT = """
 TASKS["default"]["OPTIONS"] = {"MAX_ATTEMPTS": 1}
 SEAPOST["SETTINGS"]["destinations"] = {"tasks-celery": {"backoff_max_seconds": 1}}
 """
-QUICKLY = "import seapost.django._celery.publish as broker; broker.PATIENCE_SECONDS = 2\n"
+QUICKLY = "import seapost.django._celery.publish as broker; broker.TIMEOUT_SECONDS = 2\n"
 
 
 @pytest.fixture(scope="module")

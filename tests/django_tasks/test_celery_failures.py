@@ -36,7 +36,7 @@ from django.test import TransactionTestCase
 from jobs import app
 from jobs.tasks import *
 from seapost.model.task_names import TYPE_PREFIX
-from seapost.runtime.jobs.display import call_in
+from seapost.runtime.jobs.display import job_in
 from seapost.django.testing import run_until_idle
 
 LIST = "/admin/seapost_admin/delivery/"
@@ -64,7 +64,7 @@ class Failures(TransactionTestCase):
     def shown(self):
         with contextlib.redirect_stdout(io.StringIO()) as out:
             call_command("seapost", "event", "show", str(newest()[0]), "--payload", "--json")
-        listed = call_in(TYPE_PREFIX, newest()[1], ("password",)).arguments
+        listed = job_in(TYPE_PREFIX, newest()[1], ("password",)).arguments
         return self.page(), json.dumps(json.loads(out.getvalue())["payload"]), listed
 
     def test_masking(self):

@@ -9,7 +9,7 @@ import pytest
 
 pytest.importorskip("celery")
 
-from seapost.django._celery.rates import Turns
+from seapost.django._celery.rates import StartTimes
 from tests.django_tasks.test_celery_tasks import APP
 from tests.kit.eventually import eventually
 from tests.kit.seeds import new_seed
@@ -65,7 +65,7 @@ def test_calls_wait_without_an_attempt_or_a_thread(site):
 @pytest.mark.parametrize("workers", [1, 2])
 def test_a_backlog_drains_at_the_limit(interval, workers):
     """No worker exceeds the limit, together they nearly reach one's, and a call is claimed only a few times."""
-    rng, turns, starts, claims = random.Random(new_seed()), [Turns() for _ in range(workers)], {}, 0
+    rng, turns, starts, claims = random.Random(new_seed()), [StartTimes() for _ in range(workers)], {}, 0
     due = [(0.0, False)] * 1000
     while due:
         now, has_waited = heapq.heappop(due)

@@ -17,9 +17,9 @@ from seapost.contracts.verification import verify_acknowledgement
 from seapost.model.outcome import Acknowledged
 from seapost.upkeep.archive.export import Export, Sealed
 from seapost.upkeep.archive.lines import MANIFEST, compressed
-from seapost.upkeep.archive.places import Folder
 from seapost.upkeep.archive.reading import Archive
-from seapost.upkeep.archive.verify import Verdict, verify
+from seapost.upkeep.archive.storage import Folder
+from seapost.upkeep.archive.verify import Verification, verify
 from tests.kit import accounts, builders
 from tests.kit.database import TestDatabase
 from tests.kit.kernel import Kernel
@@ -57,7 +57,7 @@ def border() -> datetime:
     return moment
 
 
-def checked(root: Path, sealed: Sealed) -> Verdict:
+def checked(root: Path, sealed: Sealed) -> Verification:
     """The verdict about a sealed archive."""
     return verify(Folder(root).inside(sealed.source_id))
 
@@ -86,7 +86,7 @@ def rewrite(place: Folder, name: str, change: Callable[[list[bytes]], list[bytes
     overwrite(place, MANIFEST, builders.canonical(document))
 
 
-def verdict_at(folder: Path) -> Verdict:
+def verdict_at(folder: Path) -> Verification:
     """The verdict about the archive in a folder."""
     return verify(Folder(folder))
 

@@ -11,12 +11,12 @@ from seapost.contracts.digest import ALGORITHM
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS
 from seapost.contracts.receipts import ConsumerReceipt
 from seapost.database.pool import AsyncPool, open_pool
-from seapost.dispatcher.batch import Batch
-from seapost.dispatcher.call import ConsumerCall
+from seapost.dispatcher.batch import ClaimedBatch
 from seapost.dispatcher.context import Context, new_owner
-from seapost.dispatcher.destination import Destination
+from seapost.dispatcher.destination import OpenDestination
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.link import TransportLink
+from seapost.dispatcher.request import ConsumerRequest
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
 from seapost.dispatcher.stopping import Stopping
 from seapost.model.delivery import Claim
@@ -147,7 +147,7 @@ async def serving(
         metrics = Metrics()
         dispatcher = Dispatcher(
             pool,
-            [Destination(line, transport) for line, transport in consumers],
+            [OpenDestination(line, transport) for line, transport in consumers],
             listen_dsn=database.dsn if listening else None,
             listen_role=ROLE,
             settings=settings,
@@ -179,9 +179,9 @@ async def open_context(
         )
 
 
-def call_of(context: Context, transport: Transport, batch: Batch) -> ConsumerCall:
+def call_of(context: Context, transport: Transport, batch: ClaimedBatch) -> ConsumerRequest:
     """A call with the quick settings, whose outcomes the test settles."""
-    return ConsumerCall(context, TransportLink(context, Destination(QUICK, transport)), batch)
+    return ConsumerRequest(context, TransportLink(context, OpenDestination(QUICK, transport)), batch)
 
 
 def destination(name: str) -> DestinationSettings:

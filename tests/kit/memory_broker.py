@@ -6,7 +6,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
-from seapost.transport.brokers.interface import BrokerUnavailable, Confirmed, Message, Received, Start, Unconfirmed
+from seapost.transport.brokers.interface import (
+    BrokerUnavailable,
+    Confirmed,
+    FetchedMessage,
+    Message,
+    Start,
+    Unconfirmed,
+)
 
 
 @dataclass
@@ -97,7 +104,7 @@ class MemorySubscription:
         self._group = _Group(since)
         self._held: set[int] = set()
 
-    async def fetch(self, limit: int, wait_seconds: float) -> list[Received]:
+    async def fetch(self, limit: int, wait_seconds: float) -> list[FetchedMessage]:
         """The first messages that no member holds."""
         await self.close()
         deadline = time.monotonic() + wait_seconds
@@ -107,9 +114,11 @@ class MemorySubscription:
             await asyncio.sleep(0.005)
         self._held = set(free[:limit])
         self._group.held |= self._held
-        return [Received(self._broker.log[position][1], str(position), ("", position)) for position in free[:limit]]
+        return [
+            FetchedMessage(self._broker.log[position][1], str(position), ("", position)) for position in free[:limit]
+        ]
 
-    async def acknowledge(self, received: Sequence[Received]) -> None:
+    async def acknowledge(self, received: Sequence[FetchedMessage]) -> None:
         """After a wipe, this changes only the lost subscription."""
         await self._broker.check()
         self._group.done |= {int(one.position) for one in received}

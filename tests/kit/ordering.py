@@ -2,7 +2,7 @@
 
 import json
 
-from seapost.dispatcher import call, runs
+from seapost.dispatcher import request, runs
 from seapost.inbox.scheduling import backlog
 from seapost.streams import publisher
 from tests.kit.builders import BILLING, envelope
@@ -40,5 +40,5 @@ def blocked(kernel):
 def use_long_runs(monkeypatch):
     """Make dispatchers claim and finish runs of up to 50 events, however slow the machine is."""
     monkeypatch.setattr(runs.RunLength, "limit", property(lambda _: 50, lambda *_: None), raising=False)
-    for module in (call, publisher, backlog):
+    for module in (request, publisher, backlog):
         monkeypatch.setattr(module, "RUN_SECONDS_MAX", 600)

@@ -17,7 +17,7 @@ from types import ModuleType
 from typing import Any, Final
 
 from seapost.database.pool import RoleTimeouts, open_pool, open_sync_pool
-from seapost.dispatcher.destination import Destination
+from seapost.dispatcher.destination import OpenDestination
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings, pool_size
 from seapost.inbox.effects import ownership
@@ -102,9 +102,9 @@ async def _dispatch(order: Order, points: Points) -> None:
         await dispatcher.run()
 
 
-def _destination(order: Order, line: DestinationSettings, transport: Transport, points: Points) -> Destination:
+def _destination(order: Order, line: DestinationSettings, transport: Transport, points: Points) -> OpenDestination:
     lookup = transport.lookup if order.checks_receipts else None
-    return Destination(line, PointedTransport(transport, points), lookup=lookup)
+    return OpenDestination(line, PointedTransport(transport, points), lookup=lookup)
 
 
 async def _transports(order: Order, points: Points, stack: AsyncExitStack) -> dict[str, Transport]:

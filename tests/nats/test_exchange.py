@@ -15,7 +15,7 @@ from seapost.testing import transport_checks
 from seapost.transport import encode_response
 from seapost.transport.deadline import RUNNING
 from seapost.transport.nats import channel, listener
-from seapost.transport.nats.messages import Keys, Kind, Message
+from seapost.transport.nats.messages import Keys, MessageKind, NatsMessage
 from tests.kit.broker import APPLIED, Deployment, Recorder, servers, until_reference
 from tests.kit.consumer import claim, request_of
 from tests.kit.eventually import eventually_async
@@ -161,7 +161,11 @@ async def test_copied_and_forged_messages_change_nothing(deployment, prefix):
         offer, start = first["dispatchers"], first["consumers"]
         body = encode_response(request_of([held]), [NonRetryable(ErrorCode.HANDLER_REJECTED)])
         stranger = Keys("billing", *deployment.endpoint("stranger").consumer_keys())
-        for headers in (None, offer.headers, stranger.sign(Message(Kind.RESULTS, offer.subject, start.subject, body))):
+        for headers in (
+            None,
+            offer.headers,
+            stranger.sign(NatsMessage(MessageKind.RESULTS, offer.subject, start.subject, body)),
+        ):
             await client.publish(offer.subject, body, headers=headers)
         for message in first.values():
             await client.publish(message.subject, message.data, headers=message.headers)

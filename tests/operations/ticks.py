@@ -6,7 +6,7 @@ from uuid import UUID
 
 import seapost
 from seapost.database.pool import open_pool
-from seapost.runtime.workers.schedules import ticking
+from seapost.runtime.workers.schedules import running_schedules
 from tests.kit.eventually import eventually
 from tests.operations.model import action
 from tests.operations.oracle import Event
@@ -35,7 +35,7 @@ class Ticks(Streams):
                 async with pool.connection() as connection:
                     await clock.schedules[0].declare(connection, "apply")
                 site.go_to(site.day + 1)
-                async with ticking(pool, [clock]), ticking(pool, [clock]):
+                async with running_schedules(pool, [clock]), running_schedules(pool, [clock]):
                     yield
 
         self.processes.enter("ticks", processes())

@@ -10,7 +10,7 @@ import pytest
 
 from seapost.database.installer import migrate
 from seapost.database.pool import open_pool, open_sync_pool
-from seapost.dispatcher.destination import Destination
+from seapost.dispatcher.destination import OpenDestination
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import DestinationSettings, DispatcherSettings
 from seapost.inbox.receiving.receive import Receiving
@@ -62,7 +62,7 @@ async def working(dsn: str, listen_dsn: str | None, settings: DispatcherSettings
     async with open_pool(dsn, part="dispatcher", size_max=8, behind_pooler=True) as pool:
         with open_sync_pool(dsn, part="inbox", behind_pooler=True) as sync_pool:
             async with Receiving(scripted_inbox(Script()), pool, sync_pool) as receiving:
-                consumer = Destination(DestinationSettings(name=NAME), InProcessTransport(receiving.receive))
+                consumer = OpenDestination(DestinationSettings(name=NAME), InProcessTransport(receiving.receive))
                 dispatcher = Dispatcher(pool, [consumer], listen_dsn=listen_dsn, settings=settings)
                 task = asyncio.create_task(dispatcher.run())
                 try:

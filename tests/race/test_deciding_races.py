@@ -11,7 +11,7 @@ from seapost.database.installer import GuardLevel
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.store import inbox, projections
 from seapost.store.inbox import KnownReceipt, NewReceipt
-from seapost.store.projections import Advance, AggregateKey, Gap
+from seapost.store.projections import AggregateKey, Gap, RevisionAdvance
 from tests.kit import builders
 from tests.kit.database import DatabaseServer, TestDatabase
 from tests.kit.sessions import SessionFactory
@@ -125,7 +125,7 @@ def _lock(*keys: AggregateKey) -> Callable[[psycopg.Connection[Any]], list[int]]
 
 
 def _advance(key: AggregateKey, start: int, end: int) -> Call:
-    moved = [Advance(key, start, end, builders.new_event_id())]
+    moved = [RevisionAdvance(key, start, end, builders.new_event_id())]
     return lambda connection: projections.advance(connection, target=TARGET, advances=moved)
 
 

@@ -14,10 +14,10 @@ from seapost.model.deliveries import DeliveryFilter
 from seapost.model.redelivery import Selection
 from seapost.runtime import EventFilter, Operator
 from seapost.runtime.jobs import search
-from seapost.runtime.jobs.display import call_in
+from seapost.runtime.jobs.display import job_in
 from seapost.runtime.jobs.masking import shown_payload
 from seapost.runtime.operator import deliveries
-from seapost.tasks.calls import call_of, queue_event
+from seapost.tasks.calls import job_of, queue_event
 from seapost.tasks.queue import parts_of
 from seapost.telemetry import logging
 from seapost.telemetry.catalog import LogEvent
@@ -95,8 +95,8 @@ async def test_lists_searches_and_jobs_select_the_same(database, shop, monkeypat
     database.route(application)
     own = {name: shop[1](name, 1)[0] for name in ("sendMail", "charge", "größe", "_private")}
     with database.connect() as connection:
-        djangos = seapost.append(connection, call_of("default", "shop.tasks:send", [], {}))
-        celerys = seapost.append(connection, call_of("default", "celery:shop.Bill", [], {}))
+        djangos = seapost.append(connection, job_of("default", "shop.tasks:send", [], {}))
+        celerys = seapost.append(connection, job_of("default", "celery:shop.Bill", [], {}))
         order = seapost.append(connection, OrderPlaced(), key="17", revision=1)
     cases = {name: {one} for name, one in own.items()} | {
         "sendmail": {own["sendMail"]},
@@ -254,7 +254,7 @@ def test_one_rule_masks_lists_and_payloads(monkeypatch, name, value, is_masked):
     payload = {"task": "shop:send", "args": [value], "kwargs": {name: value, "more": [{name: value}]}}
     envelope = json.dumps({"eventType": "django.tasks.default@1", "payload": payload}).encode()
     for names, count in (("token",), 0 if is_masked else 3), ((), 3):
-        assert call_in("django.tasks.default@1", envelope, names).arguments.count("7317") == count
+        assert job_in("django.tasks.default@1", envelope, names).arguments.count("7317") == count
         assert json.dumps(shown_payload(envelope, names)).count("7317") == count
 
 
@@ -264,7 +264,7 @@ def test_a_search_counts_the_tasks_that_it_cannot_read(database, cli):
     application.route(queue_event("default"), "tasks-default")
     database.route(application)
     with database.connect() as connection:
-        seapost.append(connection, call_of("default", "shop.tasks:send", ["ada"], {}))
+        seapost.append(connection, job_of("default", "shop.tasks:send", ["ada"], {}))
     assert "could not be searched: 1." in cli("delivery", "list", "--search=ada")[2]
 
 

@@ -191,7 +191,7 @@ async def test_a_lost_lease_spares_a_lone_call_that_waits_for_a_place(database, 
 @pytest.mark.parametrize("trouble", ["refused", "answer lost", "lease lost"])
 async def test_a_call_whose_mark_fails_starts_later(database, column, monkeypatch, trouble):
     """Once, and with its mark."""
-    seen, troubles, mark = [], [trouble], delivery.mark
+    seen, troubles, mark = [], [trouble], delivery.record_start
     jobs, _ = queue_of(database, lambda: seen.append(column(MARKS)), calls=2)
 
     async def troubled(connection, **arguments):
@@ -206,7 +206,7 @@ async def test_a_call_whose_mark_fails_starts_later(database, column, monkeypatc
                 database.connect(autocommit=True).execute(f"{query} where event_id = %s", arguments["fence"][:1])
         return await mark(connection, **arguments)
 
-    monkeypatch.setattr(delivery, "mark", troubled)
+    monkeypatch.setattr(delivery, "record_start", troubled)
     async with Worker(jobs, dsn=database.dsn):
         await eventually_async(lambda: not column(UNFINISHED))
     assert (len(seen), seen[-1], column(STATES)) == (2, [1], ["acknowledged"] * 2)
@@ -215,7 +215,7 @@ async def test_a_call_whose_mark_fails_starts_later(database, column, monkeypatc
 
 async def test_a_stop_that_overtakes_the_mark_starts_nothing(database, column, monkeypatch):
     """The dispatcher removes the mark and releases the call before the inbox learns that it was stored."""
-    starts, mark = [], delivery.mark
+    starts, mark = [], delivery.record_start
     jobs, _ = queue_of(database, lambda: starts.append(1))
 
     async def late(connection, **arguments):
@@ -224,7 +224,7 @@ async def test_a_stop_that_overtakes_the_mark_starts_nothing(database, column, m
             await eventually_async(lambda: column(STATES) == ["pending"])
         return is_held
 
-    monkeypatch.setattr(delivery, "mark", late)
+    monkeypatch.setattr(delivery, "record_start", late)
     values = {"database": {"dsn": database.dsn}, "dispatcher": {"drain_seconds": 0}}
     async with Worker(jobs, settings=load_settings(values, environment={})):
         await eventually_async(lambda: column(MARKS) == [1])

@@ -103,7 +103,7 @@ def test_a_bad_key_is_named_but_not_quoted(text: str) -> None:
 
 def test_every_type_is_readable() -> None:
     """The settings reference shows them."""
-    assert [field.place for field in known_fields() if "[" in field.kind] == []
+    assert [field.key_path for field in known_fields() if "[" in field.kind] == []
 
 
 def test_missing_extras_have_one_message(monkeypatch) -> None:

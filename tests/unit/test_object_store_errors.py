@@ -7,7 +7,7 @@ import pytest
 from obstore.store import S3Store
 
 from seapost.model.errors import ArchiveUnreadable
-from seapost.upkeep.archive.places import Bucket
+from seapost.upkeep.archive.storage import Bucket
 from seapost.upkeep.archive.store_errors import ObjectStoreError
 from tests.kit.serving import free_port
 

@@ -14,7 +14,7 @@ from uuid import UUID
 from seapost.contracts.envelope import PreparedEvent
 from seapost.contracts.events import Event
 from seapost.database.durability import confirmed_commit
-from seapost.database.statement_monitor import Scope
+from seapost.database.statement_monitor import ChangeScope
 from seapost.inbox.drivers import AsyncTransactions
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.link import Link, begun
@@ -179,7 +179,7 @@ class AsyncpgTransactions(AsyncTransactions):
     async def _open(self) -> AsyncGenerator[AsyncpgTransaction]:
         async with self._pool.acquire() as connection:
             link = Link(connection)
-            link.monitor.floor = Scope.DATA  # asyncpg does not report COPY or prepared statements
+            link.monitor.floor = ChangeScope.DATA  # asyncpg does not report COPY or prepared statements
 
             def observe(record: Any) -> None:  # noqa: ANN401 - asyncpg's LoggedQuery
                 link.monitor.observe(record.query)

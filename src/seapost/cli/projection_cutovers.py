@@ -26,7 +26,7 @@ from seapost.model.route_difference import SKIP_CASE
 from seapost.projections.batch_reader import refusing_poison
 from seapost.projections.cutover import Cutover, CutoverSettings
 from seapost.projections.projection import Projection
-from seapost.projections.rebuild import Progress, RebuildSettings
+from seapost.projections.rebuild import RebuildProgress, RebuildSettings
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ActorOption, ConfigOption, ConsumerOption, DsnOption, JsonOption, actor_name
 from seapost.runtime.cli.output import Bar, Fields, Output
@@ -284,7 +284,7 @@ class ProgressDisplay:
         self._bar = bar
         self._done = 0
 
-    def __call__(self, progress: Progress) -> None:
+    def __call__(self, progress: RebuildProgress) -> None:
         """Update the bar."""
         self._bar.total(progress.expected)
         self._bar(progress.done - self._done)

@@ -12,8 +12,8 @@ from seapost.model.causes import advice_for, cause_of, fitted, in_words
 from seapost.model.commands import as_typed
 from seapost.model.schedules import grouped_advice
 from seapost.model.task_names import task_name
-from seapost.runtime.jobs.display import call_text
-from seapost.telemetry.error_details import class_and_place
+from seapost.runtime.jobs.display import job_text
+from seapost.telemetry.error_details import class_and_location
 
 MISSING: Final = "–"
 
@@ -59,7 +59,7 @@ def pretty(value: object) -> str:
 
 def visible(text: str | None, cause: str | None, payloads: bool) -> str | None:  # noqa: FBT001 - a template filter
     """An error's stored text. Without the payloads permission, only the class that `cause` names, and its place."""
-    return text if payloads else class_and_place(text, cause)
+    return text if payloads else class_and_location(text, cause)
 
 
 def labelled(cells: str, headings: Sequence[str]) -> str:
@@ -72,6 +72,6 @@ FILTERS: Final[Mapping[str, Callable[..., object]]] = {
     one.__name__: one
     for one in (
         *(number, duration, timestamp, ago, pretty, visible, labelled),
-        *(cause_of, advice_for, fitted, in_words, task_name, call_text, as_typed, grouped_advice),
+        *(cause_of, advice_for, fitted, in_words, task_name, job_text, as_typed, grouped_advice),
     )
 }

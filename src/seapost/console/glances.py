@@ -9,7 +9,7 @@ from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.inspection import ProjectionRecord
 from seapost.model.schedules import ScheduledRun
 from seapost.runtime import Operator
-from seapost.runtime.jobs.display import Call, shortened
+from seapost.runtime.jobs.display import JobDisplay, shortened
 from seapost.runtime.jobs.task_table import routed_queues
 from seapost.runtime.operator.projection_notices import read_change
 from seapost.store import schedules
@@ -45,12 +45,12 @@ async def backlog(operator: Operator, one: ProjectionRecord) -> dict[str, object
     return {"waiting": waiting - failing, "failing": failing + quarantined, "change": change}
 
 
-def previews(visit: Visit, calls: Mapping[UUID, Call]) -> dict[UUID, str | None]:
+def previews(visit: Visit, jobs: Mapping[UUID, JobDisplay]) -> dict[UUID, str | None]:
     """The start of each call's arguments. The read is logged, as that of a whole payload is."""
-    if not (visit.user.payloads and calls):
+    if not (visit.user.payloads and jobs):
         return {}
-    _log.info(LogEvent.PAYLOAD_VIEWED, actor=visit.user.name, event_ids=sorted(calls))
-    return {event_id: shortened(call.arguments) for event_id, call in calls.items()}
+    _log.info(LogEvent.PAYLOAD_VIEWED, actor=visit.user.name, event_ids=sorted(jobs))
+    return {event_id: shortened(job.arguments) for event_id, job in jobs.items()}
 
 
 async def last_runs(operator: Operator) -> dict[str, list[ScheduledRun]]:

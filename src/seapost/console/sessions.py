@@ -23,7 +23,7 @@ State = Literal["open", "local", "ended"]
 """What a process knows about a session. It is `local` if the database login may not read or store a logout."""
 
 
-class Session(NamedTuple):
+class LoginSession(NamedTuple):
     """The content of a valid cookie."""
 
     session_id: UUID
@@ -35,11 +35,11 @@ class Sessions:
 
     def __init__(self, token: str) -> None:
         self._key = jwt.Key.from_secret(hmac.digest(token.encode(), b"seapost console session", "sha256"), "HS256")
-        self._known: dict[Session, State] = {}
+        self._known: dict[LoginSession, State] = {}
 
     def begin(self) -> str:
         """The cookie of a new session."""
-        session = Session(uuid4(), int(time.time()) + SESSION_SECONDS)
+        session = LoginSession(uuid4(), int(time.time()) + SESSION_SECONDS)
         self._note(session, "open")
         return jwt.encode({"jti": str(session.session_id), "exp": session.expires_at}, self._key)
 
@@ -73,14 +73,14 @@ class Sessions:
             return False
         return True
 
-    def _read(self, cookie: str) -> Session | None:
+    def _read(self, cookie: str) -> LoginSession | None:
         try:
             claims = jwt.decode(cookie, self._key)
-            return Session(UUID(claims["jti"]), claims["exp"])
+            return LoginSession(UUID(claims["jti"]), claims["exp"])
         except jwt.InvalidTokenError, KeyError:  # an earlier release's cookie has no ID, so no logout could end it
             return None
 
-    def _note(self, session: Session, state: State) -> None:
+    def _note(self, session: LoginSession, state: State) -> None:
         if session not in self._known:
             self._known = {one: known for one, known in self._known.items() if one.expires_at >= time.time()}
         if self._known.get(session) != "ended":  # a check can finish after a logout that began later

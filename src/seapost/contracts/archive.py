@@ -10,7 +10,7 @@ from pydantic import Field
 
 from seapost.contracts.canonical import canonicalise, encode
 from seapost.contracts.contract import Contract
-from seapost.contracts.examination import Limits
+from seapost.contracts.examination import DocumentLimits
 from seapost.contracts.fields import Algorithm, Count, Digest, Label, Name, Timestamp, Version
 
 SourceKind = Literal["event", "accepted_event"]
@@ -20,16 +20,16 @@ Positive = Annotated[int, Field(ge=1, le=2**53 - 1)]
 _Uuid = Annotated[str, Field(pattern=r"^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$")]
 _Text = Annotated[str, Field(min_length=1, max_length=200)]
 
-FACTS_LIMITS: Final = Limits(bytes_max=67_108_864, items_max=5_000_000)
+FACTS_LIMITS: Final = DocumentLimits(bytes_max=67_108_864, items_max=5_000_000)
 """Large, because an event may have been retried for months and every attempt is archived."""
 
-MANIFEST_LIMITS: Final = Limits(bytes_max=16_777_216, items_max=1_000_000)
+MANIFEST_LIMITS: Final = DocumentLimits(bytes_max=16_777_216, items_max=1_000_000)
 
 
 class _Large(Contract):
     """A document that may exceed the default size limits."""
 
-    limits: ClassVar[Limits]
+    limits: ClassVar[DocumentLimits]
 
     @classmethod
     def read(cls, text: bytes) -> Self:
@@ -70,7 +70,7 @@ class ArchiveFile(Contract):
 class ArchiveManifest(_Large):
     """The file that is written last and marks an archive as complete."""
 
-    limits: ClassVar[Limits] = MANIFEST_LIMITS
+    limits: ClassVar[DocumentLimits] = MANIFEST_LIMITS
 
     source_kind: SourceKind
     source_id: SourceId
@@ -174,7 +174,7 @@ class ArchivedCancellation(Contract):
 class EventFacts(_Large):
     """The archived metadata of an event that was appended in the archiving database."""
 
-    limits: ClassVar[Limits] = FACTS_LIMITS
+    limits: ClassVar[DocumentLimits] = FACTS_LIMITS
 
     created_at: Timestamp
     delivery_set_definition_digest: Digest
@@ -187,7 +187,7 @@ class EventFacts(_Large):
 class AcceptedFacts(_Large):
     """The archived metadata of another producer's event that a projection in the archiving database applied."""
 
-    limits: ClassVar[Limits] = FACTS_LIMITS
+    limits: ClassVar[DocumentLimits] = FACTS_LIMITS
 
     accepted_at: Timestamp
 

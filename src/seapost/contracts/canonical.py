@@ -28,8 +28,8 @@ from seapost.contracts.examination import (
     DEFAULT_LIMITS,
     EXPONENT_MIN,
     INTEGER_MAX,
+    DocumentLimits,
     JSONValue,
-    Limits,
     examine_text,
     examine_value,
 )
@@ -37,8 +37,8 @@ from seapost.model.errors import CanonicalError, LimitExceeded
 
 __all__ = [
     "DEFAULT_LIMITS",
+    "DocumentLimits",
     "JSONValue",
-    "Limits",
     "canonicalise",
     "check_canonical",
     "encode",
@@ -95,7 +95,7 @@ _PARSER: Final = json.JSONDecoder(
 )
 
 
-def parse(text: bytes | str, *, limits: Limits = DEFAULT_LIMITS) -> JSONValue:
+def parse(text: bytes | str, *, limits: DocumentLimits = DEFAULT_LIMITS) -> JSONValue:
     """Parse strict I-JSON text.
 
     Whole-numbered floats are returned as `int`, so that validation never depends on a number's notation.
@@ -109,7 +109,7 @@ def parse(text: bytes | str, *, limits: Limits = DEFAULT_LIMITS) -> JSONValue:
     return _parse(text, limits)
 
 
-def encode(value: object, *, limits: Limits = DEFAULT_LIMITS) -> bytes:
+def encode(value: object, *, limits: DocumentLimits = DEFAULT_LIMITS) -> bytes:
     """Write the RFC 8785 bytes of `value`.
 
     Accepts exactly `None`, `bool`, `int`, `float`, `str`, `list`, `tuple` and `dict` with `str` names,
@@ -143,7 +143,7 @@ def write_plain(value: object) -> bytes:
     return orjson.dumps(value, option=_SORTED)
 
 
-def canonicalise(text: bytes | str, *, limits: Limits = DEFAULT_LIMITS) -> tuple[JSONValue, bytes]:
+def canonicalise(text: bytes | str, *, limits: DocumentLimits = DEFAULT_LIMITS) -> tuple[JSONValue, bytes]:
     """Parse any valid JSON text; return its value and its canonical bytes. Raises the same errors as `parse`."""
     try:
         data = text if isinstance(text, bytes) else text.encode()
@@ -155,7 +155,7 @@ def canonicalise(text: bytes | str, *, limits: Limits = DEFAULT_LIMITS) -> tuple
     return value, encode(value, limits=limits)
 
 
-def check_canonical(text: bytes, *, limits: Limits = DEFAULT_LIMITS) -> JSONValue:
+def check_canonical(text: bytes, *, limits: DocumentLimits = DEFAULT_LIMITS) -> JSONValue:
     """Parse text that must already be canonical, byte for byte; consumers call this for each event.
 
     Raises:
@@ -172,7 +172,7 @@ def check_canonical(text: bytes, *, limits: Limits = DEFAULT_LIMITS) -> JSONValu
     return value
 
 
-def read_plain(text: bytes, limits: Limits = DEFAULT_LIMITS) -> JSONValue:
+def read_plain(text: bytes, limits: DocumentLimits = DEFAULT_LIMITS) -> JSONValue:
     """Parse canonical text on the fast path; None means only that the slow path must validate it.
 
     Text that serializes back to the same bytes has sorted, unique names and canonical notation. That leaves numbers
@@ -193,7 +193,7 @@ def read_plain(text: bytes, limits: Limits = DEFAULT_LIMITS) -> JSONValue:
     return value
 
 
-def _parse(text: bytes | str, limits: Limits) -> JSONValue:
+def _parse(text: bytes | str, limits: DocumentLimits) -> JSONValue:
     """`parse` for arbitrary text."""
     document = _decoded(text, limits)
     try:
@@ -206,7 +206,7 @@ def _parse(text: bytes | str, limits: Limits) -> JSONValue:
     return value
 
 
-def _decoded(text: bytes | str, limits: Limits) -> str:
+def _decoded(text: bytes | str, limits: DocumentLimits) -> str:
     """Check the text's size and encoding, and return it as `str`."""
     if isinstance(text, str):
         document, size = text, len(text)
@@ -229,7 +229,7 @@ def _decoded(text: bytes | str, limits: Limits) -> str:
     return document
 
 
-def _needs_validation(document: str, limits: Limits) -> bool:
+def _needs_validation(document: str, limits: DocumentLimits) -> bool:
     """Whether the parsed value needs full validation. False positives are possible, false negatives are not."""
     if "\\u0000" in document or "\\ud" in document or "\\uD" in document:
         return True
@@ -255,7 +255,7 @@ def _has_nul(text: bytes) -> bool:
     return b"\\" in text and b"\\u0000" in text
 
 
-def _is_plain(value: object, limits: Limits) -> bool:
+def _is_plain(value: object, limits: DocumentLimits) -> bool:
     """Whether orjson serializes this value canonically, apart from names above U+FFFF.
 
     That requires exact builtin types, safe integers, floats without an exponent, and depth and item count within the
@@ -326,7 +326,7 @@ def _encode_reference(value: object) -> bytes:
     return rfc8785.dumps(value)  # pyright: ignore[reportArgumentType]
 
 
-def _check_size(data: bytes, limits: Limits) -> bytes:
+def _check_size(data: bytes, limits: DocumentLimits) -> bytes:
     if len(data) > limits.bytes_max:
         message = f"The document has {len(data)} bytes; at most {limits.bytes_max} are allowed"
         raise LimitExceeded(message, rule="bytes_max")

@@ -182,7 +182,11 @@ def _without(value: JSONValue, excluded: set[str], pointer: str = "") -> JSONVal
         return [_without(item, excluded, f"{pointer}/{index}") for index, item in enumerate(value)]
     if isinstance(value, dict):
         members = ((name, f"{pointer}/{escape(name)}") for name in value)
-        return {name: _without(value[name], excluded, place) for name, place in members if place not in excluded}
+        return {
+            name: _without(value[name], excluded, child_pointer)
+            for name, child_pointer in members
+            if child_pointer not in excluded
+        }
     return value
 
 

@@ -32,7 +32,7 @@ from seapost.contracts.identifiers import (
     read_timestamp,
     write_timestamp,
 )
-from seapost.contracts.prepared import GENERATED_TIME, PreparedEvent, marked, write_header
+from seapost.contracts.prepared import GENERATED_TIME, PreparedEvent, flagged, write_header
 from seapost.contracts.wire_form import lossless
 from seapost.model.errors import ContractError
 
@@ -269,7 +269,7 @@ def build_envelope_of(
     )
     generated = GENERATED_TIME if event_id is not None and occurred_at is None else 0
     header = write_header(id_text, moment, aggregate.revision, aggregate.kind, aggregate.id)
-    return marked(PreparedEvent(identity, event_type, event_schema_version, envelope), generated, header)
+    return flagged(PreparedEvent(identity, event_type, event_schema_version, envelope), generated, header)
 
 
 def read_envelope(text: bytes) -> Envelope:
@@ -368,11 +368,11 @@ def _closed(
     if names == required:
         return value
     if missing := required - names:
-        place = f"{pointer}/{min(missing)}"
-        raise ContractError("A required envelope field is missing", pointer=place, rule="missing_field")
+        child_pointer = f"{pointer}/{min(missing)}"
+        raise ContractError("A required envelope field is missing", pointer=child_pointer, rule="missing_field")
     if unknown := names - required - optional:
-        place = f"{pointer}/{escape(min(unknown))}"
-        raise ContractError("The envelope has an unknown field", pointer=place, rule="unknown_field")
+        child_pointer = f"{pointer}/{escape(min(unknown))}"
+        raise ContractError("The envelope has an unknown field", pointer=child_pointer, rule="unknown_field")
     return value
 
 

@@ -15,7 +15,7 @@ from functools import lru_cache
 from typing import Final
 
 from seapost.contracts.canonical import DEFAULT_LIMITS, read_plain
-from seapost.contracts.examination import JSONValue, Limits
+from seapost.contracts.examination import DocumentLimits, JSONValue
 
 HEAD_VALUES: Final = 30
 """An upper bound on the values and objects of an envelope outside its payload."""
@@ -44,7 +44,7 @@ _TAIL: Final = re.compile(
     rf',"producer":"({_NAME})","tenant":\{{(?:"projectId":"({_IDENTIFIER})",)?"tenantId":"({_IDENTIFIER})",'
     rf'"tenantKind":"(organization|user)","workspaceId":"({_IDENTIFIER})"\}}\}}'.encode()
 )
-_PAYLOAD_LIMITS: Final = Limits(
+_PAYLOAD_LIMITS: Final = DocumentLimits(
     bytes_max=DEFAULT_LIMITS.bytes_max,
     depth_max=DEFAULT_LIMITS.depth_max - 1,
     items_max=DEFAULT_LIMITS.items_max - HEAD_VALUES,

@@ -109,19 +109,19 @@ class _Comparison:
         after: Schema = new.get("properties", {})
         added = sorted(after.keys() - before.keys())
         for name in sorted(before.keys() | after.keys()):
-            place = f"{pointer}/{escape(name)}"
+            child_pointer = f"{pointer}/{escape(name)}"
             was_required, is_required = name in old.get("required", ()), name in new.get("required", ())
             verb, unaware = ("added", self._old) if name in added else ("removed", self._new)
             if name in before and name in after:
                 if was_required != is_required:
-                    yield place, f"the field became {'required' if is_required else 'optional'}"
-                yield from self.compare(before[name], after[name], place)
+                    yield child_pointer, f"the field became {'required' if is_required else 'optional'}"
+                yield from self.compare(before[name], after[name], child_pointer)
             elif was_required or is_required:
-                yield place, f"a required field was {verb}"
+                yield child_pointer, f"a required field was {verb}"
             elif unaware[_CLOSED]:
-                yield place, f"a field of a closed event was {verb}"
+                yield child_pointer, f"a field of a closed event was {verb}"
             elif self._renames and added and name in before:
-                yield place, f"the field may have been renamed to {' or '.join(added)}"
+                yield child_pointer, f"the field may have been renamed to {' or '.join(added)}"
 
 
 def _constraints(old: Schema, new: Schema, pointer: str) -> Iterator[Problem]:

@@ -28,7 +28,7 @@ _DISTINCT: Final = frozenset({str, int, float, UUID, date, datetime, list, tuple
 """No value of one of these equals a value of another, except for numbers."""
 
 
-class Comparison:
+class ExactComparer:
     """Compares values that are already known to be equal.
 
     Args:
@@ -46,12 +46,12 @@ class Comparison:
         if self._partial and (names := sent.__pydantic_fields_set__ ^ read.__pydantic_fields_set__):
             is_ordinary_part = not getattr(kind, "__event_partial__", True)
             advice = f"declare {kind.__name__} with partial=True" if is_ordinary_part else "check its `exclude`"
-            return _place(kind, min(names)), f"A consumer could not tell whether this field was set; {advice}"
+            return _field_name(kind, min(names)), f"A consumer could not tell whether this field was set; {advice}"
         ours, theirs = sent.__dict__, read.__dict__
         for name, branches in _doubtful_fields(kind, self._partial):
             one, other = ours.get(name), theirs.get(name)
             if one is not other and (found := self._of_values(one, other, branches)):
-                return _place(kind, name) + found[0], found[1]
+                return _field_name(kind, name) + found[0], found[1]
         extra = read.__pydantic_extra__
         return self._of_values(sent.__pydantic_extra__, extra, frozenset()) if extra else None
 
@@ -127,7 +127,7 @@ def _is_another_value(sent: object, read: object, branches: _Types) -> bool:
     return type(sent) in branches
 
 
-def _place(model: type[BaseModel], name: str) -> str:
+def _field_name(model: type[BaseModel], name: str) -> str:
     field = model.model_fields.get(name)
     return "" if model.__pydantic_root_model__ else f"/{escape((field and field.serialization_alias) or name)}"
 

@@ -19,7 +19,7 @@ EXPONENT_MIN = 1e21
 
 
 @dataclass(frozen=True, slots=True)
-class Limits:
+class DocumentLimits:
     """Size limits of a document.
 
     Attributes:
@@ -35,7 +35,7 @@ class Limits:
     string_max: int = 1_048_576
 
 
-DEFAULT_LIMITS = Limits()
+DEFAULT_LIMITS = DocumentLimits()
 
 
 class _Members(list[tuple[str, object]]):
@@ -68,7 +68,7 @@ def escape(name: object) -> str:
     return str(name).replace("~", "~0").replace("/", "~1")
 
 
-def examine_text(document: str, limits: Limits) -> None:
+def examine_text(document: str, limits: DocumentLimits) -> None:
     """Validate text that the fast parser rejected; raise the first error, or return if the text is valid."""
     try:
         value = _TRACER.decode(document)
@@ -80,7 +80,7 @@ def examine_text(document: str, limits: Limits) -> None:
     examine_value(value, limits)
 
 
-def examine_value(value: object, limits: Limits) -> None:
+def examine_value(value: object, limits: DocumentLimits) -> None:
     """Raise the first error in document order, or return if the value has a canonical form.
 
     Raises:
@@ -93,7 +93,7 @@ def examine_value(value: object, limits: Limits) -> None:
 
 @dataclass(slots=True)
 class _Examination:
-    limits: Limits
+    limits: DocumentLimits
     items: int = field(default=0)
 
     def visit(self, value: object, pointer: str, depth_left: int) -> None:
@@ -136,13 +136,13 @@ class _Examination:
             if not isinstance(name, str):
                 message = f"An object key must be a string, not {type(name).__name__}"
                 raise CanonicalError(message, pointer=pointer, rule="name_not_string")
-            place = f"{pointer}/{escape(name)}"
-            self._string(name, place)
+            child_pointer = f"{pointer}/{escape(name)}"
+            self._string(name, child_pointer)
             if name in names:
                 message = "The object has a duplicate key"
-                raise CanonicalError(message, pointer=place, rule="duplicate_name")
+                raise CanonicalError(message, pointer=child_pointer, rule="duplicate_name")
             names.add(name)
-            self.visit(value, place, depth_left - 1)
+            self.visit(value, child_pointer, depth_left - 1)
 
     def _array(self, values: list[object], pointer: str, depth_left: int) -> None:
         self._open(len(values), pointer, depth_left)
@@ -192,7 +192,7 @@ def printable(pointer: str) -> str:
     return pointer.encode("utf-8", "backslashreplace").decode().replace("\x00", "\\x00")
 
 
-def _too_deep(pointer: str, limits: Limits) -> ContractError:
+def _too_deep(pointer: str, limits: DocumentLimits) -> ContractError:
     message = f"The document is more than {limits.depth_max} levels deep"
     return LimitExceeded(message, pointer=pointer, rule="depth_max")
 

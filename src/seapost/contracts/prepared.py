@@ -38,7 +38,7 @@ class PreparedEvent(_Marked):
     name: str | None = None
 
 
-def marked(event: PreparedEvent, generated: int, header: str | None = None) -> PreparedEvent:
+def flagged(event: PreparedEvent, generated: int, header: str | None = None) -> PreparedEvent:
     """Record that the library wrote this envelope, and in which generated fields a repeated append may differ."""
     object.__setattr__(event, "_generated", generated)
     if header is not None:
@@ -63,6 +63,6 @@ def headers_of(events: Sequence[PreparedEvent]) -> bytes | None:
     return "\n".join(headers).encode() if len(kinds) == 1 else None
 
 
-def mark_of(event: PreparedEvent) -> int | None:
-    """The bits given to `marked`; None for an envelope from elsewhere, which is not validated yet."""
+def flags_of(event: PreparedEvent) -> int | None:
+    """The bits given to `flagged`; None for an envelope from elsewhere, which is not validated yet."""
     return getattr(event, "_generated", None)

@@ -38,9 +38,9 @@ class ConsumerReceiptTexts(NamedTuple):
 
     candidate_head: bytes
     receipt_name: bytes
-    place: bytes
+    route_text: bytes
     tail: bytes
-    ack_place: bytes
+    ack_route_text: bytes
     reference_head: bytes
 
     def candidate(self, event_id: bytes, event_digest: bytes) -> bytes:
@@ -60,7 +60,7 @@ class ConsumerReceiptTexts(NamedTuple):
                 _BEFORE_REFERENCE,
                 reference,
                 _AFTER_REFERENCE,
-                self.place,
+                self.route_text,
                 event_digest,
                 _BEFORE_ID,
                 event_id,
@@ -76,7 +76,7 @@ class ConsumerReceiptTexts(NamedTuple):
                 receipt_digest,
                 _BEFORE_REFERENCE,
                 reference,
-                self.ack_place,
+                self.ack_route_text,
                 event_digest,
                 _BEFORE_ID,
                 event_id,
@@ -136,20 +136,20 @@ def consumer_receipt_texts(
     check_name(destination, "/destination")
     check_event_type(event_type)
     check_version(schema_version)
-    place = (
+    route_text = (
         f'"destination":"{destination}","eventEnvelopeDigestAlgorithmVersion":"{_ALGORITHM}","eventEnvelopeSha256":"'
     )
     head = (
         f'{{"consumerName":"{consumer_name}","consumerReceiptDigestAlgorithmVersion":"{_ALGORITHM}",'
-        f'"consumerReceiptSchemaVersion":"1",{place}'
+        f'"consumerReceiptSchemaVersion":"1",{route_text}'
     )
     return ConsumerReceiptTexts(
         candidate_head=head.encode(),
         receipt_name=f'","consumerName":"{consumer_name}","consumerReceiptDigest":"'.encode(),
-        place=place.encode(),
+        route_text=route_text.encode(),
         tail=f'","eventSchemaVersion":"{schema_version}","eventType":"{event_type}","outcome":"applied"}}'.encode(),
-        ack_place=(
-            f'","consumerReceiptSchemaVersion":"1","kind":"consumer_receipt"}},"consumerName":"{consumer_name}",{place}'
+        ack_route_text=(
+            f'","consumerReceiptSchemaVersion":"1","kind":"consumer_receipt"}},"consumerName":"{consumer_name}",{route_text}'
         ).encode(),
         reference_head=f"{consumer_name}:".encode(),
     )

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from pydantic import BaseModel
 
-from seapost.contracts.exactness import Comparison
+from seapost.contracts.exactness import ExactComparer
 from seapost.contracts.examination import JSONValue, escape, printable
 from seapost.model.errors import ContractError
 
@@ -64,8 +64,8 @@ def _compare(sent: Any, read: Any, pointer: str) -> None:  # noqa: ANN401 - the 
         if isinstance(sent, OrderedDict) and ours == theirs:
             raise _refusal("A consumer would get these keys sorted; use a list of pairs", pointer)
         for name, value in ours.items():
-            place = f"{pointer}/{escape(name)}"
-            _compare(value, theirs.pop(_matching(name, theirs), _UNSET), place)
+            child = f"{pointer}/{escape(name)}"
+            _compare(value, theirs.pop(_matching(name, theirs), _UNSET), child)
         if not theirs:
             return
     elif isinstance(sent, (set, frozenset)) and isinstance(read, (set, frozenset)):
@@ -107,8 +107,8 @@ def _matching(item: object, candidates: Collection[object]) -> object:
     return _UNSET
 
 
-_ORDINARY: Final = Comparison(_matching, partial=False)
-_PARTIAL: Final = Comparison(_matching, partial=True)
+_ORDINARY: Final = ExactComparer(_matching, partial=False)
+_PARTIAL: Final = ExactComparer(_matching, partial=True)
 
 
 def _members(value: object) -> dict[object, object] | None:
@@ -144,8 +144,8 @@ def _unwritable_field(model: BaseModel) -> str:
     for name in (*kind.model_fields, *kind.model_computed_fields):
         if not _is_writable(model, {name}):
             value, field = model.__dict__.get(name), kind.model_fields.get(name)
-            place = escape((field and field.serialization_alias) or name)
-            return f"/{place}{_unwritable_field(value) if isinstance(value, BaseModel) else ''}"
+            child = escape((field and field.serialization_alias) or name)
+            return f"/{child}{_unwritable_field(value) if isinstance(value, BaseModel) else ''}"
     return ""
 
 

@@ -63,10 +63,10 @@ class _Writer:
         names = {part: part for part in parts}
         for part, body in parts.items():
             if part != _JSON_VALUE:
-                names[part] = self._place(part, name, body, names)
-        self._place(name, "", schema, names)
+                names[part] = self._declare_owned(part, name, body, names)
+        self._declare_owned(name, "", schema, names)
 
-    def _place(self, name: str, owner: str, schema: dict[str, Any], names: dict[str, str]) -> str:
+    def _declare_owned(self, name: str, owner: str, schema: dict[str, Any], names: dict[str, str]) -> str:
         """Declare a structure under its own name, prefixed with its owner's if that name is taken."""
         body = _typed(schema, names)
         if self._bodies.get(name, body) != body:
@@ -111,9 +111,9 @@ def _object(schema: dict[str, Any], names: dict[str, str], indent: str) -> str:
     inner = f"{indent}  "
     lines: list[str] = []
     for name, field in schema["properties"].items():
-        mark = "" if name in required else "?"
+        optional = "" if name in required else "?"
         key = name if re.fullmatch(r"[A-Za-z_$][\w$]*", name, re.ASCII) else json.dumps(name)
-        lines.append(f"{inner}readonly {key}{mark}: {_typed(field, names, inner)};")
+        lines.append(f"{inner}readonly {key}{optional}: {_typed(field, names, inner)};")
     return "{\n" + "\n".join(lines) + f"\n{indent}}}"
 
 

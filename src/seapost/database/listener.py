@@ -67,7 +67,7 @@ class ListenerTimes:
 DEFAULT_TIMES: Final = ListenerTimes()
 
 
-class Listener:
+class ChannelListener:
     """Listens on one channel, with a dedicated session.
 
     Args:

@@ -32,7 +32,7 @@ class SharedUse:
         return self._handle is not None
 
     @contextmanager
-    def turn(self) -> Generator[None]:
+    def exclusive_lock(self) -> Generator[None]:
         """Hold the exclusive lock that serializes starting and stopping."""
         folder = os.open(self._directory.parent, os.O_RDONLY)
         try:
@@ -48,7 +48,7 @@ class SharedUse:
             fcntl.flock(self._handle, fcntl.LOCK_SH)
 
     def is_alone(self) -> bool:
-        """Whether no other process uses the directory. Call it inside `turn`, and call `leave` if it is False."""
+        """Whether no other process uses the directory. Call it inside `exclusive_lock`; if False, call `leave`."""
         if self._handle is None:
             return False
         with suppress(BlockingIOError):

@@ -25,7 +25,7 @@ Rows = Sequence[tuple[Any, ...]]
 
 
 @dataclass(frozen=True, slots=True)
-class Evidence:
+class DemoResult:
     """The result of a run. `surplus` counts invoices that are duplicates or match no order."""
 
     orders: int
@@ -36,10 +36,10 @@ class Evidence:
     retried: int
 
 
-def audit(orders: Rows, invoices: Rows, *, kills: int, retried: int) -> Evidence:
+def audit(orders: Rows, invoices: Rows, *, kills: int, retried: int) -> DemoResult:
     """Compare pairs of order ID and amount."""
     placed, billed = Counter(orders), Counter(invoices)
-    return Evidence(len(orders), len(invoices), (placed - billed).total(), (billed - placed).total(), kills, retried)
+    return DemoResult(len(orders), len(invoices), (placed - billed).total(), (billed - placed).total(), kills, retried)
 
 
 class _Kills(ChaosLoop):
@@ -48,7 +48,7 @@ class _Kills(ChaosLoop):
         yield
 
 
-def run_demo(*, orders: int, seed: int, dsn: str | None, report: Callable[[str], object]) -> Evidence:
+def run_demo(*, orders: int, seed: int, dsn: str | None, report: Callable[[str], object]) -> DemoResult:
     """Run in two temporary databases, on the server at `dsn` or on an embedded one."""
     with (
         scratch_folder("seapost-demo-") as folder,

@@ -16,7 +16,7 @@ from seapost.model.delivery import Claim
 MARGIN: Final = 0.1
 
 
-class Cancelled(StrEnum):
+class CancelReason(StrEnum):
     """Why the dispatcher cancelled a call."""
 
     LEASE_LOST = "lease_lost"
@@ -25,7 +25,7 @@ class Cancelled(StrEnum):
 
 
 @dataclass(slots=True, eq=False)
-class Batch:
+class ClaimedBatch:
     """Claims of one destination, called and settled together.
 
     Attributes:
@@ -52,8 +52,8 @@ class Batch:
     lost: set[UUID] = field(init=False, default_factory=set[UUID])
     settled: set[UUID] = field(init=False, default_factory=set[UUID])
     is_settling: bool = field(init=False, default=False)
-    cancelled: Cancelled | None = field(init=False, default=None)
-    call: asyncio.Future[None] | None = field(init=False, default=None)
+    cancelled: CancelReason | None = field(init=False, default=None)
+    request: asyncio.Future[None] | None = field(init=False, default=None)
     changed: asyncio.Event = field(init=False, default_factory=asyncio.Event)
 
     def __post_init__(self) -> None:
@@ -66,7 +66,7 @@ class Batch:
         """Whether its leases count against `tenant_concurrency`."""
         return self.claims[0].tenant is not None
 
-    def may_call(self, now: float) -> bool:
+    def may_send(self, now: float) -> bool:
         """Whether enough of the lease is left to start a call."""
         return now < self.expires_at - MARGIN * self.lease_seconds
 
@@ -83,12 +83,12 @@ class Batch:
         self.expires_at = max(self.expires_at, sent_at + self.lease_seconds)  # a thread may have renewed since
         self.renew_at = sent_at + self.renew_every_seconds
         if self.lost and not self.held():
-            self.cancel(Cancelled.LEASE_LOST)
+            self.cancel(CancelReason.LEASE_LOST)
         return len(self.lost) - before
 
-    def cancel(self, reason: Cancelled) -> None:
+    def cancel(self, reason: CancelReason) -> None:
         """Cancel the call if it is running. The first reason is kept."""
-        if self.call is not None and not self.call.done():
+        if self.request is not None and not self.request.done():
             self.cancelled = self.cancelled or reason
-            self.call.cancel()
+            self.request.cancel()
             self.changed.set()

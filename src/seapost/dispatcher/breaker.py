@@ -69,9 +69,9 @@ class Breaker:
         self._probing = False
         self._awaited = False
         self._epoch: int = 0
-        self._held_until = self._succeeded_at = -math.inf
+        self._paused_until = self._succeeded_at = -math.inf
         self._probes_early, self._early_at = probes_early, -math.inf
-        self.last_call_failed = False
+        self.last_request_failed = False
 
     @property
     def state(self) -> BreakerState:
@@ -81,33 +81,33 @@ class Breaker:
         return BreakerState.OPEN if self._clock() < self._open_until else BreakerState.HALF_OPEN
 
     @property
-    def held(self) -> bool:
+    def is_paused(self) -> bool:
         """Whether the endpoint has asked for a pause that is not over."""
-        return self._clock() < self._held_until
+        return self._clock() < self._paused_until
 
-    def hold(self, seconds: float) -> None:
+    def pause(self, seconds: float) -> None:
         """Allow no call for `seconds`, in any state; neither a success nor a shorter hold ends it early."""
-        self._held_until = max(self._held_until, self._clock() + seconds)
+        self._paused_until = max(self._paused_until, self._clock() + seconds)
 
     def end_pause(self) -> None:
         """Allow a probe now, unless it is held."""
         if self._open_until is not None:
             self._open_until = -math.inf
 
-    def end_hold(self) -> None:
+    def ignore_pause(self) -> None:
         """Disregard the pause that the endpoint has asked for."""
-        self._held_until = -math.inf
+        self._paused_until = -math.inf
 
     def allowance(self) -> int:
         """The maximum deliveries of the next call; 0 while it is held, or open with no probe due."""
-        if self.held:
+        if self.is_paused:
             return 0
         return self._limit if self._open_until is None else int(self._clock() >= min(self._probe_at(), self._early_at))
 
     def wait_seconds(self) -> float:
         """Time until a call is allowed. While a probe runs it may be infinite, and `on_answer` ends the wait."""
-        if self.held:
-            return self._held_until - self._clock()
+        if self.is_paused:
+            return self._paused_until - self._clock()
         self._awaited = self._probing
         return max(0.0, min(self._probe_at(), self._early_at) - self._clock())
 
@@ -131,7 +131,7 @@ class Breaker:
         """Record a call that the consumer answered."""
         if self._epoch not in {epoch, ~epoch}:
             return
-        self.last_call_failed = False
+        self.last_request_failed = False
         self._failures, self._succeeded_at = 0, self._clock()
         if self._open_until is not None:
             self._epoch += 1
@@ -144,7 +144,7 @@ class Breaker:
         """Record a call that failed as a whole. With `lone_retry` its events are the likely cause."""
         if epoch != self._epoch:
             return
-        self.last_call_failed = True
+        self.last_request_failed = True
         if lone_retry and self._open_until is None:
             self._limit = min(self._batch_size, self._limit * 2)
             return

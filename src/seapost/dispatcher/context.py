@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from seapost.contracts.receipt_registry import ReceiptRegistry
-from seapost.dispatcher.readiness import Readiness
+from seapost.dispatcher.readiness import DatabaseReadiness
 from seapost.dispatcher.session import Connection, Pool, session
 from seapost.dispatcher.settings import DispatcherSettings
 from seapost.dispatcher.stopping import Stopping
@@ -50,7 +50,7 @@ class Context:
     clock: Callable[[], float] = time.monotonic
     rng: random.Random = field(default_factory=random.Random)
     claim_bytes_max: int = CLAIM_BYTES_MAX
-    readiness: Readiness = field(default_factory=Readiness)
+    readiness: DatabaseReadiness = field(default_factory=DatabaseReadiness)
     tallies: defaultdict[str, Tally] = field(default_factory=lambda: defaultdict(Tally))
 
     def watching(self, operation: str) -> AbstractContextManager[None]:

@@ -14,7 +14,7 @@ Observer = Callable[[Claim, Outcome], object]
 
 
 @dataclass(frozen=True, slots=True)
-class Destination:
+class OpenDestination:
     """A destination's settings and transport. The caller must close the transport.
 
     Attributes:
@@ -27,10 +27,10 @@ class Destination:
     settings: DestinationSettings
     transport: Transport
     lookup: ReceiptLookup | None = None
-    reopen: Callable[[], Destination] | None = None
+    reopen: Callable[[], OpenDestination] | None = None
     on_outcome: Observer | None = field(default=None, kw_only=True)
 
     @classmethod
-    def replaceable(cls, settings: DestinationSettings, open_transport: Callable[[], Transport]) -> Destination:
+    def replaceable(cls, settings: DestinationSettings, open_transport: Callable[[], Transport]) -> OpenDestination:
         """A destination with a transport from `open_transport`, which the dispatcher calls again after a stall."""
         return cls(settings, open_transport(), reopen=partial(cls.replaceable, settings, open_transport))

@@ -12,10 +12,10 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, ReceiptRegistry
-from seapost.database.listener import Listener
-from seapost.dispatcher.batch import Cancelled
+from seapost.database.listener import ChannelListener
+from seapost.dispatcher.batch import CancelReason
 from seapost.dispatcher.context import CLAIM_BYTES_MAX, PROCESS_BYTES_MAX, Context, new_owner
-from seapost.dispatcher.destination import Destination
+from seapost.dispatcher.destination import OpenDestination
 from seapost.dispatcher.heartbeat import Heartbeat
 from seapost.dispatcher.liveness import SLACK_SECONDS, LoopStatus
 from seapost.dispatcher.loop import DestinationLoop
@@ -59,7 +59,7 @@ class Dispatcher:
     def __init__(
         self,
         pool: Pool,
-        destinations: Sequence[Destination],
+        destinations: Sequence[OpenDestination],
         *,
         listen_dsn: str | None = None,
         listen_role: str | None = None,
@@ -89,9 +89,9 @@ class Dispatcher:
             clock=clock,
             claim_bytes_max=min(CLAIM_BYTES_MAX, PROCESS_BYTES_MAX // sum(one.lanes for one in served)),
         )
-        self._listener: Listener | None = None
+        self._listener: ChannelListener | None = None
         if listen_dsn is not None:
-            self._listener = Listener(
+            self._listener = ChannelListener(
                 listen_dsn,
                 on_notify=self._nudge,
                 on_connected=self._listening,
@@ -116,7 +116,7 @@ class Dispatcher:
         return self._context.owner
 
     @property
-    def listener(self) -> Listener | None:
+    def listener(self) -> ChannelListener | None:
         """The listening connection, None when the dispatcher only polls."""
         return self._listener
 
@@ -211,7 +211,7 @@ class Dispatcher:
         if not self._stopping.hurried.is_set():
             self._stopping.hurry()
             for batch in self._renewer.batches:
-                batch.cancel(Cancelled.STOPPED)
+                batch.cancel(CancelReason.STOPPED)
 
     async def _watch(self) -> None:
         """Publish the gauges that change without an event, such as overdue loops and a lost listener."""
@@ -231,7 +231,7 @@ class Dispatcher:
                 reading.publish(gauges, SLACK_SECONDS)
                 await asyncio.sleep(pause := min(2 * pause, WATCH_SECONDS))
 
-    async def _listen(self, listener: Listener) -> None:
+    async def _listen(self, listener: ChannelListener) -> None:
         try:
             await listener.run()
         except UnsupportedDatabase:

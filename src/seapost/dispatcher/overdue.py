@@ -3,8 +3,8 @@
 import re
 from contextlib import suppress
 
-from seapost.dispatcher.call import Outcomes
 from seapost.dispatcher.context import Context
+from seapost.dispatcher.request import Outcomes
 from seapost.model.outcome import Retryable
 from seapost.store import health
 
@@ -12,8 +12,8 @@ from seapost.store import health
 async def note_overdue(context: Context, running: Outcomes) -> bool:
     """Whether all these functions are overdue. Only then does an answer have a message, which is a file and line."""
     found = [(claim, one.message) for claim, one in running if isinstance(one, Retryable) and one.message]
-    for claim, place in found[:1]:
+    for claim, location in found[:1]:
         with suppress(Exception):  # the next call tries again, and the heartbeat logs a failing database
             async with context.session() as connection:
-                await health.note_overdue(connection, context.owner, claim, re.sub(r"[^\w ./:-]", "?", place))
+                await health.note_overdue(connection, context.owner, claim, re.sub(r"[^\w ./:-]", "?", location))
     return len(found) == len(running)

@@ -9,7 +9,7 @@ FAILURE_SECONDS: Final = 15.0
 """How long a failure counts when its operation is not repeated; longer than a backoff and a stall together."""
 
 
-class Readiness:
+class DatabaseReadiness:
     """Whether the database works, by the latest result of each named operation. One of a name runs at a time.
 
     Claims and lease recovery write even when nothing is due, so they fail on a server that is unreachable or read-only,

@@ -18,8 +18,8 @@ from seapost.dispatcher.settings import ResolvedSettings
 from seapost.model.causes import is_in_doubt
 from seapost.model.failure import Blame, Failure
 from seapost.model.latest_receipt import LatestReceipt
-from seapost.model.marks import SENT, STALLED
 from seapost.model.outcome import ErrorCode, Retryable
+from seapost.model.reference_labels import SENT, STALLED
 from seapost.store import reconcile as store
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
@@ -43,7 +43,7 @@ class _LookupHung(TimeoutError):
     """The lookup ignored its own timeout."""
 
 
-class ReceiptCheck:
+class ReceiptChecker:
     """The checks of one destination. One runs at a time, as `task`, and all calls share its result."""
 
     def __init__(self, context: Context, settings: ResolvedSettings) -> None:

@@ -7,16 +7,16 @@ import asyncio
 from itertools import count
 from typing import Final
 
-from seapost.dispatcher.batch import Batch
+from seapost.dispatcher.batch import ClaimedBatch
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.settings import ResolvedSettings
 
-SLOW_CALLS_MAX: Final = 500
+SLOW_REQUESTS_MAX: Final = 500
 """Each can have a socket."""
 
 
-class CallSlots:
+class RequestSlots:
     """The calls without a slot hold at most as many envelope bytes as the slots do.
 
     Attributes:
@@ -32,12 +32,12 @@ class CallSlots:
     @property
     def has_free(self) -> bool:
         """Whether another batch may be claimed."""
-        calls = size = 0
+        requests = size = 0
         for its_size in self._slow.values():
-            fits = not calls or size + its_size <= self._settings.lanes * self._context.claim_bytes_max
-            if fits and calls < SLOW_CALLS_MAX:
-                calls, size = calls + 1, size + its_size
-        return len(self.heartbeats) - calls < self._settings.lanes
+            fits = not requests or size + its_size <= self._settings.lanes * self._context.claim_bytes_max
+            if fits and requests < SLOW_REQUESTS_MAX:
+                requests, size = requests + 1, size + its_size
+        return len(self.heartbeats) - requests < self._settings.lanes
 
     async def wait(self) -> None:
         """Return when a slot is free."""
@@ -51,7 +51,7 @@ class CallSlots:
         self.heartbeats[number] = LoopHeartbeat(f"{self._settings.name}/{number}", self._context.clock)
         return number
 
-    def offer(self, number: int, batch: Batch, *, is_overdue: bool = False) -> None:
+    def offer(self, number: int, batch: ClaimedBatch, *, is_overdue: bool = False) -> None:
         """Stop counting a slow call, as far as the limits allow. An explicit `lanes` limits all but overdue ones."""
         if (is_overdue or not self._settings.has_fixed_lanes) and number not in self._slow:
             self._slow[number] = sum(len(claim.envelope) for claim in batch.claims)

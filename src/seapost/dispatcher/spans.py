@@ -16,13 +16,13 @@ from seapost.telemetry.tracing import Operation
 if TYPE_CHECKING:
     from opentelemetry.trace import Span
 
-    from seapost.dispatcher.batch import Batch
-    from seapost.dispatcher.call import ConsumerCall, Outcomes
+    from seapost.dispatcher.batch import ClaimedBatch
+    from seapost.dispatcher.request import ConsumerRequest, Outcomes
     from seapost.dispatcher.write import Settled
     from seapost.model.delivery import Claim
 
 
-async def claim(destination: str, claiming: Awaitable[Batch | None]) -> Batch | None:
+async def claim(destination: str, claiming: Awaitable[ClaimedBatch | None]) -> ClaimedBatch | None:
     """Await a claim. Its span is recorded afterwards, so that idle polling produces none."""
     if not tracing.is_recording():
         return await claiming
@@ -38,25 +38,25 @@ async def claim(destination: str, claiming: Awaitable[Batch | None]) -> Batch | 
     return batch
 
 
-async def deliver(call: ConsumerCall, delivering: Awaitable[Outcomes]) -> Outcomes:
+async def deliver(request: ConsumerRequest, delivering: Awaitable[Outcomes]) -> Outcomes:
     """Await a call to the consumer. The span fails if any delivery does."""
-    if call.batch.traceparent is None:
+    if request.batch.traceparent is None:
         return await delivering
-    with _span(Operation.DELIVER, call.claims, call.batch.traceparent) as span:
+    with _span(Operation.DELIVER, request.claims, request.batch.traceparent) as span:
         rest = await delivering
         failures = [
             outcome.code
-            for _, outcome in call.outcomes
+            for _, outcome in request.outcomes
             if not isinstance(outcome, Acknowledged) and has_failed(outcome.code, outcome.reference, outcome.failure)
         ]
-        failures += [ErrorCode.LEASE_EXPIRED] * (len(call.claims) - len(call.outcomes))
+        failures += [ErrorCode.LEASE_EXPIRED] * (len(request.claims) - len(request.outcomes))
         if failures:
             span.set_attribute("seapost.deliveries.failed", len(failures))
             tracing.fail(span, str(failures[0]))
         return rest
 
 
-async def settle(batch: Batch, settling: Awaitable[Settled]) -> Settled:
+async def settle(batch: ClaimedBatch, settling: Awaitable[Settled]) -> Settled:
     """Await the recording of outcomes. The span fails if one of them was rejected or could not be written."""
     if batch.traceparent is None:
         return await settling

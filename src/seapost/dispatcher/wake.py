@@ -16,7 +16,7 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
-from seapost.database.listener import Listener
+from seapost.database.listener import ChannelListener
 from seapost.dispatcher.stopping import Stopping, wait_for
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -39,7 +39,7 @@ class Wake:
     def __init__(
         self,
         destination: str,
-        listener: Listener | None,
+        listener: ChannelListener | None,
         *,
         poll_seconds: Sequence[float],
         stopping: Stopping,
@@ -89,12 +89,12 @@ class Wake:
             await self.wait(None)
             self.is_idle = False
 
-    async def claimed(self, *, lanes_left: bool, is_partial: bool = False) -> None:
+    async def claimed(self, *, slots_left: bool, is_partial: bool = False) -> None:
         """Record a successful claim. If it has emptied the queue and appends still notify, rest as after an empty one.
 
         Withdraw the declaration if no slot is free, or after two such claims in a row.
         """
-        is_busy, self._rested = not self._rested or not lanes_left, False
+        is_busy, self._rested = not self._rested or not slots_left, False
         if is_partial and not is_busy and self._listener is not None and self._listener.connected:
             began_at = self._clock()
             await self.rest()
@@ -120,7 +120,7 @@ class Wake:
             self._declared_on = None
             await self._ask(self._listener.withdraw)
 
-    async def _declare(self, listener: Listener) -> bool:
+    async def _declare(self, listener: ChannelListener) -> bool:
         session = listener.connections
         if await self._ask(listener.declare):
             self._declared_on = session

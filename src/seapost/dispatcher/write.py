@@ -13,12 +13,12 @@ from typing import Final
 
 import psycopg
 
-from seapost.dispatcher.batch import Batch
+from seapost.dispatcher.batch import ClaimedBatch
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.session import BACKOFF_MAX_SECONDS, Connection, backoff_seconds, is_transient
 from seapost.dispatcher.settings import ResolvedSettings
-from seapost.model.delivery import Refusal
+from seapost.model.delivery import SettleRefusal
 from seapost.model.errors import InvalidArgument
 from seapost.store.delivery import QuarantineRequest, RetryRequest, Settlement
 from seapost.telemetry.catalog import LogEvent
@@ -28,7 +28,7 @@ STALE: Final = "stale"
 
 _LOG: Final = get_logger("seapost.dispatcher")
 
-type Call[ItemT] = Callable[[Connection, Sequence[ItemT]], Awaitable[list[Refusal]]]
+type StoreFunction[ItemT] = Callable[[Connection, Sequence[ItemT]], Awaitable[list[SettleRefusal]]]
 
 
 @dataclass(slots=True)
@@ -44,10 +44,12 @@ class Settled:
     retired: int = 0
 
 
-class Writer:
+class OutcomeWriter:
     """Writes outcomes of one batch, and counts the stale and abandoned ones in `settled`."""
 
-    def __init__(self, context: Context, settings: ResolvedSettings, heartbeat: LoopHeartbeat, batch: Batch) -> None:
+    def __init__(
+        self, context: Context, settings: ResolvedSettings, heartbeat: LoopHeartbeat, batch: ClaimedBatch
+    ) -> None:
         self._context = context
         self._settings = settings
         self._heartbeat = heartbeat
@@ -56,18 +58,18 @@ class Writer:
         self.settled = Settled()
 
     async def write[ItemT: (Settlement, RetryRequest, QuarantineRequest)](
-        self, items: list[ItemT], call: Call[ItemT]
-    ) -> tuple[list[ItemT], list[Refusal]]:
+        self, items: list[ItemT], function: StoreFunction[ItemT]
+    ) -> tuple[list[ItemT], list[SettleRefusal]]:
         """Call until it commits, fails permanently, or the lease is probably lost.
 
         Return the items that were written, and those still leased whose acknowledgements do not match.
         """
         try:
-            refusals = await self._persist(items, call)
+            refusals = await self._persist(items, function)
         except Exception as error:  # noqa: BLE001 - recovery takes over, and the lane goes on
             if len(items) > 1 and isinstance(error, InvalidArgument | psycopg.DataError | psycopg.IntegrityError):
-                done, invalid = await self.write(items[: len(items) // 2], call)
-                more_done, more_invalid = await self.write(items[len(items) // 2 :], call)
+                done, invalid = await self.write(items[: len(items) // 2], function)
+                more_done, more_invalid = await self.write(items[len(items) // 2 :], function)
                 return done + more_done, invalid + more_invalid
             self._abandon(items, error)
             return [], []
@@ -82,15 +84,15 @@ class Writer:
         return [item for item in items if item.fence.event_id not in refused], invalid
 
     async def _persist[ItemT: (Settlement, RetryRequest, QuarantineRequest)](
-        self, items: Sequence[ItemT], call: Call[ItemT]
-    ) -> list[Refusal]:
+        self, items: Sequence[ItemT], function: StoreFunction[ItemT]
+    ) -> list[SettleRefusal]:
         failures = 0
         while True:
             self._heartbeat.expect(self._context.settings.database_seconds_max + BACKOFF_MAX_SECONDS)
             try:
                 with self._context.watching(self._operation):
                     async with self._context.session() as connection:
-                        return await call(connection, items)
+                        return await function(connection, items)
             except Exception as error:
                 failures += 1
                 pause = backoff_seconds(failures, self._context.rng)

@@ -13,7 +13,7 @@ from typing import Final
 from seapost.harness.forking import ForkedProcess, start_fork_server
 from seapost.model.errors import SeapostError
 
-__all__ = ["CRASHES_MAX", "DemoFailed", "Member", "Supervisor", "inherited_environment", "last_lines"]
+__all__ = ["CRASHES_MAX", "DemoFailed", "SupervisedProgram", "Supervisor", "inherited_environment", "last_lines"]
 
 CRASHES_MAX: Final = 5
 LOG_LINES_SHOWN: Final = 30
@@ -27,7 +27,7 @@ class DemoFailed(SeapostError):
 
 
 @dataclass(slots=True)
-class Member:
+class SupervisedProgram:
     """A supervised program, across its restarts.
 
     Attributes:
@@ -76,7 +76,7 @@ class Supervisor:
     def __init__(
         self, folder: Path, environment: Mapping[str, str] | None = None, *, preload: Sequence[str] = ()
     ) -> None:
-        self.members: dict[str, Member] = {}
+        self.members: dict[str, SupervisedProgram] = {}
         self._folder = folder
         self._environment = inherited_environment() if environment is None else environment
         self._lock = threading.Lock()  # or `tend` would count a kill by another thread as a crash
@@ -92,7 +92,7 @@ class Supervisor:
     ) -> None:
         """Start a Python program, given as `-m MODULE`, `-c CODE` or a script, followed by its arguments."""
         variables = {**self._environment, **(environment or {})}
-        self.members[name] = Member(name, arguments, variables, self._folder / f"{name}.log", restarts)
+        self.members[name] = SupervisedProgram(name, arguments, variables, self._folder / f"{name}.log", restarts)
         _launch(self.members[name])
 
     def kill(self, name: str) -> bool:
@@ -177,7 +177,7 @@ def _lines(log: Path) -> list[str]:
     return log.read_text(encoding="utf-8", errors="replace").splitlines()
 
 
-def _launch(member: Member) -> None:
+def _launch(member: SupervisedProgram) -> None:
     try:
         member.process = ForkedProcess.logging_to(member.log, member.arguments, member.environment)
     except (EOFError, OSError) as error:

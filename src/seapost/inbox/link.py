@@ -17,7 +17,7 @@ from seapost.database.durability import confirmed_commit
 from seapost.database.exchange import Exchange
 from seapost.database.pool import AsyncPool, SyncPool
 from seapost.database.sessions import SessionState, with_parameters
-from seapost.database.statement_monitor import Scope, StatementMonitor
+from seapost.database.statement_monitor import ChangeScope, StatementMonitor
 from seapost.inbox.failures import TransactionLost
 from seapost.model.errors import InvalidSetting
 from seapost.store.handler_transaction import AnyConnection
@@ -167,7 +167,7 @@ class PsycopgTransaction:
         if connection.pgconn.transaction_status != _OPEN:
             raise TransactionLost
         if (connection.row_factory, connection.cursor_factory) != self._factories:
-            self.link.monitor.widen(Scope.TRANSACTION)
+            self.link.monitor.widen(ChangeScope.TRANSACTION)
 
 
 @contextmanager
@@ -284,7 +284,7 @@ def _left_to_guard(link: Link, exchange: Exchange) -> Generator[None]:
             yield
         if not (exchange.is_committed or connection.pgconn.transaction_status == _OPEN):
             raise TransactionLost
-        is_plain = link.monitor.scope <= Scope.DATA
+        is_plain = link.monitor.scope <= ChangeScope.DATA
     finally:
         del connection.commit, connection.rollback
         exchange.begins = False

@@ -56,6 +56,6 @@ class Member:
     projection: ProjectionTarget | None
 
     @property
-    def is_in_line(self) -> bool:
+    def is_serial(self) -> bool:
         """Whether it leads to a projection version that applies one event at a time (ORD-02)."""
         return self.projection is not None and not self.projection.concurrent

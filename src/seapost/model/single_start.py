@@ -27,7 +27,7 @@ class SingleStart:
         if self._is_alone:
             await self._write(None)
 
-    async def mark(self) -> bool:
+    async def record(self) -> bool:
         """Commit the mark, and return whether the function may start."""
         if self.is_spent or self._is_released:
             return False

@@ -60,7 +60,7 @@ class ReplaceOptions(EventOptions, total=False):
     revision: Revision | None
 
 
-def cancellation_of(event_id: UUID | str | None, name: str | None) -> outbox.Call:
+def cancellation_of(event_id: UUID | str | None, name: str | None) -> outbox.Statement:
     """Validate the arguments of `cancel`."""
     if (event_id is None) == (name is None):
         raise ContractError("cancel needs either an event ID or name=", pointer="/event_id", rule="missing_field")
@@ -73,7 +73,7 @@ def cancellation_of(event_id: UUID | str | None, name: str | None) -> outbox.Cal
         raise ContractError(message, pointer="/event_id", rule="wrong_type") from None
 
 
-def replacement_of(event: Event, options: ReplaceOptions) -> tuple[UUID, outbox.Call]:
+def replacement_of(event: Event, options: ReplaceOptions) -> tuple[UUID, outbox.Statement]:
     """Validate the arguments of `replace`, and serialize its event."""
     prepared = prepare(event, **options)
     if prepared.name is None:

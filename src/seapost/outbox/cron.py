@@ -73,15 +73,15 @@ class Cron:
         """The first tick after this time."""
         for local in CronSim(self.expression, moment.astimezone(ZoneInfo(self.timezone))):
             # From the second pass of a repeated hour, the library offers a tick of the first pass.
-            if (tick := local.astimezone(UTC)) > moment:
-                return tick
+            if (run_at := local.astimezone(UTC)) > moment:
+                return run_at
         raise ContractError(f"cron {self.expression!r} has no tick in 50 years", pointer="/cron", rule="cron")
 
     def latest(self, due_at: datetime, now: datetime) -> datetime:
         """The last tick from `due_at` up to now."""
         earlier = CronSim(self.expression, now.astimezone(ZoneInfo(self.timezone)), reverse=True)
         guess = next(earlier, due_at).astimezone(UTC)
-        tick = guess if due_at <= guess <= now else due_at
-        while (following := self.after(tick)) <= now:
-            tick = following
-        return tick
+        run_at = guess if due_at <= guess <= now else due_at
+        while (following := self.after(run_at)) <= now:
+            run_at = following
+        return run_at

@@ -33,7 +33,7 @@ class _KnowsPassed(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class RouteVerdict:
     """What becomes of an application's routes.
 
     Attributes:
@@ -59,7 +59,7 @@ async def judge(
     *,
     readers: Readers | None = None,
     keep: bool = False,
-) -> Verdict:
+) -> RouteVerdict:
     """Compare the declared routes with the versions that readers see.
 
     Args:
@@ -76,10 +76,10 @@ async def judge(
             types = sorted({one.event_type for one in passed})
             notes.append(f"{describe(target, {'passed': types})} This version does not get that route.")
             if not keep:
-                return Verdict(declared, notes, notes[-1])
+                return RouteVerdict(declared, notes, notes[-1])
             members = [one for one in members if one not in passed]
     if not moved:
-        return Verdict(members, notes)
+        return RouteVerdict(members, notes)
     current = {**await projection_routes.current(connection, moved), **(await readers(moved) if readers else {})}
     for name in moved:
         named = f"The routes name version {_listed(wanted[name])} of the projection {name}"
@@ -90,12 +90,12 @@ async def judge(
             differs = f"{named}, but its readers see version {current[name]}"
             if not keep or name not in before:
                 refusal = f"{differs}, which would get no more events. Run {_CUTOVER}; it also moves the routes."
-                return Verdict(declared, [*notes, refusal], refusal)
+                return RouteVerdict(declared, [*notes, refusal], refusal)
             members = [one for one in members if name not in projection_versions([one])]
             taken = {one.key()[:3] for one in members}
             members += [one for one in active if name in projection_versions([one]) and one.key()[:3] not in taken]
             notes.append(f"{differs}. They stay with version {_listed(before[name])}; {_MOVES_THEM}")
-    return Verdict(members, notes)
+    return RouteVerdict(members, notes)
 
 
 async def without_replays(connection: Connection, found: list[RouteDifference]) -> list[RouteDifference]:

@@ -13,7 +13,7 @@ from seapost.store.projection_feed import SourceEvent
 
 
 @dataclass(frozen=True, slots=True)
-class Backlog:
+class BacklogSource:
     """A `Source` of these events, which are sorted and in the database of an operator's connection."""
 
     connection: Connection[Any]

@@ -29,7 +29,7 @@ from seapost.projections.semantic_check import CheckResult
 from seapost.store import completeness as store
 from seapost.telemetry import metrics
 from seapost.telemetry.catalog import LogEvent
-from seapost.telemetry.error_details import place_of
+from seapost.telemetry.error_details import location_of
 from seapost.telemetry.logging import get_logger
 
 if TYPE_CHECKING:
@@ -77,7 +77,7 @@ class Proof:
 
 
 @dataclass(frozen=True, slots=True)
-class Comparison:
+class ProofComparison:
     """The result of comparing a version's current state with its last proof (ORD-11 to ORD-14).
 
     Attributes:
@@ -128,7 +128,9 @@ def prove(
     return Proof(dict(document), manifest)
 
 
-def compare(connection: Connection[Any], projection: Projection, *, producers: Sequence[Coverage] = ()) -> Comparison:
+def compare(
+    connection: Connection[Any], projection: Projection, *, producers: Sequence[Coverage] = ()
+) -> ProofComparison:
     """Compare a version with its last proof, in a read-only transaction of its own.
 
     A semantic check that raises makes the answer `unverified` with the reason `guard_unavailable` (ORD-14). A
@@ -145,7 +147,7 @@ def compare(connection: Connection[Any], projection: Projection, *, producers: S
     if found["projectionCompleteness"] == COMPLETE and (is_changed or not all(one["isCovered"] for one in producers)):
         found |= {"snapshotCurrency": "stale", "projectionCompleteness": "unknown"}
     as_of: dict[str, str] = found["completenessAsOf"] or {}
-    return Comparison(
+    return ProofComparison(
         verification_state=found["verificationState"],
         snapshot_currency=found["snapshotCurrency"],
         completeness=found["projectionCompleteness"],
@@ -180,7 +182,7 @@ def _semantic(connection: Connection[Any], projection: Projection) -> dict[str, 
         with connection.transaction():
             checked = _NO_CHECK_RESULT if check is None else check(connection)
     except Exception as error:
-        raised = f"{type(error).__name__} at {place_of(error) or name}"  # its message may quote a row
+        raised = f"{type(error).__name__} at {location_of(error) or name}"  # its message may quote a row
         raise InvalidSetting(f"The semantic check of {projection.target.name} could not be run: {raised}.") from error
     return {
         "id": name,

@@ -6,7 +6,7 @@ from typing import Any
 
 from psycopg import Connection
 
-from seapost.database.statement_monitor import Scope
+from seapost.database.statement_monitor import ChangeScope
 from seapost.inbox.failures import TransactionLost
 from seapost.inbox.handlers.handler import require_finished
 from seapost.inbox.link import Link, PsycopgTransaction, require_committed
@@ -38,7 +38,7 @@ def guarded_transaction(
             result = mutation(connection, *arguments)
             require_finished(result)
             opened.flush()
-        if link.monitor.scope > Scope.DATA:
+        if link.monitor.scope > ChangeScope.DATA:
             run_blocking(guard.restore(at_commit=False))
             if store.committed_at(connection) != started_at:
                 raise TransactionLost

@@ -12,7 +12,7 @@ from psycopg import Connection
 
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.store import projections as store
-from seapost.store.projections import Advance, AggregateKey, Awaited, Gap
+from seapost.store.projections import AggregateKey, Awaited, Gap, RevisionAdvance
 
 
 class Successors:
@@ -53,7 +53,9 @@ class Successors:
         return found is not None and found.is_delayed
 
 
-def advances(met: Mapping[AggregateKey, int], applied: Iterable[tuple[AggregateKey, int, UUID]]) -> list[Advance]:
+def advances(
+    met: Mapping[AggregateKey, int], applied: Iterable[tuple[AggregateKey, int, UUID]]
+) -> list[RevisionAdvance]:
     """How far each aggregate moved, given the aggregate, revision and ID of each applied event in order."""
     last: dict[AggregateKey, tuple[int, UUID]] = {}
     passed: dict[AggregateKey, tuple[int, int]] = {}
@@ -63,4 +65,4 @@ def advances(met: Mapping[AggregateKey, int], applied: Iterable[tuple[AggregateK
             count, total = passed.get(key, (0, 0))
             passed[key] = (count + len(between), total + (before + revision) * len(between) // 2)
         last[key] = (revision, event_id)
-    return [Advance(key, met[key], *moved, *passed.get(key, (0, 0))) for key, moved in last.items()]
+    return [RevisionAdvance(key, met[key], *moved, *passed.get(key, (0, 0))) for key, moved in last.items()]

@@ -43,7 +43,7 @@ from seapost.projections.batch_reader import (
 from seapost.projections.changes import unregistered_types
 from seapost.store import completeness
 from seapost.store import projection_feed as store
-from seapost.store.projection_feed import FIRST, Slot, SourceEvent
+from seapost.store.projection_feed import FIRST, FeedShard, SourceEvent
 
 if TYPE_CHECKING:
     from seapost.projections.projection import Projection
@@ -65,7 +65,7 @@ class Source(Protocol):
 
 
 @runtime_checkable
-class Sealed(Protocol):
+class ArchivedSource(Protocol):
     """A source that consists of archives."""
 
     @property
@@ -74,7 +74,7 @@ class Sealed(Protocol):
         ...
 
 
-class Progress(NamedTuple):
+class RebuildProgress(NamedTuple):
     """The progress of a rebuild.
 
     Attributes:
@@ -207,7 +207,7 @@ class Rebuild:
         self._counts = _Counts()
         self._started = 0.0
 
-    def run(self, progress: Callable[[Progress], None] | None = None) -> RebuildReport:
+    def run(self, progress: Callable[[RebuildProgress], None] | None = None) -> RebuildReport:
         """Apply the source's events until no more can be applied.
 
         Raises:
@@ -244,7 +244,7 @@ class Rebuild:
             return self._build(pool, token, expected, progress)
 
     def _build(
-        self, pool: SyncPool, token: UUID, expected: int, progress: Callable[[Progress], None] | None
+        self, pool: SyncPool, token: UUID, expected: int, progress: Callable[[RebuildProgress], None] | None
     ) -> RebuildReport:
         settings = self._settings
         feeders = [
@@ -252,7 +252,7 @@ class Rebuild:
                 self._projection,
                 pool,
                 token,
-                slot=Slot(number, settings.workers),
+                slot=FeedShard(number, settings.workers),
                 batch=settings.batch,
                 on_poison=settings.on_poison,
             )
@@ -295,7 +295,12 @@ class Rebuild:
     def _unread_archives(self, connection: Connection[Any]) -> tuple[str, ...]:
         """Those with purged events that the version lacks, and those beyond the horizon that no source has read."""
         target = self._projection.target
-        given = {digest for source in self._sources if isinstance(source, Sealed) for digest in source.manifest_digests}
+        given = {
+            digest
+            for source in self._sources
+            if isinstance(source, ArchivedSource)
+            for digest in source.manifest_digests
+        }
         forgotten = [
             one.name
             for one in completeness.forgotten(connection, kinds=[" ".join(pair) for pair in self._projection.pairs])
@@ -385,7 +390,7 @@ class Rebuild:
         results = [one.result() for one in running]
         return _Pass(sum(one.applied for one in results), sum(one.waiting for one in results))
 
-    def _report_progress(self, progress: Callable[[Progress], None] | None, first: int, expected: int) -> None:
+    def _report_progress(self, progress: Callable[[RebuildProgress], None] | None, first: int, expected: int) -> None:
         if progress is not None:
             applied = self._counts.applied
-            progress(Progress(first + applied, expected, applied / max(1e-9, time.monotonic() - self._started)))
+            progress(RebuildProgress(first + applied, expected, applied / max(1e-9, time.monotonic() - self._started)))

@@ -40,10 +40,10 @@ class Rerouting:
     is_routed: bool
     notes: tuple[str, ...] = ()
 
-    def lines(self, place: str) -> list[str]:
+    def lines(self, location: str) -> list[str]:
         """What to tell the operator."""
         done = [] if self.definition is None else [f"activated delivery set {self.definition.delivery_set_version}"]
-        return [f"{place} {words}" for words in (*done, *self.notes)]
+        return [f"{location} {words}" for words in (*done, *self.notes)]
 
 
 def reroute(connection: Connection[Any], projection: Projection, *, actor: str, activate: bool = True) -> Rerouting:

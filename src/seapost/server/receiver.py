@@ -27,11 +27,11 @@ from fastapi import FastAPI, Request, Response
 from fastapi.exceptions import RequestValidationError
 from starlette.exceptions import HTTPException
 
-from seapost.contracts.canonical import Limits, parse
+from seapost.contracts.canonical import DocumentLimits, parse
 from seapost.database.sqlstates import is_unavailable
 from seapost.inbox.receipts.reading import ReceiptReadRequest
 from seapost.inbox.receiving.receive import Receiving
-from seapost.inbox.receiving.versions import Versions, by_place
+from seapost.inbox.receiving.versions import Versions, by_consumer
 from seapost.model.errors import ContractError, InvalidSetting, InvalidToken, SwitchUnderWay
 from seapost.server.body import read_body
 from seapost.server.openapi import describe
@@ -67,7 +67,7 @@ Lifespan = Callable[[FastAPI], AbstractAsyncContextManager[None]]
 
 
 @dataclass(frozen=True, slots=True)
-class ReceiverSettings:
+class RequestLimits:
     """Request limits of the receiver.
 
     Attributes:
@@ -106,7 +106,7 @@ class _Receiver:
         self,
         receivings: Mapping[tuple[str, str], Versions],
         verifier: TokenVerifier | None,
-        settings: ReceiverSettings,
+        settings: RequestLimits,
     ) -> None:
         self._receivings = receivings
         self._verifier = verifier
@@ -222,7 +222,7 @@ class _Receiver:
 
     async def _read(self, _slot: Slot, claims: TokenClaims | None, body: bytes) -> bytes:
         try:
-            parse(body, limits=Limits(bytes_max=RECEIPT_BODY_BYTES_MAX, depth_max=2))
+            parse(body, limits=DocumentLimits(bytes_max=RECEIPT_BODY_BYTES_MAX, depth_max=2))
             request = ReceiptReadRequest.decode(body)
         except ContractError as error:
             raise Refusal(HTTPStatus.BAD_REQUEST, "invalid-request", str(error)) from None
@@ -281,7 +281,7 @@ def create_app(
     receivings: Iterable[Receiving],
     *,
     verifier: TokenVerifier | None,
-    settings: ReceiverSettings | None = None,
+    settings: RequestLimits | None = None,
     lifespan: Lifespan | None = None,
     has_metrics: bool = True,
 ) -> FastAPI:
@@ -296,10 +296,10 @@ def create_app(
         InvalidSetting: there is no inbox, or two share a destination and consumer without being versions of one
             projection.
     """
-    by_name = by_place(receivings)
+    by_name = by_consumer(receivings)
     if not by_name:
         raise InvalidSetting("A receiver must have at least one inbox.")
-    receiver = _Receiver(by_name, verifier, settings or ReceiverSettings())
+    receiver = _Receiver(by_name, verifier, settings or RequestLimits())
     app = FastAPI(
         title="Seapost receiver",
         version=metrics.release(),

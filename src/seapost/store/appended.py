@@ -21,7 +21,7 @@ _EVENTS: Final = """
 
 
 @dataclass(frozen=True, slots=True)
-class StoredEvent:
+class AppendedRow:
     """The canonical bytes of an event, and the status of each delivery by destination."""
 
     envelope: bytes
@@ -30,7 +30,7 @@ class StoredEvent:
     is_cancelled: bool
 
 
-def events(connection: psycopg.Connection[Any], *, event_type: str, schema_version: str) -> list[StoredEvent]:
+def events(connection: psycopg.Connection[Any], *, event_type: str, schema_version: str) -> list[AppendedRow]:
     """Up to 10,000 events of this type and schema version that the current transaction can see, oldest first."""
     rows = call(connection, _EVENTS, (event_type, schema_version, EVENTS_MAX))
-    return [StoredEvent(*row) for row in rows]
+    return [AppendedRow(*row) for row in rows]

@@ -18,7 +18,7 @@ cross join lateral (
 where strpos(e.text, %s) > 0"""
 
 
-class Message(NamedTuple):
+class CeleryMessage(NamedTuple):
     """A retry has the `kind` and `task_id` of the call that stored it."""
 
     kind: str
@@ -26,7 +26,7 @@ class Message(NamedTuple):
     is_retry: bool
 
 
-async def messages(connection: AsyncConnection[Any], event_ids: list[UUID]) -> dict[UUID, Message]:
+async def messages(connection: AsyncConnection[Any], event_ids: list[UUID]) -> dict[UUID, CeleryMessage]:
     """Those of these events that are calls of Celery's tasks."""
     rows = await call_async(connection, _MESSAGES, (event_ids, TYPE_PREFIX, f'"task":"{CELERY_PREFIX}'))
-    return {row[0]: Message(*row[1:]) for row in rows}
+    return {row[0]: CeleryMessage(*row[1:]) for row in rows}

@@ -62,7 +62,7 @@ class Produced(NamedTuple):
     archive: NamedArchive | None
 
 
-class Accepted(NamedTuple):
+class IngestedEvent(NamedTuple):
     """An event from another database."""
 
     event_id: UUID
@@ -145,10 +145,12 @@ def produced(connection: psycopg.Connection[Any], *, kinds: Sequence[str], after
 
 def accepted(
     connection: psycopg.Connection[Any], *, target: ProjectionTarget, after: UUID, limit: int
-) -> list[Accepted]:
+) -> list[IngestedEvent]:
     """The next events of the version's types that came from other databases, in ID order."""
     rows = call(connection, _ACCEPTED, (target.name, target.version, after, limit))
-    return [Accepted(id_, type_, AggregateKey(*key), revision, waived) for id_, type_, *key, revision, waived in rows]
+    return [
+        IngestedEvent(id_, type_, AggregateKey(*key), revision, waived) for id_, type_, *key, revision, waived in rows
+    ]
 
 
 def known(connection: psycopg.Connection[Any], *, event_ids: Sequence[UUID]) -> dict[UUID, bool]:
@@ -156,7 +158,9 @@ def known(connection: psycopg.Connection[Any], *, event_ids: Sequence[UUID]) -> 
     return {event_id: is_own for event_id, is_own in call(connection, _KNOWN, (UuidArray(event_ids),))}  # noqa: C416
 
 
-def lost(connection: psycopg.Connection[Any], *, target: ProjectionTarget, events: Sequence[Accepted]) -> set[UUID]:
+def lost(
+    connection: psycopg.Connection[Any], *, target: ProjectionTarget, events: Sequence[IngestedEvent]
+) -> set[UUID]:
     """Of these events, which a producer does not have, those that its own records show it has lost."""
     if not events:
         return set()
@@ -220,8 +224,8 @@ def _columns(gaps: Sequence[Gap]) -> tuple[object, ...]:
 def revision_types(connection: psycopg.Connection[Any], *, gaps: Sequence[Gap], limit: int) -> list[UnroutedRevision]:
     """A producer's events in each gap, up to the first revision that it does not know."""
     rows = call(connection, _REVISION_TYPES, (*_columns(gaps), limit))
-    places = {place: gap.key for place, gap in enumerate(gaps, start=1)}
-    return [UnroutedRevision(*places[place], revision, event_type) for place, revision, event_type in rows]
+    keys = {position: gap.key for position, gap in enumerate(gaps, start=1)}
+    return [UnroutedRevision(*keys[position], revision, event_type) for position, revision, event_type in rows]
 
 
 def envelopes(connection: psycopg.Connection[Any], *, event_ids: Sequence[UUID]) -> list[tuple[UUID, bytes]]:

@@ -21,7 +21,7 @@ _REPLACE: Final = "select seapost.outbox_append_named_v1(%s, %s, cast(%s as time
 _CANCEL: Final = "select seapost.outbox_cancel_v1(cast(%s as uuid), cast(%s as text))"
 
 
-class Call(NamedTuple):
+class Statement(NamedTuple):
     """A statement that returns one value, for any driver."""
 
     query: LiteralString
@@ -32,7 +32,7 @@ class Call(NamedTuple):
         return self.query % tuple(f"{prefix}{number}" for number in range(1, len(self.arguments) + 1))
 
 
-class Batch(NamedTuple):
+class AppendArguments(NamedTuple):
     """The arguments of `seapost.outbox_append_prepared_v4`. `names` is None unless an event has one."""
 
     envelopes: list[bytes]
@@ -44,34 +44,34 @@ class Batch(NamedTuple):
     names: list[str | None] | None = None
 
 
-def named_append(batch: Batch) -> Call:
+def named_append(batch: AppendArguments) -> Statement:
     """Appends a batch that has names, and returns how many events were new."""
-    return Call(_APPEND_WITH_NAMES, (*batch[:3], batch.names))
+    return Statement(_APPEND_WITH_NAMES, (*batch[:3], batch.names))
 
 
-def replacement(envelope: bytes, name: str, not_before: datetime | None, generated: int) -> Call:
+def replacement(envelope: bytes, name: str, not_before: datetime | None, generated: int) -> Statement:
     """Appends an event in place of the waiting one of its name, and returns what became of that one."""
-    return Call(_REPLACE, (envelope, name, not_before, generated))
+    return Statement(_REPLACE, (envelope, name, not_before, generated))
 
 
-def cancellation(event_id: UUID | None, name: str | None) -> Call:
+def cancellation(event_id: UUID | None, name: str | None) -> Statement:
     """Cancels an event by its ID or name, and returns what became of it."""
-    return Call(_CANCEL, (event_id, name))
+    return Statement(_CANCEL, (event_id, name))
 
 
-def run(connection: psycopg.Connection[Any], statement: Call) -> Any:  # noqa: ANN401 - a value of the driver
+def run(connection: psycopg.Connection[Any], statement: Statement) -> Any:  # noqa: ANN401 - a value of the driver
     """The value of a statement."""
     with translated_cause():
         return call(connection, *statement)[0][0]
 
 
-async def run_async(connection: psycopg.AsyncConnection[Any], statement: Call) -> Any:  # noqa: ANN401 - as in `run`
+async def run_async(connection: psycopg.AsyncConnection[Any], statement: Statement) -> Any:  # noqa: ANN401 - as in `run`
     """The same as `run`, on an async connection."""
     with translated_cause():
         return (await call_async(connection, *statement))[0][0]
 
 
-def append(connection: psycopg.Connection[Any], batch: Batch) -> int:
+def append(connection: psycopg.Connection[Any], batch: AppendArguments) -> int:
     """Store events with their deliveries in the connection's transaction; return how many were new (APP-01..05).
 
     The caller has validated the envelopes.
@@ -81,20 +81,20 @@ def append(connection: psycopg.Connection[Any], batch: Batch) -> int:
     return run(connection, _append(batch))
 
 
-async def append_async(connection: psycopg.AsyncConnection[Any], batch: Batch) -> int:
+async def append_async(connection: psycopg.AsyncConnection[Any], batch: AppendArguments) -> int:
     """The same as `append`, on an async connection."""
     return await run_async(connection, _append(batch))
 
 
-def _append(batch: Batch) -> Call:
-    return named_append(batch) if batch.names else Call(_APPEND, (ByteaArray(batch.envelopes), *batch[1:-1]))
+def _append(batch: AppendArguments) -> Statement:
+    return named_append(batch) if batch.names else Statement(_APPEND, (ByteaArray(batch.envelopes), *batch[1:-1]))
 
 
 def ingest(connection: psycopg.Connection[Any], arguments: Sequence[object]) -> UUID | None:
     """Store the event of a foreign message and return its ID; None if the message has been ingested before."""
-    return run(connection, Call(INGEST, tuple(arguments)))
+    return run(connection, Statement(INGEST, tuple(arguments)))
 
 
 async def ingest_async(connection: psycopg.AsyncConnection[Any], arguments: Sequence[object]) -> UUID | None:
     """The same as `ingest`, on an async connection."""
-    return await run_async(connection, Call(INGEST, tuple(arguments)))
+    return await run_async(connection, Statement(INGEST, tuple(arguments)))

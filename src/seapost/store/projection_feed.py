@@ -53,7 +53,7 @@ class SourceEvent(NamedTuple):
     digest: bytes
 
 
-class Slot(NamedTuple):
+class FeedShard(NamedTuple):
     """One feeder's shard: the aggregates that hash to `number` of `slots`."""
 
     number: int
@@ -91,7 +91,7 @@ def feed(
     token: UUID,
     after: UUID,
     limit: int,
-    slot: Slot,
+    slot: FeedShard,
     is_bounded: bool = False,
 ) -> list[SourceEvent]:
     """The next unpurged events for which this version has no receipt, in ID order.

@@ -9,7 +9,7 @@ from seapost.model.delivery_set import Member
 from seapost.model.latest_receipt import LatestReceipt
 from seapost.store import delivery_set
 from seapost.store.calls import call_async
-from seapost.store.redelivery import Connection, RouteRecord
+from seapost.store.redelivery import Connection, DestinationRoute
 
 
 class State(NamedTuple):
@@ -23,7 +23,7 @@ class State(NamedTuple):
     checked_member_ids: list[int]
 
 
-class StoredReceipt(NamedTuple):
+class ConsumerReceiptRow(NamedTuple):
     """A receipt in the consumer's database."""
 
     event_id: UUID
@@ -64,7 +64,7 @@ async def events(connection: Connection, event_ids: Sequence[UUID]) -> dict[UUID
     return {event_id: None if key is None else (key, revision) for event_id, key, revision in rows}
 
 
-async def receipts(consumer: Connection, route: RouteRecord, *, after: UUID) -> list[StoredReceipt]:
+async def receipts(consumer: Connection, route: DestinationRoute, *, after: UUID) -> list[ConsumerReceiptRow]:
     """The next receipts of the route's consumer; none at the end."""
     rows = await call_async(
         consumer,
@@ -73,4 +73,4 @@ async def receipts(consumer: Connection, route: RouteRecord, *, after: UUID) -> 
         " where consumer = %s and event_id > %s order by event_id limit 1000",
         ("@".join(part for part in route.owner if part is not None), after),  # the key of `Projection`
     )
-    return [StoredReceipt(*row) for row in rows]
+    return [ConsumerReceiptRow(*row) for row in rows]

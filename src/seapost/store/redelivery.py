@@ -10,9 +10,9 @@ from psycopg import AsyncConnection
 from psycopg.types.json import Jsonb
 
 from seapost.model.errors import InvalidArgument, UnknownDelivery
-from seapost.model.marks import IN_DOUBT, IN_DOUBT_IF_OLD
 from seapost.model.outcome import RETRYABLE_CODES
 from seapost.model.redelivery import JobKind, Problem, RedeliveryJob
+from seapost.model.reference_labels import IN_DOUBT, IN_DOUBT_IF_OLD
 from seapost.model.task_names import TYPE_PREFIXES
 from seapost.store.calls import call_async, records_async
 
@@ -24,7 +24,7 @@ _JOBS: Final = (
 )
 
 
-class Scope(NamedTuple):
+class RedeliveryScope(NamedTuple):
     """What a job selects, and as of when."""
 
     kind: JobKind
@@ -54,7 +54,7 @@ class Candidate(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class RouteRecord:
+class DestinationRoute:
     """A route to a destination in one delivery set."""
 
     member_id: int
@@ -190,13 +190,13 @@ async def now(connection: Connection) -> datetime:
     return (await call_async(connection, "select seapost.clock_now()"))[0][0]
 
 
-async def page(connection: Connection, scope: Scope, *, after: UUID, limit: int) -> list[UUID]:
+async def page(connection: Connection, scope: RedeliveryScope, *, after: UUID, limit: int) -> list[UUID]:
     """The next events to examine; none at the end."""
     query = "select seapost.redelivery_page_v1(%s, %s, %s, %s, %s::int)"
     return (await call_async(connection, query, (*scope.arguments(), after, limit)))[0][0]
 
 
-async def candidates(connection: Connection, scope: Scope, event_ids: list[UUID]) -> list[Candidate]:
+async def candidates(connection: Connection, scope: RedeliveryScope, event_ids: list[UUID]) -> list[Candidate]:
     """The deliveries of these events that match the selection, in event order."""
     query = """
     select c.*, case when c.event_type ^@ any (%s::text[]) then (
@@ -208,7 +208,7 @@ async def candidates(connection: Connection, scope: Scope, event_ids: list[UUID]
 
 async def start(
     connection: Connection,
-    scope: Scope,
+    scope: RedeliveryScope,
     *,
     key: str,
     preview: Mapping[str, object],
@@ -247,11 +247,11 @@ async def step(
     )
 
 
-async def routes(connection: Connection, destination: str) -> list[RouteRecord]:
+async def routes(connection: Connection, destination: str) -> list[DestinationRoute]:
     """The routes to a destination in every delivery set."""
     return await records_async(
         connection,
-        RouteRecord,
+        DestinationRoute,
         "select member_id, delivery_set_definition_digest as definition_digest, event_type, schema_version,"
         " expected_receipt_type as receipt_type, expected_receipt_schema_version as receipt_version,"
         " consumer_name, projection_name, projection_version, status = 'active' as is_active"
@@ -278,7 +278,7 @@ async def former_routes(connection: Connection, destination: str) -> set[tuple[s
     return {tuple(row) for row in await call_async(connection, query, (destination,))}
 
 
-async def compare(consumer: Connection, route: RouteRecord, digests: Mapping[UUID, bytes]) -> dict[UUID, str]:
+async def compare(consumer: Connection, route: DestinationRoute, digests: Mapping[UUID, bytes]) -> dict[UUID, str]:
     """The events without a matching receipt in the consumer's database, each with the kind of difference."""
     rows = await call_async(
         consumer,

@@ -20,7 +20,7 @@ Progress = Literal["idle", "more", "full", "moved"]
 
 
 @dataclass(slots=True)
-class Batch:
+class FetchedMessages:
     """Fetched messages, sorted for `take`. A kind is an event type, a space and a schema version.
 
     Attributes:
@@ -152,7 +152,13 @@ async def resume(
 
 
 async def take(
-    connection: Connection, stream: str, batch: Batch, *, lag: int | None, behind: timedelta | None, backlog_max: int
+    connection: Connection,
+    stream: str,
+    batch: FetchedMessages,
+    *,
+    lag: int | None,
+    behind: timedelta | None,
+    backlog_max: int,
 ) -> Progress:
     """Store a batch, and append the releasable events to the outbox. All that the broker had `behind` ago is read."""
     arguments = (

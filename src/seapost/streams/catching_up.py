@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from seapost.transport.brokers.interface import Backlog
+from seapost.transport.brokers.interface import SubscriptionBacklog
 
 STUCK_SECONDS: Final = 120.0
 """A partition that stands still while intake waits this long is given up: its broker may be gone, and a Kafka group
@@ -20,21 +20,21 @@ class CatchingUp:
     def __init__(self) -> None:
         self.read_at: float | None = None
         self.waited_seconds = 0.0
-        self._goal: Backlog | None = None
+        self._goal: SubscriptionBacklog | None = None
         self._still_since: dict[tuple[int, tuple[int, float]], float] = {}
 
-    def observe(self, backlog: Backlog) -> None:
+    def observe(self, backlog: SubscriptionBacklog) -> None:
         """Take the latest measurement."""
         goal, waited = self._goal or backlog, self.waited_seconds
         self._still_since = {one: self._still_since.get(one, waited) for one in backlog.spans.items()}
         unread = [
-            (place, end, goal.spans.get(partition, (0, 0))[1])
-            for (partition, (place, end)), since in self._still_since.items()
-            if place < end and waited - since < STUCK_SECONDS
+            (position, end, goal.spans.get(partition, (0, 0))[1])
+            for (partition, (position, end)), since in self._still_since.items()
+            if position < end and waited - since < STUCK_SECONDS
         ]
         if not unread:
             self.read_at, goal = backlog.at, backlog
-        elif all(place >= wanted for place, _, wanted in unread):
+        elif all(position >= wanted for position, _, wanted in unread):
             self.read_at, goal = goal.at, backlog
         elif any(end < wanted for _, end, wanted in unread):  # out of reach, as after a wipe
             goal = backlog

@@ -21,7 +21,7 @@ from seapost.contracts.envelope import open_envelope
 from seapost.contracts.identifiers import read_timestamp
 from seapost.model.delivery import Claim
 from seapost.model.errors import SeapostError
-from seapost.store.streams import Batch
+from seapost.store.streams import FetchedMessages
 from seapost.transport.brokers.interface import CONTENT_TYPE, Message
 from seapost.transport.token import key_id
 
@@ -75,7 +75,7 @@ class _Manifest(BaseModel):
         return self
 
 
-class Writer:
+class MessageWriter:
     """Builds and signs the messages of one stream."""
 
     def __init__(self, stream: str, key: Ed25519PrivateKey) -> None:
@@ -121,15 +121,15 @@ class Reader:
         self._addressees = {None, EVERYONE, subscriber}
         self._stream, self._keys = stream, {key_id(key): key for key in keys}
 
-    def read(self, messages: Iterable[Message]) -> Batch:
+    def read(self, messages: Iterable[Message]) -> FetchedMessages:
         """Sort messages into events, manifests and rejections. Drop what was republished for another subscriber."""
-        batch = Batch()
+        batch = FetchedMessages()
         for message in messages:
             if message.headers.get(FOR) in self._addressees and (reason := self._add(batch, message)):
                 batch.rejected.append((message.body, reason, json.dumps(message.all_headers())))
         return batch
 
-    def _add(self, batch: Batch, message: Message) -> str | None:
+    def _add(self, batch: FetchedMessages, message: Message) -> str | None:
         kind, body = message.headers.get(KIND, ""), message.body
         name, _, signature = message.headers.get(SIGNATURE, "").partition(".")
         try:

@@ -16,11 +16,11 @@ from seapost.contracts.receipt_registry import PUBLISH_RECEIPT
 from seapost.dispatcher.session import Pool
 from seapost.model.delivery import Claim
 from seapost.model.failure import Blame, Failure
-from seapost.model.marks import SENT
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
+from seapost.model.reference_labels import SENT
 from seapost.store import streams as store
 from seapost.store.streams import Purpose
-from seapost.streams.messages import Entry, Writer
+from seapost.streams.messages import Entry, MessageWriter
 from seapost.streams.session import Runner
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
@@ -59,7 +59,7 @@ class Publisher(BaseTransport):
     def __init__(self, pool: Pool, broker: Broker, key: Ed25519PrivateKey, options: PublisherOptions) -> None:
         self._broker = broker
         self._destination, self._stream, self._producer, self._heartbeat_seconds = options
-        self._writer = Writer(options.stream, key)
+        self._writer = MessageWriter(options.stream, key)
         self._runner = Runner(pool, options.stream)
         self._recorded = asyncio.Event()
         self._is_open = self._is_closing = False
@@ -135,8 +135,8 @@ class Publisher(BaseTransport):
         """Publish the first message of every run, then the second, and so on. A failure or a slow broker ends that."""
         results: dict[int, Confirmed | Unconfirmed] = {}
         started_at, spent = time.monotonic(), 0.0
-        for place in range(max(map(len, runs), default=0)):
-            due = dict(run[place] for run in runs if place < len(run))
+        for position in range(max(map(len, runs), default=0)):
+            due = dict(run[position] for run in runs if position < len(run))
             answers = await self._broker.publish(list(due.values()), timeout_seconds=seconds - spent)
             results.update(zip(due, answers, strict=True))
             spent = time.monotonic() - started_at

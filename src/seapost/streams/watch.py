@@ -21,7 +21,7 @@ _MAY_END: Final = frozenset[State]({"stopped", "paused", "blocked", "silent", "r
 _LOG: Final = get_logger("seapost.streams")
 
 
-class Watch:
+class SubscriptionWatch:
     """What one process has logged about a subscription."""
 
     def __init__(self, stream: str) -> None:

@@ -10,7 +10,7 @@ from psycopg import Connection, ProgrammingError
 from psycopg.pq import TransactionStatus
 
 from seapost.database.sqlstates import causes_of
-from seapost.store.outbox import Call
+from seapost.store.outbox import Statement
 from seapost.tasks import sessions
 from seapost.tasks.steps import COMMITS, NESTED, Refuse
 from seapost.tasks.task import library_of
@@ -55,7 +55,7 @@ class BlockingSession(_Session):
             _require_allowed(error, refuse)
             raise
 
-    def run(self, statement: Call) -> Any:
+    def run(self, statement: Statement) -> Any:
         """If it can, past SQLAlchemy, which takes longer over this statement than the server does."""
         if self._library == "sqlalchemy":
             own = _current(self._session)
@@ -65,14 +65,14 @@ class BlockingSession(_Session):
                 return sessions.run("psycopg", driver, statement)
         return sessions.run(self._library, self._session, statement)
 
-    def read(self, statement: Call) -> Any:
+    def read(self, statement: Statement) -> Any:
         was_idle, found = self._is_idle(), sessions.run(self._library, self._session, statement)
         if was_idle:
             self._session.commit()
         return found
 
 
-class AsyncSession(_Session):
+class AsyncDriverSession(_Session):
     """An `AsyncStepSession`. With asyncpg, only a block can commit."""
 
     def __init__(self, session: object, verb: str) -> None:
@@ -96,8 +96,8 @@ class AsyncSession(_Session):
             else:
                 with ExitStack() as guarded:
 
-                    def enter(plain: object) -> None:
-                        guarded.enter_context(_guard(plain, refuse))
+                    def enter(synchronous: object) -> None:
+                        guarded.enter_context(_guard(synchronous, refuse))
 
                     await _current(session).run_sync(enter)
                     yield
@@ -108,10 +108,10 @@ class AsyncSession(_Session):
             _require_allowed(error, refuse)
             raise
 
-    async def run(self, statement: Call) -> Any:
+    async def run(self, statement: Statement) -> Any:
         return await sessions.run_async(self._library, self._session, statement)
 
-    async def read(self, statement: Call) -> Any:
+    async def read(self, statement: Statement) -> Any:
         was_idle, found = self._is_idle(), await self.run(statement)
         if was_idle and self._library != "asyncpg":
             await self._session.commit()

@@ -30,16 +30,16 @@ class _LibraryHandler(logging.Handler):
     @override
     def emit(self, record: logging.LogRecord) -> None:
         """Log the record's source location, without its message."""
-        place = f"{record.module}:{record.funcName}:{record.lineno}"
+        location = f"{record.module}:{record.funcName}:{record.lineno}"
         quoted = (one for one in record.args or () if isinstance(one, BaseException))
         error = record.exc_info[1] if record.exc_info else next(quoted, None)
-        fields: dict[str, object] = {"library": record.name, "place": place, "exc_info": error}
+        fields: dict[str, object] = {"library": record.name, "place": location, "exc_info": error}
         if shows_messages():
             fields["message"] = message_of(record.getMessage())
         if record.levelno >= logging.ERROR:
             self._logger.error(LogEvent.LIBRARY_ERROR, **fields)
             return
-        kind, now = (place, type(error)), time.monotonic()
+        kind, now = (location, type(error)), time.monotonic()
         quiet_until, suppressed = self._repeats.get(kind, (now, 0))
         if now < quiet_until:
             self._repeats[kind] = quiet_until, suppressed + 1

@@ -19,7 +19,7 @@ WAIT_SHARE: Final = 0.01
 FLUSH_SECONDS_MAX: Final = 3.0
 
 
-class Relay:
+class RecordRelay:
     """A bounded queue. Callers wait for a hundredth of their time at most, so quick handlers see a record at once."""
 
     def __init__(self) -> None:
@@ -78,7 +78,7 @@ def _outside_job() -> Context:
     return context
 
 
-RELAY: Final = Relay()
+RELAY: Final = RecordRelay()
 atexit.register(RELAY.flush)
 if hasattr(os, "fork"):
     os.register_at_fork(after_in_child=RELAY.reset)

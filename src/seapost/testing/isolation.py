@@ -11,7 +11,7 @@ from typing import Any, Final, Protocol, cast, runtime_checkable
 import psycopg
 
 from seapost.inbox.drivers import AsyncTransactions, Transactions
-from seapost.inbox.handlers.metadata import stand_in_call
+from seapost.inbox.handlers.metadata import stand_in_job
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import required_link
 from seapost.model.errors import InvalidSetting
@@ -85,7 +85,7 @@ async def require_test_database(inbox: Inbox, databases: Sequence[TestDatabase],
         return
     require_this_loop(inbox)
     try:
-        with stand_in_call():
+        with stand_in_job():
             names = adapter.database_names() if isinstance(adapter, _Configured) else set[str]()
         if foreign := {name for name in names if not any(_is_allowed(name, one) for one in databases)}:
             problem = f"uses the database {min(foreign)!r}, which is not a test database"
@@ -116,7 +116,7 @@ async def _appears(adapter: Transactions | AsyncTransactions, databases: Sequenc
 
     def probe() -> bool:
         try:
-            with stand_in_call(), adapter.open() as opened:
+            with stand_in_job(), adapter.open() as opened:
                 return _is_listed(store.committed_at(cast("Any", required_link(opened).connection)), databases)
         finally:
             adapter.retire()

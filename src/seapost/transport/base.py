@@ -20,7 +20,7 @@ class BaseTransport(ABC):
         reports: whether `deliver` calls `on_progress` during a slow call.
         batch_sizes: for each event type that its consumer starts in batches, their size.
         occupancies: of the other event types, if its consumer is in this process.
-        marks_starts: its consumer is in this process, and obeys `Claim.start`.
+        records_starts: its consumer is in this process, and obeys `Claim.start`.
         lookup: asks the consumer for a receipt.
         on_resend: to call when an operator has asked for deliveries to be sent again.
     """
@@ -28,7 +28,7 @@ class BaseTransport(ABC):
     reports = True
     batch_sizes: Mapping[str, int] = MappingProxyType({})
     occupancies: Occupancies = MappingProxyType({})
-    marks_starts = False
+    records_starts = False
     lookup: ReceiptLookup | None = None
     on_resend: Callable[[], None] | None = None
 

@@ -50,5 +50,5 @@ def with_last_attempts(request: DeliveryRequest, text: str) -> DeliveryRequest:
     if not _MASK.fullmatch(text):
         return request
     mask = int(text, 16)
-    marked = (one._replace(is_last_attempt=bool(mask >> at & 1)) for at, one in enumerate(request.deliveries))
-    return replace(request, deliveries=tuple(marked))
+    flagged = (one._replace(is_last_attempt=bool(mask >> at & 1)) for at, one in enumerate(request.deliveries))
+    return replace(request, deliveries=tuple(flagged))

@@ -20,13 +20,13 @@ from typing import TYPE_CHECKING, Final, Self, override
 from urllib.parse import urlsplit
 
 from seapost.contracts.receipt_registry import DISPATCHER_RECEIPTS
-from seapost.model.causes import SKIPPED, holds_line
+from seapost.model.causes import SKIPPED, blocks_serial_queue
 from seapost.model.delivery import Claim
 from seapost.model.errors import AddressRefused, ContractError, InvalidSetting
 from seapost.model.extras import require_extras
 from seapost.model.failure import Blame, Failure
-from seapost.model.marks import ROLLED_BACK, SENT, STALLED
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
+from seapost.model.reference_labels import ROLLED_BACK, SENT, STALLED
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport import progress_wire, token
@@ -133,7 +133,7 @@ class HttpTransport(BaseTransport):
         self._signer = signer
         self._limits = limits
         self._learned = RequestLimit()
-        self._last_hold: Retryable | None = None
+        self._last_pause: Retryable | None = None
         self._client: Client
         if transport is None:
             require_extras("HttpTransport", "remote")
@@ -170,38 +170,38 @@ class HttpTransport(BaseTransport):
         self, claims: Sequence[Claim], *, timeout_seconds: float, on_progress: OnProgress | None = None
     ) -> Sequence[Outcome]:
         """One outcome for each claim, in order, within `timeout_seconds`; never raises for a bad peer."""
-        hooks = [claim.member.receipt_type in DISPATCHER_RECEIPTS for claim in claims]
-        if any(hooks):  # a third party must get neither a batch nor the workload's token
+        are_webhooks = [claim.member.receipt_type in DISPATCHER_RECEIPTS for claim in claims]
+        if any(are_webhooks):  # a third party must get neither a batch nor the workload's token
             unsent = Retryable(ErrorCode.ACK_INVALID, new_reference(), failure=Failure(Blame.CONSUMER))
             reason = "a webhook route needs webhook_secrets, and a publish_only route needs a broker's URL"
             _log.error(
                 LogEvent.TRANSPORT_FAILED, destination=claims[0].destination, reason=reason, reference=unsent.reference
             )
-            others = [claim for claim, hook in zip(claims, hooks, strict=True) if not hook]
+            others = [claim for claim, is_webhook in zip(claims, are_webhooks, strict=True) if not is_webhook]
             results = iter(await self.deliver(others, timeout_seconds=timeout_seconds))
-            return [unsent if hook else next(results) for hook in hooks]
+            return [unsent if is_webhook else next(results) for is_webhook in are_webhooks]
         outcomes: list[Outcome] = [NOT_SENT] * len(claims)
         deadline = Deadline(timeout_seconds)
-        earlier_hold = self._last_hold
+        earlier_pause = self._last_pause
         waiting = deque(pack(claims, envelope_bytes_max=self._limits.envelope_bytes_max))
         while waiting:
             parcel, rest = self._learned.split(waiting.popleft())
             if rest is not None:
                 waiting.appendleft(rest)
             try:
-                answers = await self._call(replace(parcel.request, on_progress=on_progress), deadline)
+                answers = await self._send_request(replace(parcel.request, on_progress=on_progress), deadline)
             except _TooLarge as refusal:
                 self._learn(parcel.request, refusal.deliveries_max)
                 waiting.appendleft(parcel)
             else:
                 for position, answer in zip(parcel.positions, answers, strict=True):
                     outcomes[position] = answer
-                if claims[0].member.is_in_line and any(map(holds_line, answers)):
+                if claims[0].member.is_serial and any(map(blocks_serial_queue, answers)):
                     for position in (position for later in waiting for position in later.positions):
                         outcomes[position] = SKIPPED
                     break
             # A `Retry-After` also stops the other calls that are in progress.
-            if self._last_hold is not earlier_hold or not deadline.allows_another_request():
+            if self._last_pause is not earlier_pause or not deadline.allows_another_request():
                 break
         return outcomes
 
@@ -214,7 +214,7 @@ class HttpTransport(BaseTransport):
             deliveries_max=self._learned.deliveries_max,
         )
 
-    async def _call(self, request: DeliveryRequest, deadline: Deadline) -> list[Outcome]:
+    async def _send_request(self, request: DeliveryRequest, deadline: Deadline) -> list[Outcome]:
         """Send one request. Any failure except `_TooLarge` gives all of its deliveries the same outcome."""
         post: Post | None = None
         try:
@@ -297,7 +297,7 @@ class HttpTransport(BaseTransport):
         if deliveries_max is not None and deliveries_max < len(request.deliveries):
             raise _TooLarge(deliveries_max)
         is_unstarted = response.headers.get(NOT_STARTED) == "1"
-        reference = new_reference(f"http-{response.status}", mark=ROLLED_BACK if is_unstarted else "")
+        reference = new_reference(f"http-{response.status}", flag=ROLLED_BACK if is_unstarted else "")
         wait = parse_retry_after(response.headers.get("retry-after"), datetime.now(UTC))
         if meaning.code is ErrorCode.EVENT_TOO_LARGE:
             first, *others = request.deliveries
@@ -322,8 +322,8 @@ class HttpTransport(BaseTransport):
             Failure(Blame.CONSUMER, may_hide_work(response.status) and not is_unstarted),
         )
         outcome = Retryable(meaning.code, reference, wait, answered=answered, reached=not answered, failure=failure)
-        if outcome.holds_destination:
-            self._last_hold = outcome
+        if outcome.pauses_destination:
+            self._last_pause = outcome
         return outcome
 
 

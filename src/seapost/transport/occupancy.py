@@ -5,9 +5,9 @@ from typing import NamedTuple
 
 
 class Occupancy(NamedTuple):
-    """It may run `places` calls now, and runs `running`. A call takes about `seconds`, if that is known."""
+    """It may run `slots` calls now, and runs `running`. A call takes about `seconds`, if that is known."""
 
-    places: int
+    slots: int
     running: int
     seconds: float | None
 

@@ -22,7 +22,7 @@ from seapost.transport.base import BaseTransport
 from seapost.transport.deadline import NOT_SENT, Deadline
 from seapost.transport.progress import OnProgress, reporting
 from seapost.transport.webhook_message import MEDIA_TYPES, Format, Request, WebhookSigner
-from seapost.transport.webhook_peer import OnGone, Peer, WebhookCall, misrouted
+from seapost.transport.webhook_peer import OnGone, Peer, WebhookRequests, misrouted
 
 CONCURRENCY: Final = 16
 CONCURRENCY_MAX: Final = 256
@@ -110,7 +110,7 @@ class WebhookTransport(BaseTransport):
 
         Unsent claims are deferred once half the time has passed, or the endpoint is unreachable or asks for a pause.
         """
-        call, waiting = WebhookCall(timeout_seconds), deque(enumerate(claims))
+        requests, waiting = WebhookRequests(timeout_seconds), deque(enumerate(claims))
         peer, deadline = self._peer, Deadline(timeout_seconds)
         interruptions = peer.interruptions
 
@@ -124,30 +124,33 @@ class WebhookTransport(BaseTransport):
                         return
                     position, claim = waiting.popleft()
                     if claim.member.receipt_type != WEBHOOK_RECEIPT.name:
-                        call.outcomes[position] = misrouted(claim)
+                        requests.outcomes[position] = misrouted(claim)
                     else:
-                        await self._send(claim, call, position)
+                        await self._send(claim, requests, position)
 
         def by_event[T](values: dict[int, T]) -> dict[UUID, T]:
             return {claims[position].fence.event_id: value for position, value in values.items()}
 
-        with suppress(TimeoutError), reporting(on_progress, lambda: (by_event(call.outcomes), by_event(call.running))):
+        with (
+            suppress(TimeoutError),
+            reporting(on_progress, lambda: (by_event(requests.outcomes), by_event(requests.running))),
+        ):
             async with asyncio.timeout_at(deadline.at), asyncio.TaskGroup() as group:
                 for _ in range(min(self._concurrency, len(claims))):
                     group.create_task(work())
-        peer.revise(call)
+        peer.revise(requests)
         unsent = replace(NOT_SENT, backoff_seconds=0.0)  # the destination's hold or circuit breaker keeps it back
-        return [call.outcomes.get(position, unsent) for position in range(len(claims))]
+        return [requests.outcomes.get(position, unsent) for position in range(len(claims))]
 
-    async def _send(self, claim: Claim, call: WebhookCall, position: int) -> None:
+    async def _send(self, claim: Claim, requests: WebhookRequests, position: int) -> None:
         has_hung = claim.attempt_number > 1 and claim.fence.event_id in self._hung
         if has_hung and self._hung_slots.locked():
-            call.outcomes[position] = replace(_WAITING, reference=self._peer.outage or _WAITING.reference)
+            requests.outcomes[position] = replace(_WAITING, reference=self._peer.outage or _WAITING.reference)
             return
         try:
             async with self._hung_slots if has_hung else nullcontext():
-                await self._peer.send(claim, self._request, call, position)
+                await self._peer.send(claim, self._request, requests, position)
         except asyncio.CancelledError:
             self._hung.append(claim.fence.event_id)
             raise
-        del call.running[position]
+        del requests.running[position]

@@ -19,7 +19,7 @@ from uuid import UUID
 import orjson
 from pydantic import Field, TypeAdapter, ValidationError
 
-from seapost.contracts.canonical import Limits, parse, write_plain
+from seapost.contracts.canonical import DocumentLimits, parse, write_plain
 from seapost.contracts.contract import Contract, refusal
 from seapost.contracts.fields import Digest, EventId, EventType, Label, Name, Version
 from seapost.contracts.identifiers import uuid_of
@@ -27,7 +27,6 @@ from seapost.model.delivery_set import DefinitionQuad
 from seapost.model.error_text import bounded_traceback
 from seapost.model.errors import ContractError
 from seapost.model.failure import INFERRED, INVALID_ANSWER, Blame, Failure, Want
-from seapost.model.marks import NO_RESULTS, NOT_STARTED
 from seapost.model.outcome import (
     NON_RETRYABLE_CODES,
     RETRYABLE_CODES,
@@ -37,6 +36,7 @@ from seapost.model.outcome import (
     Outcome,
     Retryable,
 )
+from seapost.model.reference_labels import NO_RESULTS, NOT_STARTED
 from seapost.transport.protocol import DEFINITIONS_MAX, DeliveryRequest, IncomingDelivery
 from seapost.transport.wire_revisions import WireRevisions, read_revision, revision_document
 
@@ -384,7 +384,7 @@ def _wait(seconds: float | None) -> float | None:
     return seconds if seconds is not None and 0 <= seconds <= RETRY_AFTER_SECONDS_MAX else None
 
 
-def _limits(body_bytes_max: int) -> Limits:
-    return Limits(
+def _limits(body_bytes_max: int) -> DocumentLimits:
+    return DocumentLimits(
         bytes_max=body_bytes_max, depth_max=6, items_max=20 * DELIVERIES_MAX, string_max=ENVELOPE_CHARACTERS_MAX
     )

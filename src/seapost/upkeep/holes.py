@@ -19,7 +19,7 @@ from seapost.store import completeness as store
 from seapost.store import projections
 from seapost.store.projections import AggregateKey, Gap
 from seapost.upkeep.archive.reading import sealed_archive
-from seapost.upkeep.archive.source import marked_envelopes
+from seapost.upkeep.archive.source import flagged_envelopes
 
 HOLES_MAX: Final = 200_000
 ASKED_TOGETHER: Final = 1_000
@@ -42,7 +42,7 @@ def fill_holes(local: Connection[Any], producer: Connection[Any], target: Projec
             _note(local, found)
         for archive in () if known else archives:
             with suppress(ArchiveUnreadable):  # the proof then names the awaited revisions
-                envelopes = marked_envelopes(sealed_archive(archive.location, archive.manifest_digest.hex()))
+                envelopes = flagged_envelopes(sealed_archive(archive.location, archive.manifest_digest.hex()))
                 _note(local, _within(holes, envelopes))
 
 
@@ -54,12 +54,12 @@ def note_preceding(
     A follower may read a copy at once. If that had to wait for `fill_holes`, later events would overtake it (ORD-02).
     """
     events = [(one.producer, one.aggregate) for one in map(read_envelope, envelopes)]
-    places = {(AggregateKey(name, one.kind, one.id), one.revision) for name, one in events}
-    while gaps := [Gap(key, revision - 1, revision) for key, revision in places if revision > 1]:
+    revisions = {(AggregateKey(name, one.kind, one.id), one.revision) for name, one in events}
+    while gaps := [Gap(key, revision - 1, revision) for key, revision in revisions if revision > 1]:
         found = store.revision_types(producer, gaps=gaps, limit=NOTED_TOGETHER)
         _note(local, unhandled := [one for one in found if one.event_type.partition("@")[0] not in handled])
         asked = {(gap.key, gap.expected) for gap in gaps}
-        places = asked & {(AggregateKey(one.producer, one.kind, one.id), one.revision) for one in unhandled}
+        revisions = asked & {(AggregateKey(one.producer, one.kind, one.id), one.revision) for one in unhandled}
 
 
 def _within(holes: Sequence[Gap], envelopes: Iterable[tuple[bytes, bool]]) -> Iterable[UnroutedRevision]:

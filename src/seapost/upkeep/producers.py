@@ -34,7 +34,7 @@ from seapost.store import projection_feed, projections
 from seapost.store.completeness import NamedArchive, Produced
 from seapost.store.projection_feed import FIRST
 from seapost.upkeep.archive.reading import sealed_archive
-from seapost.upkeep.archive.source import owed_envelopes
+from seapost.upkeep.archive.source import applicable_envelopes
 from seapost.upkeep.holes import fill_holes, note_preceding
 from seapost.upkeep.origins import Origins, trace
 
@@ -255,7 +255,7 @@ class _Comparison:
 
     def _handled(self, archive: NamedArchive) -> Iterator[tuple[UUID, bytes]]:
         pairs = set(self.projection.pairs)
-        for envelope in owed_envelopes(sealed_archive(archive.location, archive.manifest_digest.hex())):
+        for envelope in applicable_envelopes(sealed_archive(archive.location, archive.manifest_digest.hex())):
             opened = open_envelope(envelope)
             if (opened.event_type, opened.event_schema_version) in pairs:
                 yield UUID(opened.event_id), envelope

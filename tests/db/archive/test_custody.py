@@ -13,8 +13,8 @@ from seapost.runtime import Operator
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.store import archive as store
 from seapost.upkeep.archive import custody
-from seapost.upkeep.archive.places import Folder
 from seapost.upkeep.archive.source import ArchiveSource, registered_archives
+from seapost.upkeep.archive.storage import Folder
 from tests.kit import archives, builders, old_events
 from tests.kit.clock import Clock
 from tests.kit.commands import seapost

@@ -16,8 +16,8 @@ from seapost.model.errors import ArchiveClosed, ArchiveDiffers, ArchiveUnreadabl
 from seapost.store import archive as store
 from seapost.upkeep.archive.drill import FOLDER, Drill
 from seapost.upkeep.archive.export import Sealed
-from seapost.upkeep.archive.places import Folder
 from seapost.upkeep.archive.reading import Archive, places_at
+from seapost.upkeep.archive.storage import Folder
 from tests.kit import accounts
 from tests.kit import archives as kit
 from tests.kit.commands import PROGRAM

@@ -77,7 +77,7 @@ from datetime import datetime
 import psycopg
 from seapost.store import archive as store
 from seapost.upkeep.archive import export
-from seapost.upkeep.archive.places import Folder
+from seapost.upkeep.archive.storage import Folder
 
 dsn, root, before, *steps = sys.argv[1:]
 export.FILE_EVENTS, export.SCAN = 10, 7

@@ -9,7 +9,7 @@ import pytest
 from seapost.model.errors import ArchiveDiffers
 from seapost.store import archive as store
 from seapost.upkeep.archive.lines import DEFINITIONS, MANIFEST, line_of, parts_of
-from seapost.upkeep.archive.places import Folder
+from seapost.upkeep.archive.storage import Folder
 from seapost.upkeep.archive.verify import compare
 from tests.kit import archives as kit
 from tests.kit import builders

@@ -91,7 +91,7 @@ async def test_without_the_permission_a_search_matches_names_but_no_argument(dat
         stored = await search.find_events(operator, seapost.runtime.EventFilter(), text, None, may_read=False)
         for page in waiting, stored:
             assert [one.event_id for one in page.items] == expected, text
-            assert not any(call.arguments for call in page.calls.values())
+            assert not any(call.arguments for call in page.jobs.values())
 
 
 async def test_the_second_page_has_the_actions(database, jobs):

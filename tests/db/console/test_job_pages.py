@@ -8,7 +8,7 @@ import pytest
 
 import seapost
 from seapost.runtime import Operator
-from seapost.runtime.jobs.report import describe_call
+from seapost.runtime.jobs.report import describe_job
 from seapost.testing import run_until_idle_async
 from tests.db.console.test_calls import claim
 from tests.db.console.test_job_lists import enqueue, jobs, refuse  # noqa: F401 - a fixture
@@ -117,7 +117,7 @@ async def test_snoozes_are_counted_and_are_no_failures(database, jobs):
         assert ("State waiting Snoozes 3" in page, "Attempt 3: snoozed" in page) == (True, True), page
         assert ("<b>Ann's export" in page, "was_snoozed" in page, "retrying" in page) == (payloads, False, False)
     event, latest = (await operator.event(job)).event, await operator.delivery(job, "queue-default", attempts=1)
-    assert (await describe_call(operator, event, [latest], may_read=False)).snoozes == 3
+    assert (await describe_job(operator, event, [latest], may_read=False)).snoozes == 3
 
 
 @pytest.mark.req("TSK-43")

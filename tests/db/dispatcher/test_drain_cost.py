@@ -11,7 +11,7 @@ from seapost.contracts import envelope, receipt_text, verification
 from seapost.contracts.events import Event
 from seapost.database.exchange import Exchange
 from seapost.database.pool import open_pool
-from seapost.dispatcher import call
+from seapost.dispatcher import request
 from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.liveness import LoopHeartbeat
@@ -89,7 +89,7 @@ async def test_a_delivery_costs_what_is_written_down(
         for module in (generators, _cursor_base):  # where psycopg sends and waits: for its own commands, and for ours
             counting.count(module, "execute", "round trips")
         counting.count(Exchange, "_run", "round trips")
-        for module in (call, examine, receipt_text, verification):
+        for module in (request, examine, receipt_text, verification):
             counting.count(module, "sha256", "digests")
         counting.count(envelope, "read_exactly", "envelopes read exactly")
         counting.count(verification, "verify_by_contract", "receipts read by contract")

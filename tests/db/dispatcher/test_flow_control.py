@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from seapost.dispatcher.claim import Claimer
-from seapost.dispatcher.destination import Destination
+from seapost.dispatcher.destination import OpenDestination
 from seapost.dispatcher.loop import DestinationLoop
 from seapost.dispatcher.renew import Renewer
 from seapost.model.outcome import ErrorCode, Retryable
@@ -49,7 +49,7 @@ async def one_call(database, outcome, *, seconds=0):
         return [outcome] * len(claims)
 
     async with open_context(database, clock=clock) as context:
-        target = Destination(LONG_BACKOFF, ScriptedTransport(answer))
+        target = OpenDestination(LONG_BACKOFF, ScriptedTransport(answer))
         loop = DestinationLoop(context, target, renewer=Renewer(context, 20), listener=None)
         await loop.process(await Claimer(context, LONG_BACKOFF.resolved()).run_once(10), loop.slots.take())
     return loop.breaker, clock

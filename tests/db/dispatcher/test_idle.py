@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from seapost.dispatcher import DestinationSettings
-from seapost.dispatcher.destination import Destination
+from seapost.dispatcher.destination import OpenDestination
 from seapost.dispatcher.poll import POLLS_PER_CLAIM
 from seapost.runtime.workers.dispatching import assemble_dispatcher
 from seapost.store import delivery, dispatcher, health
@@ -73,6 +73,6 @@ def test_the_poll_names_a_destination_exactly_when_a_claim_has_work(lean_kernel)
 
 async def test_the_pool_has_a_ceiling(database):
     """Thirty destinations leave the server's connections to the application."""
-    destinations = [Destination(DestinationSettings(name=name), ScriptedTransport()) for name in NAMES]
+    destinations = [OpenDestination(DestinationSettings(name=name), ScriptedTransport()) for name in NAMES]
     async with assemble_dispatcher(database.dsn, destinations, receipts=DEFAULT_RECEIPTS) as (running, _):
         assert running._context.pool.max_size == 8

@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 from psycopg import Connection
 
-from seapost.dispatcher.batch import Batch, Cancelled
+from seapost.dispatcher.batch import CancelReason, ClaimedBatch
 from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.renew import Renewer
@@ -172,7 +172,7 @@ async def test_an_envelope_that_is_not_what_was_appended_is_not_delivered(
         batch = await Claimer(context, QUICK.resolved()).run_once(10)
         assert batch is not None
         forged = [replace(claim, envelope=claim.envelope + b" ") for claim in batch.claims]
-        batch = Batch(forged, batch.sent_at, batch.lease_seconds, batch.renew_every_seconds)
+        batch = ClaimedBatch(forged, batch.sent_at, batch.lease_seconds, batch.renew_every_seconds)
         outcomes = await call_of(context, transport, batch).run()
         assert transport.calls == []
         await Settler(context, QUICK.resolved(), LoopHeartbeat("lane", context.clock)).run_once(batch, outcomes)
@@ -332,11 +332,11 @@ async def test_a_transport_that_ignores_its_cancellation_does_not_hold_the_lane(
 def test_the_first_reason_of_a_cancellation_stays() -> None:
     """A batch that lost its leases is not given back, whatever comes later."""
 
-    async def scenario() -> Batch:
-        batch = Batch([], 0.0, 60.0, 20.0)
-        batch.call = asyncio.get_running_loop().create_future()
-        batch.cancel(Cancelled.LEASE_LOST)
-        batch.cancel(Cancelled.STOPPED)
+    async def scenario() -> ClaimedBatch:
+        batch = ClaimedBatch([], 0.0, 60.0, 20.0)
+        batch.request = asyncio.get_running_loop().create_future()
+        batch.cancel(CancelReason.LEASE_LOST)
+        batch.cancel(CancelReason.STOPPED)
         return batch
 
-    assert asyncio.run(scenario()).cancelled is Cancelled.LEASE_LOST
+    assert asyncio.run(scenario()).cancelled is CancelReason.LEASE_LOST

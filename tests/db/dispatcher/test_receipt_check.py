@@ -8,8 +8,8 @@ import psycopg
 import pytest
 
 from seapost.dispatcher import receipt_check
-from seapost.dispatcher.destination import Destination
-from seapost.dispatcher.link import STALLED_CALLS_MIN, TransportLink
+from seapost.dispatcher.destination import OpenDestination
+from seapost.dispatcher.link import STALLED_REQUESTS_MIN, TransportLink
 from seapost.model.causes import cause_of, is_in_doubt
 from seapost.transport.lookup import local_lookup
 from tests.kit.dispatching import QUICK, ScriptedTransport, open_context
@@ -43,8 +43,10 @@ async def test_a_consumers_database_that_is_down_is_no_stall(database, lean_kern
     lookup = local_lookup(read)
     set_ordered(lean_kernel)
     async with open_context(database) as context:
-        link = TransportLink(context, Destination(QUICK, transport, lambda receipt, _seconds: lookup(receipt, 0.01)))
-        for _ in range(STALLED_CALLS_MIN):
+        link = TransportLink(
+            context, OpenDestination(QUICK, transport, lambda receipt, _seconds: lookup(receipt, 0.01))
+        )
+        for _ in range(STALLED_REQUESTS_MIN):
             (outcome,) = await link.send([claim], 60, None)
             link.observe([outcome], 0)
             assert (cause_of(outcome.code, outcome.reference), is_in_doubt(outcome)) == ("inbox_unavailable", False)
@@ -64,7 +66,7 @@ async def test_a_slow_check_that_nothing_depends_on_still_ends(database, lean_ke
         return len(allowed) == 1 or not await answered.wait()
 
     async with open_context(database, clock=clock) as context:
-        link = TransportLink(context, Destination(replace(QUICK, timeout_seconds=200), ScriptedTransport(), lookup))
+        link = TransportLink(context, OpenDestination(replace(QUICK, timeout_seconds=200), ScriptedTransport(), lookup))
         await link.send([claim], 200, None)
         clock.advance(receipt_check.IDLE_SECONDS + 1)
         if moment == "idle":
@@ -90,7 +92,7 @@ async def test_an_idle_check_warns_only_if_its_failure_repeats(database, monkeyp
         return True
 
     async with open_context(database, clock=clock) as context:
-        check = TransportLink(context, Destination(QUICK, ScriptedTransport(), lookup)).check
+        check = TransportLink(context, OpenDestination(QUICK, ScriptedTransport(), lookup)).check
         for warnings in (0, 0, 0, 1):
             clock.advance(receipt_check.IDLE_SECONDS + 1)
             check.idle()

@@ -9,7 +9,7 @@ import pytest
 
 from seapost import runtime
 from seapost.dispatcher import link
-from seapost.dispatcher.destination import Destination
+from seapost.dispatcher.destination import OpenDestination
 from seapost.model.outcome import ErrorCode, Retryable
 from seapost.runtime.workers.dispatching import assemble_dispatcher
 from seapost.transport import HttpTransport
@@ -51,7 +51,7 @@ async def unreachable(claims):
 @asynccontextmanager
 async def running(database, open_transport):
     """A dispatcher with one replaceable destination."""
-    destinations = [Destination.replaceable(SETTINGS, open_transport)]
+    destinations = [OpenDestination.replaceable(SETTINGS, open_transport)]
     options = {"receipts": DEFAULT_RECEIPTS, "settings": QUICK_PROCESS}
     async with assemble_dispatcher(database.dsn, destinations, **options) as (dispatcher, _):
         task = asyncio.create_task(dispatcher.run())
@@ -105,7 +105,7 @@ async def test_a_consumer_that_is_down_is_no_stall(database, lean_kernel):
     transport = ScriptedTransport(unreachable)
     lean_kernel.append_new()
     async with running(database, lambda: transport) as dispatcher:
-        await eventually_async(lambda: len(transport.calls) > 2 * link.STALLED_CALLS_MIN)
+        await eventually_async(lambda: len(transport.calls) > 2 * link.STALLED_REQUESTS_MIN)
         assert overdue(dispatcher) == []
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from seapost.dispatcher.claim import Claimer
 from seapost.dispatcher.context import Context
-from seapost.dispatcher.destination import Destination
+from seapost.dispatcher.destination import OpenDestination
 from seapost.dispatcher.loop import DestinationLoop
 from seapost.dispatcher.renew import Renewer
 from seapost.dispatcher.settings import DispatcherSettings
@@ -235,7 +235,7 @@ async def test_a_claim_that_filled_no_batch_lets_more_come(database: TestDatabas
     clock = ManualClock()
     settings = replace(QUICK, batch_size=2, linger_seconds=0.5)
     async with open_context(database, clock=clock) as context:
-        target = Destination(settings, ScriptedTransport())
+        target = OpenDestination(settings, ScriptedTransport())
         loop = DestinationLoop(context, target, renewer=Renewer(context, 20), listener=None)
         loop._wake = wake = _CountedWake(context, clock)
         for appended, claimed, passed in ((3, 2, 0.0), (0, 1, 0.0), (1, 1, 1.0), (1, 1, 0.0)):

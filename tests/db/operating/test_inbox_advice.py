@@ -91,7 +91,7 @@ async def test_hung_handlers_on_every_connection_are_reported_although_no_event_
     """A dispatcher claims no further event for such an inbox."""
     monkeypatch.setattr(idleness, "SAMPLES", 5)
     monkeypatch.setattr(scheduler, "HUNG_SECONDS", 0.1)
-    monkeypatch.setattr(scheduler.Scheduler, "_places", PLACES)
+    monkeypatch.setattr(scheduler.Scheduler, "_slots", PLACES)
     inbox, released = Inbox(NAME), asyncio.Event()
 
     @inbox.consumer(Ordered)
@@ -113,7 +113,7 @@ async def test_status_reports_hung_handlers_that_keep_deliveries_waiting(
 ):
     """No transaction starts any more, so none is marked."""
     monkeypatch.setattr(overview, "HUNG_SECONDS", 0.0)
-    monkeypatch.setattr(scheduler.Scheduler, "_places", 1)
+    monkeypatch.setattr(scheduler.Scheduler, "_slots", 1)
     inbox, entered, released = Inbox(NAME), asyncio.Event(), asyncio.Event()
 
     async def wait(_event):

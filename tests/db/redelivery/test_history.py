@@ -7,8 +7,8 @@ import pytest
 
 from seapost.model.errors import ArchiveUnreadable
 from seapost.upkeep.archive.drill import Drill
-from seapost.upkeep.archive.places import Folder
 from seapost.upkeep.archive.reading import Archive
+from seapost.upkeep.archive.storage import Folder
 from seapost.upkeep.redelivery import redelivery_job, resume_redelivery
 from tests.kit import archives, builders, old_events
 from tests.kit.builders import BILLING, SEARCH, SHIPPED

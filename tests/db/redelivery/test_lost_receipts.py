@@ -8,7 +8,7 @@ from uuid import UUID, uuid4
 import pytest
 
 from seapost.cli.job_problems import exit_code, problem_lines
-from seapost.dispatcher.destination import Destination
+from seapost.dispatcher.destination import OpenDestination
 from seapost.dispatcher.link import TransportLink
 from seapost.dispatcher.receipt_check import HELD
 from seapost.model.causes import is_in_doubt
@@ -69,7 +69,7 @@ async def consumer(database, lean_kernel):
     made = Consumer(lean_kernel)
     async with dispatching.open_context(database) as context:
         made.link = TransportLink(
-            replace(context, clock=lambda: made.now), Destination(dispatching.QUICK, made, made.has_receipt)
+            replace(context, clock=lambda: made.now), OpenDestination(dispatching.QUICK, made, made.has_receipt)
         )
         await made.call()
         yield made

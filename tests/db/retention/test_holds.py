@@ -6,7 +6,7 @@ from uuid import UUID
 import pytest
 
 from seapost.store import retention as store
-from seapost.store.retention import Held
+from seapost.store.retention import LegalHoldScope
 from seapost.upkeep.retention import Retention, plan
 from tests.kit import builders, old_events
 from tests.kit.builders import PLACED, SHIPPED
@@ -15,13 +15,13 @@ from tests.kit.database import TestDatabase
 from tests.kit.kernel import Kernel, refused
 
 
-def _held(scope: str, event_id: UUID) -> Held:
+def _held(scope: str, event_id: UUID) -> LegalHoldScope:
     """A hold of this scope on a placed order whose aggregate ID is the event's ID."""
     return {
-        "everything": Held(),
-        "event_type": Held(event_type=PLACED),
-        "aggregate": Held(aggregate=("order", f"order-{event_id}")),
-        "event": Held(event_id=event_id),
+        "everything": LegalHoldScope(),
+        "event_type": LegalHoldScope(event_type=PLACED),
+        "aggregate": LegalHoldScope(aggregate=("order", f"order-{event_id}")),
+        "event": LegalHoldScope(event_id=event_id),
     }[scope]
 
 
@@ -50,12 +50,12 @@ def test_a_hold_keeps_what_it_names_until_it_is_released_or_ends(
     named, same_type, other = (builders.event_id_of(text) for text in old)
     expected = {"everything": {named, same_type, other}, "event_type": {named, same_type}}.get(scope, {named})
     with database.connect("keeper", autocommit=True) as keeper:
-        hold_id = store.hold(keeper, _held(scope, named), until=None, reason="case 7", actor="ann")
+        hold_id = store.place_legal_hold(keeper, _held(scope, named), until=None, reason="case 7", actor="ann")
         assert _staying(kernel) == expected
         store.release(keeper, hold_id, reason="closed", actor="ben")
         assert _staying(kernel) == set()
         until = clock.now + timedelta(days=1)
-        store.hold(keeper, _held(scope, named), until=until, reason="case 8", actor="ann")
+        store.place_legal_hold(keeper, _held(scope, named), until=until, reason="case 8", actor="ann")
         assert _staying(kernel) == expected
         clock.advance(timedelta(days=1).total_seconds())
         removal = Retention(keeper, actor="tester").remove("event")
@@ -71,7 +71,9 @@ def test_a_hold_keeps_what_it_names_until_it_is_released_or_ends(
 @pytest.mark.req("RET-08")
 def test_a_hold_is_released_once_and_never_altered(lean_kernel: Kernel) -> None:
     """Not even the owner can shorten a hold, change its scope, or delete it."""
-    hold_id = store.hold(lean_kernel.connection, Held(event_type=PLACED), until=None, reason="case 7", actor="ann")
+    hold_id = store.place_legal_hold(
+        lean_kernel.connection, LegalHoldScope(event_type=PLACED), until=None, reason="case 7", actor="ann"
+    )
     for statement in (
         "update seapost.legal_hold set event_type = 'other@1'",
         "update seapost.legal_hold set hold_until = now()",

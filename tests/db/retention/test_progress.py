@@ -18,7 +18,7 @@ from tests.kit.eventually import eventually_async
 from tests.kit.kernel import Kernel
 
 MONTH = timedelta(days=30).total_seconds()
-BUSY = RetentionSettings(patience_seconds=0, wait_milliseconds=50)
+BUSY = RetentionSettings(lock_timeout_seconds=0, wait_milliseconds=50)
 
 
 @pytest.mark.req("F68")

@@ -7,7 +7,7 @@ import pytest
 
 from seapost.model.errors import EventsStay, ReceiptsStay, ReceiptsTooShort
 from seapost.store import retention as store
-from seapost.store.retention import Held
+from seapost.store.retention import LegalHoldScope
 from seapost.upkeep.retention import Removal, Retention
 from tests.kit import builders, old_events
 from tests.kit.builders import PLACED
@@ -199,7 +199,9 @@ def test_whatever_refers_to_a_retired_version_keeps_its_receipts(database: TestD
             with pytest.raises(ReceiptsStay, match=words), kernel.connection.transaction():
                 store.delete_receipts(kernel.connection, VIEW, "2", limit=2, actor="tester")
     with kernel.connection.transaction(force_rollback=True):
-        store.hold(kernel.connection, Held(event_type=PLACED), until=None, reason="case 7", actor="ann")
+        store.place_legal_hold(
+            kernel.connection, LegalHoldScope(event_type=PLACED), until=None, reason="case 7", actor="ann"
+        )
         assert delete(kernel) == 0
     assert delete(kernel) == 2
 

@@ -28,7 +28,7 @@ KINDS = (
 
 def retention(database: TestDatabase, **settings: float) -> Retention:
     """A `Retention` on its own connection, with only the privileges that it needs."""
-    given = RetentionSettings(**{"page": 7, "patience_seconds": 20.0, "wait_milliseconds": 200, **settings})  # pyright: ignore[reportArgumentType]
+    given = RetentionSettings(**{"page": 7, "lock_timeout_seconds": 20.0, "wait_milliseconds": 200, **settings})  # pyright: ignore[reportArgumentType]
     return Retention(database.connect("keeper", autocommit=True), actor="tester", settings=given)
 
 
@@ -172,7 +172,7 @@ def test_an_open_reader_postpones_the_removal_and_stops_nobody(database: TestDat
     reader = database.connect()
     reader.execute("select count(*) from seapost.event")
     with pytest.raises(EventsInUse, match=f"process {reader.info.backend_pid}"):
-        retention(database, patience_seconds=0).remove("event")
+        retention(database, lock_timeout_seconds=0).remove("event")
     assert kernel.count("event") == 3
     reader.rollback()
     assert removed(database).left == 3

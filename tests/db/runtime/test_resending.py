@@ -67,7 +67,7 @@ async def test_a_resend_just_after_a_failed_probe_sends_everything(database, mon
         site.add("acme", f"http://127.0.0.1:{port.getsockname()[1]}")
         event_ids = backlog(site, 12)
         await operator.retry_now("hooks", event_ids[0])
-        await eventually_async(lambda: any(gate.breaker.last_call_failed for gate in known))
+        await eventually_async(lambda: any(gate.breaker.last_request_failed for gate in known))
         for gate in known:  # two days pass
             gate._failing_since -= 2 * 86_400
         await operator.retry_now("hooks")

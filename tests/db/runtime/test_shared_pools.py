@@ -169,7 +169,7 @@ async def test_a_slow_inbox_holds_up_neither_a_quick_one_nor_the_site(database):
 def test_only_an_inbox_without_a_transaction_gets_a_spare_connection(limit, held, expected):
     """No inbox has fewer places than transactions."""
     share = PoolShare(None, limit, {object(): range(number) for number in held})
-    assert tuple(map(share.places, held)) == expected
+    assert tuple(map(share.slots, held)) == expected
 
 
 def test_a_free_connection_is_offered_to_the_inbox_with_the_fewest():

@@ -148,7 +148,7 @@ async def test_an_explicit_number_of_lanes_limits_all_calls(database, tmp_path):
 
 async def test_claims_stop_at_the_bound_of_slow_calls(database, tmp_path, monkeypatch):
     """Two slow calls give up their slots, and four more calls then keep theirs."""
-    monkeypatch.setattr(slots, "SLOW_CALLS_MAX", 2)
+    monkeypatch.setattr(slots, "SLOW_REQUESTS_MAX", 2)
     async with shop(database, tmp_path, "in process", batch_size=1, lease_seconds=3) as seen:
         seen.place(*(f"slow-{one}" for one in range(10)))
         await eventually_async(lambda: seen.count("delivery_lease where expires_at > created_at + '4.5 s'") >= 6)

@@ -66,7 +66,7 @@ async def test_a_state_that_cannot_be_read_is_logged_once(stream, caplog, monkey
 def test_each_state_is_logged_when_it_begins_and_then_hourly(state, monkeypatch):
     """Looks are a minute apart, and one in the third hour finds `ok`."""
     may_end = state in {"stopped", "paused", "blocked", "silent", "restored", "upstream", "disagreement"}
-    watching, minutes = watch.Watch("orders"), []
+    watching, minutes = watch.SubscriptionWatch("orders"), []
     monkeypatch.setattr(watch, "_LOG", SimpleNamespace(error=lambda *_, **__: minutes.append(minute)))
     for minute in range(150):
         watching.observe(SimpleNamespace(state="ok" if minute == 130 else state, advice=""), minute * 60)

@@ -17,7 +17,7 @@ from seapost.model.errors import InvalidSetting
 from seapost.runtime import load_settings
 from seapost.runtime.keys import ensure_pair
 from seapost.runtime.workers.maintenance import maintain
-from seapost.streams.messages import Writer
+from seapost.streams.messages import MessageWriter
 from seapost.transport.brokers.interface import Message
 from seapost.transport.token import load_private_key
 from tests.kit.eventually import eventually_async
@@ -233,8 +233,8 @@ async def test_bad_messages_are_kept_and_shown_without_stopping_the_others(strea
     shop.append("a", 3)
     other.append("b", 9, event_id=event_id)
     other.append("c", 4)
-    writer = Writer("orders", load_private_key(stream.private.read_bytes()))
-    elsewhere = Writer("payments", load_private_key(stream.private.read_bytes())).manifest("{ }")
+    writer = MessageWriter("orders", load_private_key(stream.private.read_bytes()))
+    elsewhere = MessageWriter("payments", load_private_key(stream.private.read_bytes())).manifest("{ }")
     junk = [Message("", "", b"\x00\xff", {"x": "\x00"}), elsewhere, writer.manifest('{"chain": 1}')]
     junk.append(replace(writer.manifest("{}"), body=b"[]"))
     await stream.broker.publish(junk, timeout_seconds=1)

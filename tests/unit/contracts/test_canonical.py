@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from seapost.contracts.canonical import (
     DEFAULT_LIMITS,
+    DocumentLimits,
     JSONValue,
-    Limits,
     check_canonical,
     encode,
     parse,
@@ -264,14 +264,16 @@ def test_only_json_types_are_written() -> None:
 @pytest.mark.parametrize(
     ("limits", "value", "rule", "pointer"),
     [
-        (Limits(bytes_max=9), ["12345678"], "bytes_max", ""),
-        (Limits(depth_max=2), {"a": {"b": []}}, "depth_max", "/a/b"),
-        (Limits(items_max=4), [[1, 2], [3]], "items_max", "/1"),
-        (Limits(string_max=3), {"ab": "abcd"}, "string_max", "/ab"),
-        (Limits(string_max=3), {"abcd": 1}, "string_max", "/abcd"),
+        (DocumentLimits(bytes_max=9), ["12345678"], "bytes_max", ""),
+        (DocumentLimits(depth_max=2), {"a": {"b": []}}, "depth_max", "/a/b"),
+        (DocumentLimits(items_max=4), [[1, 2], [3]], "items_max", "/1"),
+        (DocumentLimits(string_max=3), {"ab": "abcd"}, "string_max", "/ab"),
+        (DocumentLimits(string_max=3), {"abcd": 1}, "string_max", "/abcd"),
     ],
 )
-def test_every_limit_holds_for_reading_and_writing(limits: Limits, value: JSONValue, rule: str, pointer: str) -> None:
+def test_every_limit_holds_for_reading_and_writing(
+    limits: DocumentLimits, value: JSONValue, rule: str, pointer: str
+) -> None:
     """One step over a limit is refused in both directions with the limit's name."""
     text = json.dumps(value, separators=(",", ":"))
     for call in (lambda: encode(value, limits=limits), lambda: parse(text, limits=limits)):
@@ -321,8 +323,8 @@ def test_the_fast_reader_takes_only_canonical_text(value: JSONValue, data: st.Da
 def test_a_wide_document_is_not_a_deep_one() -> None:
     """Many objects beside one another are plain; one level more than the limit is not, however few there are."""
     wide = b"[" + b",".join([b'{"a":[]}'] * 1_000) + b"]"
-    assert read_plain(wide, Limits(depth_max=3)) == parse(wide.decode())
-    assert read_plain(wide, Limits(depth_max=2)) is None
+    assert read_plain(wide, DocumentLimits(depth_max=3)) == parse(wide.decode())
+    assert read_plain(wide, DocumentLimits(depth_max=2)) is None
 
 
 @given(documents)

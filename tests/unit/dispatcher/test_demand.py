@@ -5,7 +5,7 @@ from uuid import uuid4
 
 import pytest
 
-from seapost.dispatcher.batch import Batch
+from seapost.dispatcher.batch import ClaimedBatch
 from seapost.dispatcher.demand import Demand
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.model.delivery import Fence
@@ -45,7 +45,7 @@ class Backlog:
         """Claim all that is allowed."""
         fences = [Fence(uuid4(), 1, CLAIM.fence.token) for _ in range(min(most, self.free))]
         claims = [replace(CLAIM, fence=one, lane=lane) for one in fences]
-        batch = Batch(claims, self.clock(), 60, 20, suspects)
+        batch = ClaimedBatch(claims, self.clock(), 60, 20, suspects)
         self.clock.advance(seconds)
         self.demand.claimed(batch)
         return batch
@@ -206,7 +206,7 @@ def test_quick_answers_widen_a_known_window(seconds, expected):
 def test_the_end_of_another_type_s_slow_event_ends_a_pause():
     """The two may share connections."""
     backlog = Backlog()
-    report = Batch([replace(CLAIM, member=replace(CLAIM.member, member_id=99))], backlog.clock(), 60, 20)
+    report = ClaimedBatch([replace(CLAIM, member=replace(CLAIM.member, member_id=99))], backlog.clock(), 60, 20)
     backlog.demand.claimed(report)
     batch = backlog.claim()
     backlog.start(batch, batch.claims[:1], 0.2)

@@ -7,13 +7,15 @@ import pytest
 
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.dispatcher.webhooks import gates
-from seapost.dispatcher.webhooks.gates import Capacity, Gate, Gates
+from seapost.dispatcher.webhooks.gates import Gate, GateCapacity, Gates
 
 pytestmark = pytest.mark.req("WHK-05")
 
 
 def _capacity(running_max=100):
-    return Capacity(DestinationSettings(name="hooks").resolved(), running_max=running_max, window_first=2, window_max=4)
+    return GateCapacity(
+        DestinationSettings(name="hooks").resolved(), running_max=running_max, window_first=2, window_max=4
+    )
 
 
 async def _turns():
@@ -22,7 +24,7 @@ async def _turns():
 
 
 async def _hold(gate, running, *, succeeded=True):
-    async with gate.turn() as turn:
+    async with gate.permit() as turn:
         if turn is not None:
             running.append(release := asyncio.Event())
             await release.wait()
@@ -94,7 +96,7 @@ def clock(monkeypatch):
 
 
 async def _answer(gate, clock, how, seconds=0.0):
-    async with gate.turn() as turn:
+    async with gate.permit() as turn:
         turn.began_at, turn.succeeded, turn.is_limited = clock.now, how != "fail", how == "limit"
         clock.now += seconds
 
@@ -132,7 +134,7 @@ async def test_a_probe_is_given_time_to_answer(clock):
     gate = Gate(_capacity())
     for _ in range(2):
         await _answer(gate, clock, "fail", 100)
-    async with gate.turn() as turn:
+    async with gate.permit() as turn:
         turn.began_at, turn.succeeded = clock.now, False
         assert gate.return_seconds() < 2
         clock.now += 20

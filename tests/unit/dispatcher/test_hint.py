@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from seapost.dispatcher.claim import Hint, SweepTimer, next_lane
+from seapost.dispatcher.claim import Hint, SweepTimer, next_shard
 from seapost.model.delivery import SHARDS_MAX
 from tests.kit import contracts
 from tests.kit.monotonic import ManualClock
@@ -98,7 +98,7 @@ def test_each_lane_has_a_hint_of_its_own() -> None:
 )
 def test_the_next_claim_begins_after_the_last_lane_served(first: int, served: list[int], expected: int) -> None:
     """Lanes are served round and round, whatever the batch; an empty claim moves nothing."""
-    assert next_lane(first, [replace(CLAIM, lane=lane) for lane in served]) == expected
+    assert next_shard(first, [replace(CLAIM, lane=lane) for lane in served]) == expected
 
 
 def test_only_the_recent_priorities_keep_a_hint() -> None:
@@ -114,4 +114,4 @@ def test_only_the_recent_priorities_keep_a_hint() -> None:
 @pytest.mark.req("F23")
 def test_a_priority_does_not_move_the_turn_of_the_shards() -> None:
     """Otherwise the same shard would go first after each urgent task."""
-    assert next_lane(2, [replace(CLAIM, lane=SHARDS_MAX), replace(CLAIM, lane=2)]) == 3
+    assert next_shard(2, [replace(CLAIM, lane=SHARDS_MAX), replace(CLAIM, lane=2)]) == 3

@@ -138,14 +138,14 @@ async def test_a_busy_destination_withdraws() -> None:
     wake = _wake(listener, 0.001)
     await wake.rest()
     await wake.rest()
-    await wake.claimed(lanes_left=True)
+    await wake.claimed(slots_left=True)
     assert wake.declared
-    await wake.claimed(lanes_left=True)
+    await wake.claimed(slots_left=True)
     assert not wake.declared
     assert listener.withdrawn == 1
     await wake.rest()
     await wake.rest()
-    await wake.claimed(lanes_left=False)
+    await wake.claimed(slots_left=False)
     assert listener.withdrawn == 2
 
 
@@ -163,7 +163,7 @@ async def test_without_a_listener_it_polls() -> None:
     """A dispatcher behind a connection pooler has no listening connection and still works."""
     wake = _wake(None, 0.001)
     await wake.rest()
-    await wake.claimed(lanes_left=False)
+    await wake.claimed(slots_left=False)
     assert not wake.declared
 
 
@@ -191,7 +191,7 @@ async def test_only_the_order_to_stop_ends_a_linger() -> None:
 
 
 async def _resting_after_a_partial_claim(wake, now, seconds):
-    waiting = asyncio.create_task(wake.claimed(lanes_left=True, is_partial=True))
+    waiting = asyncio.create_task(wake.claimed(slots_left=True, is_partial=True))
     await asyncio.sleep(0)
     assert wake.is_idle
     assert not waiting.done()
@@ -209,12 +209,12 @@ async def test_a_partial_claim_rests_until_the_next_notification_unless_they_com
     for seconds in (1.0, 0.01, 0.0):
         await _resting_after_a_partial_claim(wake, now, seconds)
         assert wake.declared
-    await wake.claimed(lanes_left=True, is_partial=True)
+    await wake.claimed(slots_left=True, is_partial=True)
     assert not wake.declared
 
 
 async def test_without_a_listener_a_partial_claim_is_followed_by_the_next():
     """Nothing would end a wait."""
     wake = _wake(None)
-    await asyncio.wait_for(wake.claimed(lanes_left=True, is_partial=True), 5)
+    await asyncio.wait_for(wake.claimed(slots_left=True, is_partial=True), 5)
     assert not wake.is_idle

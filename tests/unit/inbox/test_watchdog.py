@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from seapost.inbox.scheduling.backlog import Call
-from seapost.inbox.scheduling.running import Running
+from seapost.inbox.scheduling.backlog import OpenRequest
+from seapost.inbox.scheduling.running import RunningTransaction
 
 pytestmark = pytest.mark.req("DLV-23")
 
@@ -30,9 +30,9 @@ def test_only_a_timeout_or_waiting_neighbours_end_a_transaction(events, state, l
     """The call's deadline of 27 s does not. Waiting for a connection is not counted."""
     usual = {"since": 100.0, "position": 0, "link": object(), "is_waiting": False, "is_batch": False, "is_round": False}
     usual |= {"is_committing": False, "committed_at": None}
-    call, transaction = Call(27.0), SimpleNamespace(**usual | state)
-    running = Running(
-        [SimpleNamespace(call=call, number=n) for n in range(events)], transaction, None, None, was_serial=False
+    call, transaction = OpenRequest(27.0), SimpleNamespace(**usual | state)
+    running = RunningTransaction(
+        [SimpleNamespace(request=call, number=n) for n in range(events)], transaction, None, None, was_serial=False
     )
 
     def must_roll_back(seconds):

@@ -14,12 +14,12 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from seapost.database.pool import open_pool, open_sync_pool
 from seapost.inbox.receiving.receive import Receiving
 from seapost.model.errors import InvalidSetting
-from seapost.server.receiver import ReceiverSettings, create_app
+from seapost.server.receiver import RequestLimits, create_app
 from seapost.transport import token, wire
 from seapost.transport.token import TokenSigner, TokenVerifier
 from tests.kit.consumer import NAME, Script, claim, request_of, scripted_inbox
 
-SETTINGS = ReceiverSettings(body_bytes_max=20_000, deliveries_max=3)
+SETTINGS = RequestLimits(body_bytes_max=20_000, deliveries_max=3)
 
 
 def unconnected() -> Receiving:
@@ -220,7 +220,7 @@ async def test_database_out_of_reach_is_a_result_for_each_delivery(client: httpx
 
 async def test_full_receiver_refuses_at_once() -> None:
     """Above its concurrency limit the receiver answers 503 with Retry-After before it reads the body."""
-    app = create_app([unconnected()], verifier=None, settings=ReceiverSettings(concurrency_max=1))
+    app = create_app([unconnected()], verifier=None, settings=RequestLimits(concurrency_max=1))
     transport = httpx.ASGITransport(app=app)
     answers: list[httpx.Response] = []
 
@@ -239,7 +239,7 @@ async def test_full_receiver_refuses_at_once() -> None:
 
 async def test_slow_body_is_given_up() -> None:
     """A body that does not arrive within its time is 408."""
-    app = create_app([unconnected()], verifier=None, settings=ReceiverSettings(body_seconds=0.05))
+    app = create_app([unconnected()], verifier=None, settings=RequestLimits(body_seconds=0.05))
     status: list[int] = []
 
     async def receive() -> dict[str, Any]:
@@ -295,4 +295,4 @@ def test_receiver_needs_an_inbox_and_each_only_once() -> None:
     with pytest.raises(InvalidSetting):
         create_app([unconnected(), unconnected()], verifier=None)
     with pytest.raises(InvalidSetting, match="concurrency_max: must be above 0, not 0"):
-        ReceiverSettings(concurrency_max=0)
+        RequestLimits(concurrency_max=0)

@@ -18,7 +18,7 @@ from seapost.transport import published
 from seapost.transport.nats.address import Address
 from seapost.transport.nats.channel import Channel
 from seapost.transport.nats.connection import HEADER_BYTES_MAX, Connection
-from seapost.transport.nats.messages import TOKEN_HEADER, Keys, Kind, Message
+from seapost.transport.nats.messages import TOKEN_HEADER, Keys, MessageKind, NatsMessage
 from seapost.transport.nats.settings import NatsSettings
 from tests.kit.broker import Deployment
 from tests.kit.consumer import claim, request_of
@@ -38,7 +38,7 @@ def test_signature_binds_body_subject_destination_and_side(deployment):
     endpoint = deployment.endpoint("east", consumer_key_files=[])
     ours, theirs = Keys("billing", *endpoint.dispatcher_keys()), Keys("billing", *endpoint.consumer_keys())
     stranger = Keys("billing", *deployment.endpoint("stranger").consumer_keys())
-    message = Message(Kind.RESULTS, "to", "from", b"body", 5, 6, 7)
+    message = NatsMessage(MessageKind.RESULTS, "to", "from", b"body", 5, 6, 7)
     signed = theirs.sign(message)
     assert ours.verify("to", b"body", signed) == message
     wrong = [keys.sign(message) for keys in (ours, stranger, replace(theirs, destination="search"))]
@@ -53,7 +53,10 @@ def test_longest_names_fit_the_reserved_header(deployment):
     """The server would disconnect a client whose headers push a message over `max_payload`."""
     keys = Keys("d" * 100, *deployment.endpoint("east").dispatcher_keys())
     keys.signer.issuer, keys.signer.workload = "i" * 200, "w" * 100
-    assert len(str(keys.sign(Message(Kind.WITHDRAWN, "s" * 210, "s" * 210, b"", *[2**30] * 3)))) < HEADER_BYTES_MAX
+    assert (
+        len(str(keys.sign(NatsMessage(MessageKind.WITHDRAWN, "s" * 210, "s" * 210, b"", *[2**30] * 3))))
+        < HEADER_BYTES_MAX
+    )
 
 
 @pytest.mark.req("BRK-05")
@@ -61,8 +64,8 @@ async def test_channel_joins_only_consecutive_parts_of_its_peer():
     """Repeated parts, parts after a gap and another consumer's messages are ignored."""
     channel = Channel("to")
     channel.peer.set_result("peer")
-    first, second, third = Message(Kind.RESULTS, "to", "peer", b"abcde").parts(2)
-    for part in (Message(Kind.WITHDRAWN, "to", "other"), first, first, third, second):
+    first, second, third = NatsMessage(MessageKind.RESULTS, "to", "peer", b"abcde").parts(2)
+    for part in (NatsMessage(MessageKind.WITHDRAWN, "to", "other"), first, first, third, second):
         channel.add(part)
     assert not channel.answer.done()
     channel.add(third)

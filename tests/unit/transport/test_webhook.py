@@ -167,7 +167,7 @@ async def test_retry_after_holds_the_destination_from_the_second_event():
     """Nothing is sent after that."""
     async with endpoint(status(429, "retry-after: 7\r\n")) as (url, requests):
         first, second, third = await _deliver(url, _hooks(*"abc"), concurrency=1)
-    assert (first.retry_after_seconds, first.holds_destination, second.holds_destination) == (7, False, True)
+    assert (first.retry_after_seconds, first.pauses_destination, second.pauses_destination) == (7, False, True)
     assert (third.code, len(requests)) == ("deferred", 2)
 
 
@@ -181,7 +181,7 @@ async def test_many_events_that_get_502_never_keep_a_good_one_from_being_tried()
     bad = _hooks(*"abcdefghij")
     async with endpoint(answer) as (url, _), WebhookTransport(url, secrets=[NEW], policy=LOOPBACK) as transport:
         outcomes = [one for _ in range(5) for one in await transport.deliver(bad, timeout_seconds=10)]
-        assert {(one.holds_destination, policy.is_consumer_failure(one), one.counted) for one in outcomes} == {
+        assert {(one.pauses_destination, policy.is_consumer_failure(one), one.counted) for one in outcomes} == {
             (False, True, False)
         }
         assert _codes(await transport.deliver(_hooks("ok"), timeout_seconds=10)) == ["ok"]

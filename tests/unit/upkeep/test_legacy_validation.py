@@ -14,7 +14,7 @@ from seapost.contracts.envelope import read_envelope
 from seapost.model.errors import InvalidSetting
 from seapost.upkeep.bootstrap.backfill import without_conflicts
 from seapost.upkeep.bootstrap.legacy import LegacyFields, LegacyOutbox
-from seapost.upkeep.bootstrap.validation import Fault, Historical, LegacyRow, identity, validate
+from seapost.upkeep.bootstrap.validation import Historical, InvalidRow, LegacyRow, identity, validate
 from tests.bootstrap import legacy, scene
 
 MOMENTS = st.datetimes(datetime(1970, 1, 1), datetime(9999, 1, 1), timezones=st.just(UTC))  # noqa: DTZ001 - bounds
@@ -30,7 +30,7 @@ ROW: Mapping[str, str | None] = dict.fromkeys(legacy.Row.__dataclass_fields__) |
 }
 
 
-def _judged(source: LegacyOutbox, **changes: str | None) -> Historical | Fault:
+def _judged(source: LegacyOutbox, **changes: str | None) -> Historical | InvalidRow:
     return validate(source, LegacyRow("7", {**ROW, **changes}), {})
 
 
@@ -70,7 +70,7 @@ def test_an_owners_own_code_speaks_of_one_row_only() -> None:
     repaired, refused = _judged(source), _judged(source, order_id=None)
     assert isinstance(repaired, Historical)
     assert read_envelope(repaired.envelope).aggregate.id == "O-order-1"
-    assert isinstance(refused, Fault)
+    assert isinstance(refused, InvalidRow)
     assert (refused.classification, refused.reason) == ("envelope_damaged", "convert: a draft")
 
 
@@ -98,7 +98,7 @@ def test_a_time_without_zone_needs_a_declared_one() -> None:
     assert isinstance(local, Historical)
     assert read_envelope(local.envelope).occurred_at == datetime(2025, 5, 1, 10, 0, 0, 500_000, tzinfo=UTC)
     refused = _judged(scene.declared()(), created_at="2025-05-01 12:00:00")
-    assert isinstance(refused, Fault)
+    assert isinstance(refused, InvalidRow)
     assert "time zone" in refused.reason
 
 

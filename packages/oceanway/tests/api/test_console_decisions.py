@@ -134,7 +134,7 @@ async def test_a_reader_is_told_how_to_get_the_permission(tenant, stage, console
     reader = mounted(console(Access()))
     assert "oceanway up --allow-actions" in await read(reader, "/reviews")
     for path in ("/reviews/one", "/reviews/bulk"):
-        await read(reader, path, 403, call=f"ow.api/{tenant}|a")
+        await read(reader, path, 403, job=f"ow.api/{tenant}|a")
     shown = await preview(ana, "a")
     reader.cookies = ana.cookies
     assert (await confirm(reader, shown)).status_code == 403

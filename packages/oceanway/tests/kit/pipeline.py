@@ -110,7 +110,9 @@ class Pipeline:
         total = 0
         for database, destinations in DISPATCHED.items():
             context = drain.drain_context(self._outboxes[database], receipts())
-            total += await _until_idle([drain.Line(context, one, self._receivers[one].receive) for one in destinations])
+            total += await _until_idle(
+                [drain.DestinationRunner(context, one, self._receivers[one].receive) for one in destinations]
+            )
         return total
 
     async def _receiving(self, inbox: Inbox) -> Receiving:
@@ -140,7 +142,7 @@ class Pipeline:
         raise AssertionError(f"something was due after {ROUNDS_MAX} rounds")
 
 
-async def _until_idle(lines: list[drain.Line]) -> int:
+async def _until_idle(lines: list[drain.DestinationRunner]) -> int:
     drained = drain.Drained()
     while any([await line.turn(drained, ATTEMPTS_MAX) for line in lines]):
         pass

@@ -80,7 +80,7 @@ def test_the_hold_is_for_the_tier_that_reaches_the_provider():
 def test_a_caller_cannot_mark_a_call_as_the_proxys(mark):
     """Not in a fallback's parameters either. A prompt can mention the mark."""
     marked = {"metadata": {mark: True}}
-    assert requests.marks(marked) == {mark}
+    assert requests.flags(marked) == {mark}
     for request in (marked, {"litellm_metadata": {mark: True}}, {"fallbacks": [{"model": "a"} | marked]}):
         with pytest.raises(Refusal, match=mark):
             requests.refuse_overrides(request)

@@ -27,14 +27,14 @@ from seapost.telemetry.metrics import release
 from seapost.upkeep.archive import custody
 from seapost.upkeep.archive.drill import Drill, throw_away_server
 from seapost.upkeep.archive.export import KINDS, Export, Sealed
-from seapost.upkeep.archive.places import open_place
 from seapost.upkeep.archive.reading import Archive, places_at
-from seapost.upkeep.archive.verify import Verdict, absent, compare
+from seapost.upkeep.archive.storage import open_storage
+from seapost.upkeep.archive.verify import Verification, absent, compare
 from seapost.upkeep.archive.verify import verify as verify_archive
 
 app = typer.Typer(help="Archive finished events, verify archives and test restores.", no_args_is_help=True)
 
-PlaceArgument = Annotated[
+LocationArgument = Annotated[
     str, typer.Argument(metavar="URL", help="Directory or s3:// URL of an archive, or of a set of archives.")
 ]
 PART: Final = "archive"
@@ -72,7 +72,7 @@ def run(
     """
     if unknown := sorted({*(kinds or ())} - {*KINDS}):
         raise InvalidSetting(f"--kind must be {' or '.join(KINDS)}, not {unknown[0]!r}.")
-    root, output = open_place(to), Output(as_json=as_json)
+    root, output = open_storage(to), Output(as_json=as_json)
     border = before if before.tzinfo is not None else before.replace(tzinfo=UTC)
     done: list[Sealed] = []
     with _connected(dsn, config) as connection, output.progress("archiving") as advance:
@@ -87,7 +87,7 @@ def run(
 
 @app.command()
 def verify(
-    place: PlaceArgument,
+    place: LocationArgument,
     registered: Annotated[
         bool, typer.Option("--registered", help="Also compare with the database's record of each archive.")
     ] = False,
@@ -99,7 +99,7 @@ def verify(
 
     Needs no database. Exits with 7 if an archive is incomplete or corrupt.
     """
-    root, output = open_place(place), Output(as_json=as_json)
+    root, output = open_storage(place), Output(as_json=as_json)
     with output.progress("verifying") as advance:
         verdicts = [verify_archive(one, progress=advance) for one in places_at(root)]
     if registered or dsn is not None:
@@ -121,7 +121,7 @@ def verify(
 
 @app.command()
 def drill(
-    place: PlaceArgument,
+    place: LocationArgument,
     names: Annotated[
         list[str] | None,
         typer.Option("--projections", metavar="APP", help="module:attribute of a Projection to rebuild as well."),
@@ -146,7 +146,7 @@ def drill(
     The report is stored with each archive. Exits with 7 if anything differs.
     """
     output, projections = Output(as_json=as_json), [load_projection(name) for name in names or ()]
-    archives = [Archive(one) for one in places_at(open_place(place))]
+    archives = [Archive(one) for one in places_at(open_storage(place))]
     with ExitStack() as stack:
         stack.enter_context(interruptible())
         running = None
@@ -166,7 +166,7 @@ def drill(
         text = evidence.canonical()
         name = f"drill-{sha256(text).hexdigest()[:16]}.json"
         for archive in archives:
-            archive.place.write(name, text)
+            archive.storage.write(name, text)
             if approved_by is not None and running is not None:
                 store.approve(running, source_id=archive.manifest.source_id, evidence=text, approved_by=approved_by)
     _report_drill(output, evidence)
@@ -184,7 +184,7 @@ def _report_drill(output: Output, evidence: RestoreDrillEvidence) -> None:
 
 @app.command()
 def move(
-    place: PlaceArgument,
+    place: LocationArgument,
     actor: ActorOption = None,
     dsn: DsnOption = None,
     config: ConfigOption = None,
@@ -197,7 +197,7 @@ def move(
     """
     output, moved, refused = Output(as_json=as_json), list[str](), list[str]()
     with _connected(dsn, config) as connection, output.progress("reading archives"):
-        for one in places_at(open_place(place)):
+        for one in places_at(open_storage(place)):
             try:
                 custody.move(connection, one, actor=actor_name(actor))
                 moved.append(one.location)
@@ -249,7 +249,7 @@ def list_(dsn: DsnOption = None, config: ConfigOption = None, as_json: JsonOptio
     return ExitCode.DONE
 
 
-def _document(verdict: Verdict) -> dict[str, object]:
+def _document(verdict: Verification) -> dict[str, object]:
     return {**asdict(verdict), "is_complete": verdict.is_complete}
 
 

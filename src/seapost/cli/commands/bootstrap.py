@@ -24,9 +24,9 @@ from seapost.runtime.settings import load_settings
 from seapost.runtime.signals import stopping
 from seapost.store import bootstrap as store
 from seapost.upkeep.bootstrap import golden
-from seapost.upkeep.bootstrap.backfill import QUARANTINE_MAX_DEFAULT, Backfill, BackfillSettings, Progress
-from seapost.upkeep.bootstrap.plan import Plan, plan
-from seapost.upkeep.bootstrap.reading import BATCH_DEFAULT, Reading
+from seapost.upkeep.bootstrap.backfill import QUARANTINE_MAX_DEFAULT, Backfill, BackfillProgress, BackfillSettings
+from seapost.upkeep.bootstrap.plan import BackfillPlan, plan
+from seapost.upkeep.bootstrap.reading import BATCH_DEFAULT, LegacyReader
 
 app = typer.Typer(help="Import events from an existing outbox table.", no_args_is_help=True)
 
@@ -47,7 +47,7 @@ def plan_(
     source = load_legacy_outbox(outbox)
     output = Output(as_json=as_json)
     with _connected(dsn, config) as connection:
-        reading = Reading(source, connection)
+        reading = LegacyReader(source, connection)
         with output.progress("reading the legacy outbox", reading.table.size(connection)) as advance:
             found = plan(reading, advance)
     output.emit(_plan_document(found), *_plan_blocks(found))
@@ -93,7 +93,7 @@ def run(
     output = Output(as_json=as_json)
     settings = BackfillSettings(batch=batch, rate=rate, set_aside_max=set_aside_max)
     with _connected(dsn, config) as connection, stopping() as stop:
-        reading = Reading(source, connection)
+        reading = LegacyReader(source, connection)
         work = Backfill(reading, actor=actor_name(actor), source_release=release, settings=settings, stop=stop)
         with output.progress(f"importing {source.table}", 0) as advance:
             report = work.run(_ProgressDisplay(advance, output))
@@ -197,7 +197,7 @@ class _ProgressDisplay:
         self._done = 0
         self._waits = False
 
-    def __call__(self, progress: Progress) -> None:
+    def __call__(self, progress: BackfillProgress) -> None:
         self._bar.total(max(progress.expected, progress.done))
         self._bar(progress.done - self._done)
         self._done = progress.done
@@ -208,7 +208,7 @@ class _ProgressDisplay:
         self._waits = progress.is_waiting
 
 
-def _plan_document(found: Plan) -> dict[str, object]:
+def _plan_document(found: BackfillPlan) -> dict[str, object]:
     return {
         "rows": found.rows,
         "counts": found.counts,
@@ -226,7 +226,7 @@ def _plan_document(found: Plan) -> dict[str, object]:
     }
 
 
-def _plan_blocks(found: Plan) -> list[Block]:
+def _plan_blocks(found: BackfillPlan) -> list[Block]:
     members = [f"{one.event_type} → {one.destination}" for one in found.definition.members]
     blocks: list[Block] = [
         Fields(

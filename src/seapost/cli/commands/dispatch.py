@@ -10,7 +10,7 @@ from seapost.runtime.cli.options import ConfigOption, DsnOption, JsonOption, Log
 from seapost.runtime.cli.output import Output
 from seapost.runtime.lifecycle.event_loop import Loop
 from seapost.runtime.lifecycle.user_code import load
-from seapost.runtime.processes.job import Job
+from seapost.runtime.processes.job import DispatchArguments
 from seapost.runtime.settings import load_settings
 
 
@@ -66,7 +66,7 @@ def dispatch(
         destinations=tuple(destination or ()),
     )
     runtime.configure_logging(settings.log.level, output=settings.log.output)
-    job = Job(
+    job = DispatchArguments(
         settings=settings,
         apps=application or (),
         destinations=destination or (),
@@ -80,11 +80,11 @@ def dispatch(
     return ExitCode.DONE if report["drained"] else ExitCode.NOT_DRAINED
 
 
-def _run(job: Job) -> dict[str, object]:
+def _run(job: DispatchArguments) -> dict[str, object]:
     if job.processes > 1:
-        from seapost.runtime.processes.supervisor import Supervisor  # noqa: PLC0415 - `--help` loads this module
+        from seapost.runtime.processes.supervisor import DispatcherSupervisor  # noqa: PLC0415 - `--help` loads this module
 
-        return Supervisor(job).run()
+        return DispatcherSupervisor(job).run()
     apps = [part for one in map(load, job.apps) for part in (one.application, one.inboxes) if part]
     return runtime.Worker(
         *apps,

@@ -14,7 +14,7 @@ from seapost.runtime.cli.findings import AuditOption, examination_blocks
 from seapost.runtime.cli.options import ConfigOption, ConsumerOption, DsnOption, JsonOption
 from seapost.runtime.cli.output import Block, Output, inert
 from seapost.runtime.databases import examining, looking
-from seapost.runtime.operator.audit import audit_findings, hold_findings, route_findings
+from seapost.runtime.operator.audit import audit_findings, pause_findings, route_findings
 from seapost.runtime.operator.connections import UNREADABLE
 from seapost.runtime.operator.growth import growth_findings
 from seapost.runtime.operator.overview import read_status
@@ -62,7 +62,7 @@ def doctor(
                 )
             with output.progress("checking data consistency") if audit else output.quiet():
                 defects = await audit_findings(connection) if audit else []
-            defects += await hold_findings(connection)
+            defects += await pause_findings(connection)
             defects += await route_findings(connection)
             defects += await growth_findings(connection, settings.maintenance)
             info = connection.info

@@ -14,7 +14,7 @@ from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.options import ConfigOption, DsnOption, EventArgument, JsonOption
 from seapost.runtime.cli.output import Block, Fields, Output, Table, Verbatim, inert
 from seapost.runtime.jobs.masking import shown_payload
-from seapost.runtime.jobs.report import CallReport, Relative, describe_call
+from seapost.runtime.jobs.report import JobReport, Relative, describe_job
 from seapost.runtime.operator.client import Operator
 from seapost.runtime.operator.results import EventDetails
 from seapost.runtime.settings import load_settings
@@ -43,26 +43,26 @@ def show(
 ) -> ExitCode:
     """Show an event, its routing version (delivery set) and its deliveries, and what has become of a task."""
     settings = load_settings(file=config, flags={("database", "dsn"): dsn})
-    found, call = asyncio.run(_read(Operator(settings=settings), event_id))
+    found, job = asyncio.run(_read(Operator(settings=settings), event_id))
     event, deliveries = found.event, found.deliveries
     archive: dict[str, object] = {} if found.archive is None else {"archive": found.archive}
     document = _document(event) | archive
     if payload:
         document["payload"] = shown_payload(event.event_envelope, settings.display.masked_fields)
     blocks: list[Block] = []
-    if call:
-        call = call if payload else replace(call, value=None, progress=None)
-        document["call"], blocks = _call_document(call), [Fields(_call_fields(call)), *map(inert, call.notes), ""]
-    is_stopped = call and call.last_run in {"paused", "snoozed", "cancelled"}
+    if job:
+        job = job if payload else replace(job, value=None, progress=None)
+        document["call"], blocks = _job_document(job), [Fields(_job_fields(job)), *map(inert, job.notes), ""]
+    is_stopped = job and job.last_run in {"paused", "snoozed", "cancelled"}
     blocks += [
-        Fields({**_fields(event, is_call=call is not None), **archive}),
+        Fields({**_fields(event, is_job=job is not None), **archive}),
         "",
         Table(
             ("destination", "status", "attempts", "available", "delivered", "last error"),
             [
                 (
                     one.destination,
-                    call.state if call and call.state != "failed" else one.status,
+                    job.state if job and job.state != "failed" else one.status,
                     one.attempt_count,
                     one.available_at,
                     one.delivered_at,
@@ -74,8 +74,8 @@ def show(
     ]
     if payload:
         blocks += ["", Verbatim(json.dumps(document["payload"], indent=2, ensure_ascii=True))]
-    if call and call.value:
-        blocks += ["", "value:", Verbatim(json.dumps(json.loads(call.value), indent=2, ensure_ascii=True))]
+    if job and job.value:
+        blocks += ["", "value:", Verbatim(json.dumps(json.loads(job.value), indent=2, ensure_ascii=True))]
     document["deliveries"] = [
         {
             "destination": one.destination,
@@ -92,54 +92,54 @@ def show(
     return ExitCode.DONE
 
 
-async def _read(operator: Operator, event_id: UUID) -> tuple[EventDetails, CallReport | None]:
+async def _read(operator: Operator, event_id: UUID) -> tuple[EventDetails, JobReport | None]:
     async with operator.session() as session:
         found = await session.event(event_id)
         if task_name(found.event.event_type, found.event.aggregate_kind) is None:
             return found, None
         deliveries = [await session.delivery(event_id, one.destination) for one in found.deliveries]
-        return found, await describe_call(session, found.event, deliveries, may_read=True)
+        return found, await describe_job(session, found.event, deliveries, may_read=True)
 
 
-def _call_document(call: CallReport) -> dict[str, object]:
-    retired, value = call.retirement, {"value": json.loads(call.value)} if call.value else {}
-    wait = call.limit_wait
+def _job_document(job: JobReport) -> dict[str, object]:
+    retired, value = job.retirement, {"value": json.loads(job.value)} if job.value else {}
+    wait = job.limit_wait
     return {
-        "task": call.task,
-        "state": call.state,
-        "notes": call.notes,
-        "attempts": [{"attemptNumber": number, "outcome": word} for number, word in call.outcomes.items()],
+        "task": job.task,
+        "state": job.state,
+        "notes": job.notes,
+        "attempts": [{"attemptNumber": number, "outcome": word} for number, word in job.outcomes.items()],
         "retired": retired and {"by": retired.actor, "case": retired.case, "at": retired.at},
-        "hooks": [one.event_id for one in call.hooks],
-        "hookOf": call.hook_of and call.hook_of.event_id,
-        "group": call.group and call.group.id,
-        "waitsForGroup": call.waits_for_group,
+        "hooks": [one.event_id for one in job.failure_jobs],
+        "hookOf": job.failure_of and job.failure_of.event_id,
+        "group": job.group and job.group.id,
+        "waitsForGroup": job.waits_for_group,
         "limitWait": wait and {"limit": wait.number, "running": [one.event_id for one in wait.running]},
-        "snoozes": call.snoozes,
-        "progress": call.progress and json.loads(call.progress),
-        "hasValue": call.has_value,
+        "snoozes": job.snoozes,
+        "progress": job.progress and json.loads(job.progress),
+        "hasValue": job.has_value,
         **value,
     }
 
 
-def _call_fields(call: CallReport) -> dict[str, object]:
+def _job_fields(job: JobReport) -> dict[str, object]:
     fields = {
-        "task": call.task,
-        "state": call.state,
-        "progress": call.progress,
-        "retired": call.retirement and call.retirement.at,
-        "hook": "; ".join(map(_relative, call.hooks)),
-        "hook of": call.hook_of and _relative(call.hook_of),
-        "group": call.group and call.group.id,
-        "waits for": call.limit_wait and "; ".join(map(_relative, call.limit_wait.running)),
-        "snoozes": call.snoozes,
-        "value": call.has_value and not call.value and "kept; --payload shows it",
+        "task": job.task,
+        "state": job.state,
+        "progress": job.progress,
+        "retired": job.retirement and job.retirement.at,
+        "hook": "; ".join(map(_relative, job.failure_jobs)),
+        "hook of": job.failure_of and _relative(job.failure_of),
+        "group": job.group and job.group.id,
+        "waits for": job.limit_wait and "; ".join(map(_relative, job.limit_wait.running)),
+        "snoozes": job.snoozes,
+        "value": job.has_value and not job.value and "kept; --payload shows it",
     }
     return {name: value for name, value in fields.items() if value}
 
 
-def _relative(call: Relative) -> str:
-    return f"{call.event_id} ({call.task}, {call.state})"
+def _relative(job: Relative) -> str:
+    return f"{job.event_id} ({job.task}, {job.state})"
 
 
 def _document(event: EventRecord) -> dict[str, object]:
@@ -176,7 +176,7 @@ def _document(event: EventRecord) -> dict[str, object]:
     }
 
 
-def _fields(event: EventRecord, *, is_call: bool) -> dict[str, object]:
+def _fields(event: EventRecord, *, is_job: bool) -> dict[str, object]:
     return {
         "event": event.event_id,
         "type": event.event_type,
@@ -191,7 +191,7 @@ def _fields(event: EventRecord, *, is_call: bool) -> dict[str, object]:
         "trace": event.traceparent,
         "occurred": event.occurred_at,
         "stored": event.created_at,
-        **({} if is_call else {"published": event.published_at}),
+        **({} if is_job else {"published": event.published_at}),
         "name": event.name,
         "cancelled": event.cancelled_at,
         "replaced by": event.replaced_by,

@@ -29,7 +29,7 @@ app = typer.Typer(help="Find and repair what a stream's broker has lost.", no_ar
 LISTED_MAX: Final = 100
 
 
-class Problem(StrEnum):
+class StreamProblem(StrEnum):
     """What an operator can dismiss."""
 
     GAPS = "gaps"
@@ -186,7 +186,7 @@ async def _publishers(connection: Session, stream: str, settings: Settings) -> l
 @app.command()
 def dismiss(
     stream: Annotated[str, typer.Argument(metavar="STREAM", help="The stream's name.")],
-    what: Annotated[Problem, typer.Argument(metavar="WHAT", help="The problem to clear.")],
+    what: Annotated[StreamProblem, typer.Argument(metavar="WHAT", help="The problem to clear.")],
     case: Annotated[str, typer.Option("--case", metavar="ID", help="The incident or ticket.")],
     yes: YesOption = False,
     actor: ActorOption = None,
@@ -210,8 +210,8 @@ def dismiss(
             return await store.dismiss(connection, stream, what.value, case=case, actor=actor_name(actor))
 
     if not yes:
-        verb, state = ("delivers", "late") if what is Problem.ORDER else ("dismisses", what.value)
-        also = " It drops the events that the subscription holds." if what is Problem.STOPPED else ""
+        verb, state = ("delivers", "late") if what is StreamProblem.ORDER else ("dismisses", what.value)
+        also = " It drops the events that the subscription holds." if what is StreamProblem.STOPPED else ""
         confirm(output, f"This {verb} all that `seapost stream status {stream}` reports as {state}.{also}")
     count = asyncio.run(run())
     output.emit({"stream": stream, "what": what.value, "dismissed": count}, f"{count} dismissed.")

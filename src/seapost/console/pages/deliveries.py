@@ -38,7 +38,7 @@ async def search(visit: Visit, operator: Operator) -> Response:
     return visit.render(
         "outbox/deliveries.html",
         page=page,
-        previews=previews(visit, page.calls),
+        previews=previews(visit, page.jobs),
         hint=hint,
         unsearched=page.unsearched and unsearched_note(page.unsearched),
         groups=groups[:GROUPS_MAX],

@@ -11,7 +11,7 @@ from seapost.model.deliveries import ALL_STATES
 from seapost.model.errors import InvalidSetting
 from seapost.runtime import EventFilter, Operator
 from seapost.runtime.jobs.masking import shown_payload
-from seapost.runtime.jobs.report import call_states, describe_call
+from seapost.runtime.jobs.report import describe_job, job_states
 from seapost.runtime.jobs.search import find_events, unsearched_note
 from seapost.runtime.operator.present import other_name, unknown_destinations, unmatched_types
 from seapost.telemetry.catalog import LogEvent
@@ -48,8 +48,8 @@ async def search(visit: Visit, operator: Operator) -> Response:
     return visit.render(
         "outbox/events.html",
         page=page,
-        previews=previews(visit, page.calls),
-        states=await call_states(operator, (one.event_id for one in page.items)),
+        previews=previews(visit, page.jobs),
+        states=await job_states(operator, (one.event_id for one in page.items)),
         hint=hint,
         unsearched=page.unsearched and unsearched_note(page.unsearched),
         filtered=bool(text) or wanted != EventFilter(),
@@ -63,7 +63,7 @@ async def show(visit: Visit, operator: Operator) -> Response:
     if visit.get("payload"):
         visit.require("payloads")
         payload = shown_payload(history.event.event_envelope, operator.settings.display.masked_fields)
-    call = await describe_call(operator, history.event, history.deliveries, may_read=visit.user.payloads)
-    if payload is not None or (call and call.progress):
+    job = await describe_job(operator, history.event, history.deliveries, may_read=visit.user.payloads)
+    if payload is not None or (job and job.progress):
         _log.info(LogEvent.PAYLOAD_VIEWED, actor=visit.user.name, event_id=history.event.event_id)
-    return visit.render("outbox/event.html", history=history, event=history.event, payload=payload, call=call)
+    return visit.render("outbox/event.html", history=history, event=history.event, payload=payload, job=job)

@@ -10,7 +10,7 @@ from seapost.database.doctor import access
 from seapost.database.doctor.finding import Finding, FindingKind, drift
 from seapost.database.doctor.snapshot import Partition, parameters_of
 from seapost.database.installer.check import read_history_async
-from seapost.database.installer.migrations import Phase
+from seapost.database.installer.migrations import MigrationPhase
 from seapost.database.installer.plan import refuse_changed, refuse_newer, without_rows
 from seapost.database.installer.server import SERVER_VERSION_MIN
 from seapost.database.installer.tree import SchemaBundle
@@ -82,7 +82,7 @@ async def history_findings(connection: AsyncConnection, bundle: SchemaBundle, po
         applied = state.migrations.get(one.key)
         if applied is not None and applied.dirty:
             found.append(drift(f"migration {one.label}", "state", "finished", "half done"))
-        elif applied is None and one.phase is Phase.PRE:
+        elif applied is None and one.phase is MigrationPhase.PRE:
             found.append(drift(f"migration {one.label}", "state", "finished", f"not applied{advice}"))
         elif applied is None:
             text = f"migration {one.label} is pending; stop older processes, then run `{post_command}`"

@@ -7,7 +7,7 @@ from psycopg import AsyncConnection, Connection, sql
 
 from seapost.database.advice import schema_missing
 from seapost.database.installer import _releases
-from seapost.database.installer.migrations import MigrationKey, Phase
+from seapost.database.installer.migrations import MigrationKey, MigrationPhase
 from seapost.database.installer.objects import ObjectKey, ObjectKind
 from seapost.database.installer.plan import refuse_changed, refuse_gap, refuse_newer, without_rows
 from seapost.database.installer.state import AppliedMigration, SchemaState
@@ -80,7 +80,7 @@ def _history(
 ) -> SchemaState:
     migrations: dict[MigrationKey, AppliedMigration] = {}
     for number, phase, name, checksum, release, dirty in rows:
-        key = MigrationKey(number, 0 if phase == Phase.PRE else 1)
+        key = MigrationKey(number, 0 if phase == MigrationPhase.PRE else 1)
         migrations[key] = AppliedMigration(key, name, checksum, release, dirty)
     existing = frozenset(ObjectKey(ObjectKind.FUNCTION, name) for (name,) in functions)
     return SchemaState(frozenset(), existing=existing, migrations=migrations, served=_releases.parse(served))
@@ -93,7 +93,7 @@ def _validate(bundle: SchemaBundle, state: SchemaState) -> None:
     refuse_changed(bundle, state)
     refuse_gap(bundle, state)
     for migration in bundle.migrations:
-        if migration.phase is Phase.PRE:
+        if migration.phase is MigrationPhase.PRE:
             applied = state.migrations.get(migration.key)
             if applied is None or applied.dirty:
                 raise SchemaMissing(schema_missing(), detail=f"migration {migration.label} is missing")

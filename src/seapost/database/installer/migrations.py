@@ -22,7 +22,7 @@ _FILE_NAME: Final = re.compile(r"(?P<number>\d{4})_(?P<name>[a-z][a-z0-9_]*)\.(?
 _HEADER: Final = re.compile(r"--\s*(transaction|repeat|rollback):\s*(\w+(?:\.\w+)*)")
 
 
-class Phase(StrEnum):
+class MigrationPhase(StrEnum):
     """Before or after the new release runs everywhere."""
 
     PRE = "pre"
@@ -37,9 +37,9 @@ class MigrationKey:
     rank: int  # pre before post
 
     @property
-    def phase(self) -> Phase:
+    def phase(self) -> MigrationPhase:
         """The phase that `rank` stands for."""
-        return Phase.POST if self.rank else Phase.PRE
+        return MigrationPhase.POST if self.rank else MigrationPhase.PRE
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,7 @@ class Migration:
 
     number: int
     name: str
-    phase: Phase
+    phase: MigrationPhase
     text: str
     checksum: str
     transactional: bool
@@ -67,7 +67,7 @@ class Migration:
     @property
     def key(self) -> MigrationKey:
         """The key under which the migration is recorded."""
-        return MigrationKey(self.number, 0 if self.phase is Phase.PRE else 1)
+        return MigrationKey(self.number, 0 if self.phase is MigrationPhase.PRE else 1)
 
     @property
     def label(self) -> str:
@@ -128,11 +128,11 @@ def _read_migration(file: Traversable) -> Migration:
     return Migration(
         number=number,
         name=match["name"],
-        phase=Phase(match["phase"]),
+        phase=MigrationPhase(match["phase"]),
         text=text,
         checksum=checksum_of(text),
         transactional=headers.get("transaction") != "off",
         repeatable=headers.get("repeat") == "safe",
-        ends_rollback=rollback == "off" or match["phase"] == Phase.POST,
+        ends_rollback=rollback == "off" or match["phase"] == MigrationPhase.POST,
         rolls_back_to=Release(number - 1, rollback) if rollback[:1].isdigit() else None,
     )

@@ -16,7 +16,7 @@ from psycopg import AsyncConnection, Connection, sql
 from seapost.database.installer.objects import ObjectKey, ObjectKind
 from seapost.model.errors import UnsupportedDatabase
 
-MARK: Final = "Obsolete: only an earlier release uses this."
+OBSOLETE_COMMENT: Final = "Obsolete: only an earlier release uses this."
 """Stored in databases, so it never changes."""
 
 _CATALOG: Final = """
@@ -57,7 +57,7 @@ class Installed:
     arguments: str
     oid: int
     version: str
-    is_marked: bool
+    is_obsolete: bool
 
     @property
     def label(self) -> str:
@@ -71,37 +71,39 @@ class Installed:
 
 def read_installed(connection: Connection, schema: str) -> tuple[Installed, ...]:
     """Read the catalogs."""
-    return _installed(connection.execute(_CATALOG, {"schema": schema, "mark": MARK}))
+    return _installed(connection.execute(_CATALOG, {"schema": schema, "mark": OBSOLETE_COMMENT}))
 
 
 async def read_installed_async(connection: AsyncConnection, schema: str) -> tuple[Installed, ...]:
     """The asynchronous form of `read_installed`."""
-    return _installed(await (await connection.execute(_CATALOG, {"schema": schema, "mark": MARK})).fetchall())
+    return _installed(
+        await (await connection.execute(_CATALOG, {"schema": schema, "mark": OBSOLETE_COMMENT})).fetchall()
+    )
 
 
 def _installed(rows: Iterable[tuple[str, str, str, int, str, bool]]) -> tuple[Installed, ...]:
     return tuple(
-        Installed(ObjectKey(ObjectKind(kind), name), arguments, oid, version, is_marked)
-        for kind, name, arguments, oid, version, is_marked in rows
+        Installed(ObjectKey(ObjectKind(kind), name), arguments, oid, version, is_obsolete)
+        for kind, name, arguments, oid, version, is_obsolete in rows
     )
 
 
-def marked(installed: Sequence[Installed], shipped: AbstractSet[ObjectKey]) -> tuple[Installed, ...]:
+def droppable(installed: Sequence[Installed], shipped: AbstractSet[ObjectKey]) -> tuple[Installed, ...]:
     """The objects to drop. After a rollback, a release can ship a marked one again."""
-    current = {one.key for one in installed if not one.is_marked}
-    return tuple(one for one in installed if one.is_marked and (one.key not in shipped or one.key in current))
+    current = {one.key for one in installed if not one.is_obsolete}
+    return tuple(one for one in installed if one.is_obsolete and (one.key not in shipped or one.key in current))
 
 
 def created_by_installer(installed: Sequence[Installed], recorded: Iterable[ObjectKey]) -> list[Installed]:
     """The objects of these recorded files. A file creates one, so a name with two has a user's overload: skip it."""
     found: dict[ObjectKey, list[Installed]] = {key: [] for key in recorded}
     for one in installed:
-        if one.key in found and not one.is_marked:
+        if one.key in found and not one.is_obsolete:
             found[one.key].append(one)
     return [one for one in installed if found.get(one.key) == [one]]
 
 
-def update_marks(
+def update_comments(
     connection: Connection, schema: str, before: Sequence[Installed], applied: AbstractSet[ObjectKey], ours: set[int]
 ) -> list[Installed]:
     """Update the marks after the `applied` files have run, and return the overloads that they have superseded.
@@ -115,8 +117,8 @@ def update_marks(
     written = [one for one in after if one.key.kind is ObjectKind.VIEW or versions.get(one.oid) != one.version]
     keys = {one.key for one in written}
     superseded = [one for one in after if one.oid in ours and one.key in keys and one not in written]
-    comment(connection, schema, [one for one in written if one.is_marked], None)
-    comment(connection, schema, superseded, MARK)
+    comment(connection, schema, [one for one in written if one.is_obsolete], None)
+    comment(connection, schema, superseded, OBSOLETE_COMMENT)
     return superseded
 
 
@@ -132,7 +134,7 @@ def keeping_grants(connection: Connection, schema: str, shipped: AbstractSet[Obj
 
     Privilege files address all objects of a schema, and then name only those that the release ships.
     """
-    before = {one: _grants(connection, one) for one in marked(read_installed(connection, schema), shipped)}
+    before = {one: _grants(connection, one) for one in droppable(read_installed(connection, schema), shipped)}
     yield
     for one, kept in before.items():
         target = _name(one, schema) if one.key.kind is ObjectKind.FUNCTION else sql.Identifier(schema, one.key.name)
@@ -145,13 +147,13 @@ def _grants(connection: Connection, one: Installed) -> set[tuple[LiteralString, 
     return set(connection.execute(_GRANTS, (str(one.key.kind), one.oid)))
 
 
-def drop_marked(connection: Connection, schema: str, shipped: AbstractSet[ObjectKey]) -> None:
+def drop_obsolete(connection: Connection, schema: str, shipped: AbstractSet[ObjectKey]) -> None:
     """Drop the marked objects, dependents first, in the caller's transaction.
 
     Raises:
         UnsupportedDatabase: another object depends on one of them.
     """
-    remaining = marked(read_installed(connection, schema), shipped)
+    remaining = droppable(read_installed(connection, schema), shipped)
     while remaining:
         blocked: dict[Installed, psycopg.Error] = {}
         for one in remaining:

@@ -85,7 +85,7 @@ class RoleMode(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Ownership:
+class SchemaOwnership:
     """The role that owns a schema after a migration.
 
     Attributes:
@@ -114,7 +114,7 @@ class _Facts(NamedTuple):
 
 def plan_ownership(
     connection: Connection, bundle: SchemaBundle, state: SchemaState, wanted: RoleMode | None
-) -> Ownership:
+) -> SchemaOwnership:
     """Choose the mode and owner. Without `wanted`, an installed schema keeps its mode if the user can maintain it."""
     tree = bundle.tree
     if wanted is RoleMode.SINGLE and not tree.allows_single_role:
@@ -127,12 +127,12 @@ def plan_ownership(
     owner = tree.owner if mode is RoleMode.SEPARATE else _single_owner(facts, tree.owner)
     is_intact = mode is current and facts.schema_owner == facts.objects_owner == owner and not facts.privileges_lost
     if state.bootstrap is None or is_intact:
-        return Ownership(mode, owner)
+        return SchemaOwnership(mode, owner)
     names["owner"] = owner
     repairs = [str(row[0]) for query in (_TRANSFERS, _PROJECTION_GRANTS) for row in connection.execute(query, names)]
     if mode is RoleMode.SINGLE and (roles := sorted(bundle.roles.names - state.missing_roles)):
         repairs += _revokes(tree.schema, ", ".join(roles))
-    return Ownership(mode, owner, needs_repair=True, repairs=tuple(repairs))
+    return SchemaOwnership(mode, owner, needs_repair=True, repairs=tuple(repairs))
 
 
 def _single_owner(facts: _Facts, owner_role: str) -> str:

@@ -8,10 +8,10 @@ from typing import Final
 from psycopg import sql
 
 from seapost.database.installer._releases import Served
-from seapost.database.installer.migrations import Migration, Phase
+from seapost.database.installer.migrations import Migration, MigrationPhase
 from seapost.database.installer.objects import ObjectChanges, ObjectKey, ObjectKind, SqlObject, changes
-from seapost.database.installer.obsolete import MARK, Installed, created_by_installer, marked
-from seapost.database.installer.ownership import Ownership, RoleMode, without_roles
+from seapost.database.installer.obsolete import OBSOLETE_COMMENT, Installed, created_by_installer, droppable
+from seapost.database.installer.ownership import RoleMode, SchemaOwnership, without_roles
 from seapost.database.installer.state import SchemaState, bootstrap_checksum, bootstrap_text
 from seapost.database.installer.statements import Statement, analyse
 from seapost.database.installer.tree import SchemaBundle
@@ -74,7 +74,7 @@ class Plan:
     marked_done: tuple[Migration, ...]
     guards: GuardLevel | None
     post_pending: tuple[str, ...]
-    ownership: Ownership | None = None
+    ownership: SchemaOwnership | None = None
     obsolete: tuple[Installed, ...] = ()
     dropped: tuple[Installed, ...] | None = None
     served: Served | None = None
@@ -143,7 +143,7 @@ class Plan:
         yield from (_step(one.label, one.text, created) for one in self.objects.created_views)
         yield from (_step(one.label, one.text, created) for one in self.objects.privileges)
         for one in self.obsolete:
-            text = f"comment on {one.sql_name(tree.schema)} is '{MARK}';\n"
+            text = f"comment on {one.sql_name(tree.schema)} is '{OBSOLETE_COMMENT}';\n"
             yield _step(f"{one.label}: marked obsolete", text, created)
         if self.guards is not None:
             yield PlanStep(
@@ -189,7 +189,7 @@ def make_plan(
     post: bool,
     guards: GuardLevel | None,
     on_dirty: OnDirty,
-    ownership: Ownership | None = None,
+    ownership: SchemaOwnership | None = None,
 ) -> Plan:
     """Compare a release with a database.
 
@@ -215,11 +215,11 @@ def make_plan(
     pending = [
         one for one in bundle.migrations if one not in done and (one.key not in state.migrations or one in dirty)
     ]
-    wanted = [one for one in pending if one.phase is Phase.PRE or post or state.is_fresh]
-    before = tuple(one for one in wanted if one.phase is Phase.PRE or state.is_fresh)
+    wanted = [one for one in pending if one.phase is MigrationPhase.PRE or post or state.is_fresh]
+    before = tuple(one for one in wanted if one.phase is MigrationPhase.PRE or state.is_fresh)
     objects = changes(bundle.objects, recorded=state.recorded, existing=state.existing, schema=bundle.tree.schema)
     obsolete = tuple(created_by_installer(state.installed, state.recorded.keys() - bundle.object_keys))
-    to_drop = (*marked(state.installed, bundle.object_keys), *obsolete)
+    to_drop = (*droppable(state.installed, bundle.object_keys), *obsolete)
     served = _served_after(bundle, None if post else state.served, (*done, *wanted))
     recorded = state.served and (state.served.oldest, state.served.newest.version)
     return Plan(
@@ -251,7 +251,7 @@ def _served_after(bundle: SchemaBundle, served: Served | None, migrations: Seque
 
 
 def _leave_newer(
-    bundle: SchemaBundle, state: SchemaState, guards: GuardLevel | None, ownership: Ownership | None
+    bundle: SchemaBundle, state: SchemaState, guards: GuardLevel | None, ownership: SchemaOwnership | None
 ) -> Plan:
     """An empty plan: this release's functions and grants would break the processes of the newer one."""
     if guards not in {None, state.guard_level} or (ownership and ownership.needs_repair):
@@ -317,10 +317,10 @@ def refuse_gap(bundle: SchemaBundle, state: SchemaState) -> None:
     """Raise MigrationChanged if a stepwise history, packaged or applied, has a gap (MIG-21)."""
     if not bundle.tree.stepwise:
         return
-    numbers = [one.number for one in bundle.migrations if one.phase is Phase.PRE]
+    numbers = [one.number for one in bundle.migrations if one.phase is MigrationPhase.PRE]
     if numbers != list(range(1, len(numbers) + 1)):
         raise MigrationChanged("The migrations of this release have a gap in their versions.")
-    earlier = [one for one in bundle.migrations if one.key not in state.migrations and one.phase is Phase.PRE]
+    earlier = [one for one in bundle.migrations if one.key not in state.migrations and one.phase is MigrationPhase.PRE]
     if earlier and earlier[0].number < state.number:
         raise MigrationChanged(
             f"The migration history has a gap: {earlier[0].label} is missing, but {state.number:04d} was applied."

@@ -182,7 +182,7 @@ def read_as_owner(connection: Connection, tree: SqlTree, roles: Iterable[str]) -
         return read_state(connection, tree, roles)
 
 
-def read_hold(connection: Connection, tree: SqlTree) -> tuple[str, str] | tuple[None, None]:
+def read_pause(connection: Connection, tree: SqlTree) -> tuple[str, str] | tuple[None, None]:
     """The reason and message of `database_hold_v1`. A schema that lacks it, or needs repair, has none."""
     function = sql.Identifier(tree.schema, "database_hold_v1")
     with suppress(psycopg.ProgrammingError), connection.transaction():

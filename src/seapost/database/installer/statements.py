@@ -100,10 +100,10 @@ def split(text: str) -> Iterator[str]:
 def _end_of_comment(text: str, position: int) -> int:
     """Block comments nest in PostgreSQL."""
     depth = 1
-    for mark in re.compile(r"/\*|\*/").finditer(text, position):
-        depth += 1 if mark.group() == "/*" else -1
+    for delimiter in re.compile(r"/\*|\*/").finditer(text, position):
+        depth += 1 if delimiter.group() == "/*" else -1
         if depth == 0:
-            return mark.end()
+            return delimiter.end()
     return len(text)
 
 

@@ -27,7 +27,7 @@ from seapost.model.errors import Retry
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 
-PATIENCE_SECONDS: Final = 10
+TIMEOUT_SECONDS: Final = 10
 EVENT_SECONDS: Final = 1
 """A published task has no receipt while its `task-sent` waits for a confirm."""
 HEARTBEAT_SECONDS: Final = 120
@@ -68,7 +68,7 @@ class BrokerConnection:
     has_transactions = is_blocked = False
 
     def __init__(self, app: App) -> None:
-        options = dict.fromkeys(_TIMEOUTS, PATIENCE_SECONDS) | app.conf.broker_transport_options
+        options = dict.fromkeys(_TIMEOUTS, TIMEOUT_SECONDS) | app.conf.broker_transport_options
         options["confirm_publish"] = True
         options["on_blocked"] = lambda _: setattr(self, "is_blocked", True)
         options["on_unblocked"] = lambda: setattr(self, "is_blocked", False)
@@ -80,7 +80,7 @@ class BrokerConnection:
         """RabbitMQ in an alarm keeps what it does not confirm. So send nothing first, or each retry leaves a copy."""
         self.broker.ensure_connection(max_retries=len(self.broker.alt), interval_start=0)
         if self.broker.transport.driver_type == "amqp":  # not on the channel that a refused declaration closes
-            Producer(channel := self.broker.channel()).publish("", timeout=PATIENCE_SECONDS)
+            Producer(channel := self.broker.channel()).publish("", timeout=TIMEOUT_SECONDS)
         elif isinstance(channel := self.broker.default_channel, virtual.Channel):
             vars(channel)["_lookup"] = partial(_bound_queues, channel._lookup)  # noqa: SLF001
         self.producer = Producer(channel, auto_declare=False)
@@ -203,7 +203,7 @@ IDLE: Final = deque[BrokerConnection]()
 
 def publish(app: App, message: Message) -> None:
     """In an outage the message keeps its place for a while, so that a backlog does not spin through its retries."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + TIMEOUT_SECONDS
     for failures in count():
         connection = None
         with suppress(IndexError):
@@ -237,7 +237,7 @@ def send(producer: Producer, message: Message) -> None:
             headers=message["headers"],
             expiration=milliseconds and int(milliseconds) / 1000,
             mandatory=not is_broadcast,  # RabbitMQ confirms even what no queue takes
-            timeout=PATIENCE_SECONDS,
+            timeout=TIMEOUT_SECONDS,
             **options | _address(message),
         )
 

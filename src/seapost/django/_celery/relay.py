@@ -21,8 +21,8 @@ from kombu.transport import virtual
 
 from seapost.adapters._django.routing import project_alias
 from seapost.django._celery.discovery import RELAY_QUEUE, App, relaying_app, require_broker
-from seapost.django._celery.lanes import lane_of
 from seapost.django._celery.send import SENDER, Sender, addressed, send
+from seapost.django._celery.shards import shard_of
 
 _IN_CELERYS_WORKER: Final = Event()
 signals.worker_init.connect(lambda **_: _IN_CELERYS_WORKER.set(), weak=False)
@@ -38,10 +38,10 @@ _CHANNEL: Final = _Channel(Connection("memory://").transport)
 class _Storing(Producer):
     """Stands in for the broker's producer, for one message. `more` is stored with it."""
 
-    def __init__(self, replies: list[Queue], lane: int, *, is_amqp: bool, **more: object) -> None:
+    def __init__(self, replies: list[Queue], shard: int, *, is_amqp: bool, **more: object) -> None:
         super().__init__(None, auto_declare=False)
         self.channel = _CHANNEL  # as an argument, it would make Kombu copy an exchange
-        self._replies, self._lane, self._is_amqp, self._more = replies, lane, is_amqp, more
+        self._replies, self._shard, self._is_amqp, self._more = replies, shard, is_amqp, more
 
     def publish(self, body: object, declare: list[Any] | None = None, **options: Any) -> None:  # pyright: ignore[reportIncompatibleMethodOverride]
         queues = [one.as_dict(recurse=True) for one in [*(declare or ()), *self._replies] if isinstance(one, Queue)]
@@ -49,7 +49,7 @@ class _Storing(Producer):
         message: Any = super().publish(body, **options)
         if self._is_amqp:
             _encode_for_amqp(message, queues)
-        send(RELAY_QUEUE, message | {"relay": self._more | {"queues": queues}}, lane=self._lane)
+        send(RELAY_QUEUE, message | {"relay": self._more | {"queues": queues}}, shard=self._shard)
 
 
 class Relay(AMQP):
@@ -91,7 +91,7 @@ class Relay(AMQP):
         has_reply = isinstance(self.app.backend, RPCBackend) and not message.headers.get("ignore_result")
         storing = _Storing(
             [self.app.backend.binding] if has_reply else [],
-            lane_of(self.app, options),
+            shard_of(self.app, options),
             is_amqp=connection.transport.driver_type == "amqp",
             app=self.app.main,
             sent_event=message.sent_event,

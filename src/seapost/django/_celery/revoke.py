@@ -21,14 +21,14 @@ from django.db import connections, transaction
 from seapost.adapters._django.routing import project_alias
 from seapost.adapters.django import _append_anywhere, cancel
 from seapost.contracts.envelope import PreparedEvent
-from seapost.contracts.prepared import marked
+from seapost.contracts.prepared import flagged
 from seapost.django._celery.discovery import has_relay, relay_destination
 from seapost.django._celery.store import connected
 from seapost.django._queues.entries import is_testing
 from seapost.django._queues.stored import one_row, read
 from seapost.model.task_names import DESTINATION_PREFIX
 from seapost.store.tasks import holder
-from seapost.tasks.calls import prepared_call
+from seapost.tasks.calls import prepared_job
 
 
 def append_revocable(event: PreparedEvent, task_id: object, queue: str, alias: str) -> None:
@@ -36,7 +36,7 @@ def append_revocable(event: PreparedEvent, task_id: object, queue: str, alias: s
     with transaction.atomic(alias, savepoint=False):  # pyright: ignore[reportGeneralTypeIssues]
         query, arguments = holder(name := _name(task_id), DESTINATION_PREFIX + queue, event.event_id)
         is_free = one_row(query, *arguments) == (None,)
-        _append_anywhere([marked(replace(event, name=name), 0) if is_free else event], alias)
+        _append_anywhere([flagged(replace(event, name=name), 0) if is_free else event], alias)
 
 
 def _name(task_id: object) -> str:
@@ -49,8 +49,8 @@ def _hasten(task_id: object, alias: str) -> None:
         query, arguments = holder(_name(task_id), destination := relay_destination(), None)
         found = read(event_id := (one_row(query, *arguments) or [None])[0])
         if found and cancel(UUID(event_id), using=alias) and not is_testing():
-            call, queue = json.loads(found.envelope)["payload"], destination.removeprefix(DESTINATION_PREFIX)
-            _append_anywhere([prepared_call(queue, call["task"], call["args"], call["kwargs"], due=None)], alias)
+            job, queue = json.loads(found.envelope)["payload"], destination.removeprefix(DESTINATION_PREFIX)
+            _append_anywhere([prepared_job(queue, job["task"], job["args"], job["kwargs"], due=None)], alias)
 
 
 def _with_stored_tasks(broadcast: Callable[..., object]) -> Callable[..., Any]:

@@ -16,11 +16,11 @@ def running_callbacks() -> Generator[None]:
     with ExitStack() as stack:
         for one in connections.all(initialized_only=True):
             if one.in_atomic_block:
-                stack.callback(_end_call, one, len(one.run_on_commit))
+                stack.callback(_end_job, one, len(one.run_on_commit))
                 stack.enter_context(TestCase.captureOnCommitCallbacks(using=one.alias, execute=True))
         yield
 
 
-def _end_call(connection: Any, callbacks: int) -> None:  # noqa: ANN401 - Django's connection wrapper
+def _end_job(connection: Any, callbacks: int) -> None:  # noqa: ANN401 - Django's connection wrapper
     del connection.run_on_commit[callbacks:]
     connection.set_rollback(False)  # the caller rolls back to its savepoint

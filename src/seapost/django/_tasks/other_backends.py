@@ -9,19 +9,19 @@ from uuid import NAMESPACE_OID, uuid5
 from seapost.contracts.envelope import SINGLE_TENANT, Aggregate, Correlation
 from seapost.django._tasks.packages import TaskResult, in_use, path_of
 from seapost.inbox.effects.caller import Caller
-from seapost.inbox.handlers.metadata import RUNNING, Received, RunningCall
+from seapost.inbox.handlers.metadata import RUNNING, Received, RunningJob
 from seapost.model.task_names import DESTINATION_PREFIX
 from seapost.tasks.calls import queue_event, stored_name, task_event
 
 
 @dataclass(slots=True)
 class _OtherJob:
-    """A `RunningCall`. The Immediate backend runs it inside the `outer` job that enqueues it."""
+    """A `RunningJob`. The Immediate backend runs it inside the `outer` job that enqueues it."""
 
     result: TaskResult
-    outer: RunningCall | None
+    outer: RunningJob | None
     caller: Caller | None = None
-    has_place: bool = False
+    has_checkpoint: bool = False
 
     @property
     def received(self) -> Received:

@@ -8,7 +8,7 @@ from django.conf import settings
 from django.db import connection
 
 from seapost.model.causes import in_words
-from seapost.telemetry.error_details import class_and_place
+from seapost.telemetry.error_details import class_and_location
 
 Request: TypeAlias = Any  # middleware adds `user`
 
@@ -21,4 +21,4 @@ def may(request: Request, permission: str) -> bool:
 
 def error_text(request: Request, text: str | None, cause: str | None, code: str | None) -> str:
     """A message can quote the payload."""
-    return (text if may(request, "view_payload") else class_and_place(text, cause)) or in_words(cause, code) or ""
+    return (text if may(request, "view_payload") else class_and_location(text, cause)) or in_words(cause, code) or ""

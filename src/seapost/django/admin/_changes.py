@@ -26,7 +26,7 @@ from seapost.runtime.serving.submissions import once, outbox_answers
 _BUTTONS = ("retire_all", "retry_all", "retire", "retry")
 
 
-class Action:
+class ListAction:
     """A press of one of the list's buttons, the confirmation of its preview, or the link to the next preview."""
 
     def __init__(self, request: Request, operator: Operator, where: DeliveryFilter) -> None:

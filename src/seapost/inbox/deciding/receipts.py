@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 KEY_LENGTH_MAX: Final = 100
 
 
-class Decided(NamedTuple):
+class DecidedReceipt(NamedTuple):
     """A valid receipt: its reference, the bytes that its digest covers, and its acknowledgement."""
 
     reference: str
@@ -97,7 +97,7 @@ class DecidedReceipts:
             self._moment: committed_at,
         }
 
-    def check(self, receipt: object, expected: Mapping[str, str], envelope: Envelope) -> Decided:
+    def check(self, receipt: object, expected: Mapping[str, str], envelope: Envelope) -> DecidedReceipt:
         """The receipt in the form it is stored and answered in.
 
         Raises:
@@ -122,8 +122,8 @@ class DecidedReceipts:
         reference = str(document[addressing.ref])
         if type(receipt) is ProjectionAppliedReceipt:  # no field of it is the handler's choice
             local = LocalProjectionReceipt(self._kind, receipt, reference, candidate)
-            return Decided(reference, candidate, Acknowledged.lazy(local))
-        return Decided(reference, candidate, Acknowledged(encode(document), ack_bytes(self._kind, receipt)))
+            return DecidedReceipt(reference, candidate, Acknowledged.lazy(local))
+        return DecidedReceipt(reference, candidate, Acknowledged(encode(document), ack_bytes(self._kind, receipt)))
 
     def answer(
         self, subject: ReceiptSubject, *, candidate: bytes, reference: str, committed_at: datetime

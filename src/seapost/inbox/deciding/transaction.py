@@ -15,9 +15,9 @@ from uuid import UUID
 from pydantic import BaseModel
 
 from seapost.contracts.identifiers import write_timestamp
-from seapost.database.statement_monitor import Scope
+from seapost.database.statement_monitor import ChangeScope
 from seapost.inbox.deciding.inbox import NOT_STARTED, Arrived, Deciding, DecidingInbox, LazyArrived, Prepare, Round
-from seapost.inbox.deciding.receipts import Decided
+from seapost.inbox.deciding.receipts import DecidedReceipt
 from seapost.inbox.receiving.examine import Accepted
 from seapost.inbox.transactions.guard import Guard
 from seapost.inbox.transactions.transaction import HandlerTransaction, Open
@@ -59,7 +59,7 @@ class DecidingTransaction(HandlerTransaction):
                 self.items[position].is_prepared_used = True
             items = [arrived(self.items[position], self.items[position].prepared) for position in new]
             self._round = self._deciding.begin(self._opened.handed, items)
-            if self._monitor.scope > Scope.DATA:
+            if self._monitor.scope > ChangeScope.DATA:
                 await guard.accept()
         results: list[object] = []
         receipts: list[NewReceipt] = []
@@ -69,7 +69,7 @@ class DecidingTransaction(HandlerTransaction):
             refusal = NOT_STARTED if self._is_full else verdict or item.refusal
             result = await self._handle(position) if refusal is None else refusal
             results.append(result)
-            if isinstance(result, Decided):
+            if isinstance(result, DecidedReceipt):
                 self.results[position] = result.answer
                 receipts.append(NewReceipt(item.event_id, item.delivery.digest, result.reference, result.candidate))
             elif result is not NOT_STARTED:
@@ -83,7 +83,7 @@ class DecidingTransaction(HandlerTransaction):
         await guard.finish(self._inbox.key, receipts)
 
     @override
-    def _call(self, position: int) -> Decided | Retry:
+    def _call(self, position: int) -> DecidedReceipt | Retry:
         item, receipts = self.items[position], self._deciding.decisions
         common = MappingProxyType(receipts.common(item.subject, self._timestamp))
         context = Deciding(

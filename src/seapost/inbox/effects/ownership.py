@@ -25,7 +25,7 @@ from seapost.inbox.effects.caller import Caller
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import one_statement
 from seapost.inbox.scheduling.answers import DEFERRED, Answers
-from seapost.inbox.scheduling.backlog import Call, Pending, State
+from seapost.inbox.scheduling.backlog import EventState, OpenRequest, Pending
 from seapost.model.failure import Blame, Want
 from seapost.model.health import OVERDUE_ADVICE
 from seapost.model.outcome import Acknowledged, ErrorCode, Outcome
@@ -34,7 +34,7 @@ from seapost.store import owners
 from seapost.store.owners import Failed
 from seapost.telemetry import sentry
 from seapost.telemetry.catalog import LogEvent
-from seapost.telemetry.error_details import place_of_thread
+from seapost.telemetry.error_details import location_of_thread
 from seapost.telemetry.logging import get_logger
 from seapost.transport.deadline import RUNNING, margin_seconds
 
@@ -79,26 +79,26 @@ class Ownership:
         own = self._register(events)
         if retried := [event for event in own if event.item.delivery.attempt_number > 1]:
             try:
-                async with asyncio.timeout(events[0].call.seconds_left):
+                async with asyncio.timeout(events[0].request.seconds_left):
                     await self._ask(retried)
             except Exception as error:  # noqa: BLE001 - whatever the database raises, nothing has started
                 outcome = self._answers.unavailable(error)
                 for event in own:
                     event.answer(outcome)
-        if events[0].call.runs:
+        if events[0].request.runs:
             _defer_followers(events)
-        self._start([event for event in own if event.state is State.QUEUED])
+        self._start([event for event in own if event.state is EventState.QUEUED])
 
     def release(self, events: Sequence[Pending]) -> None:
         """Their call has ended. Forget these events, except those whose function goes on in this process."""
         for event in events:
             key = event.item.delivery.event_id.int
-            if self._open.get(key) is not event or event.state is State.ELSEWHERE:
+            if self._open.get(key) is not event or event.state is EventState.ELSEWHERE:
                 event.answer(self._running(key))
             elif event.is_answered:
                 del self._open[key]
             else:
-                event.call.outcomes[event.position], event.on_answer = self._running(key), self._ended
+                event.request.outcomes[event.position], event.on_answer = self._running(key), self._ended
                 self._has_news.set()
 
     def mark_overdue(self, event: Pending, caller: Caller) -> None:
@@ -112,7 +112,7 @@ class Ownership:
                 event_id=event.item.event_id,
                 event_type=delivery.event_type,
                 **task_fields(delivery.event_type, delivery.envelope, delivery.attempt_number),
-                place=_place(caller),
+                place=_location(caller),
                 advice=OVERDUE_ADVICE,
             )
 
@@ -123,22 +123,22 @@ class Ownership:
         if (caller := self.overdue[first]).deadline > monotonic():  # it has finished a step since
             return RUNNING
         limit = "" if caller.is_timeout_default else f" after {caller.timeout_seconds:g} s"
-        return replace(RUNNING, message=(_place(caller) or "an unknown line") + limit)
+        return replace(RUNNING, message=(_location(caller) or "an unknown line") + limit)
 
-    async def announce(self, call: Call) -> None:
+    async def announce(self, request: OpenRequest) -> None:
         """Before a call answers that functions are running, write their rows; the next call may reach any process."""
         with suppress(TimeoutError):
-            async with asyncio.timeout(margin_seconds(call.timeout_seconds) / 2):
+            async with asyncio.timeout(margin_seconds(request.timeout_seconds) / 2):
                 await self._next_write.wait()
 
-    def events(self, *states: State) -> list[Pending]:
+    def events(self, *states: EventState) -> list[Pending]:
         """The events in these states."""
         return [event for event in self._open.values() if event.state in states]
 
     def stop(self) -> list[Pending]:
         """Start nothing from now on, and return the events that this process has not finished."""
         self._is_stopped = True
-        for event in self.events(State.ELSEWHERE):
+        for event in self.events(EventState.ELSEWHERE):
             event.answer(RUNNING)
         return [event for event in self._open.values() if not event.is_answered]
 
@@ -152,10 +152,14 @@ class Ownership:
 
     def missed(self, blocked_seconds: float) -> list[Renewal]:
         """For the thread that stands in for a blocked loop. Waiting events get rows too: they may start afterwards."""
-        here = (one for one in list(self._open.values()) if one.state in (State.QUEUED, State.RUNNING, State.RETURNED))
+        here = (
+            one
+            for one in list(self._open.values())
+            if one.state in (EventState.QUEUED, EventState.RUNNING, EventState.RETURNED)
+        )
         held = {one.item.event_id for one in here}
         is_due = held != self._written or monotonic() - self._written_at >= LEASE_SECONDS / RENEWALS_PER_LEASE
-        renewal = partial(self._hold, held, {}, LEASE_SECONDS)
+        renewal = partial(self._renew, held, {}, LEASE_SECONDS)
         return [renewal] if held and is_due and blocked_seconds < BLOCKED_SECONDS_MAX else []
 
     def _register(self, events: Sequence[Pending]) -> list[Pending]:
@@ -187,7 +191,7 @@ class Ownership:
                 one.answer(outcome)
             else:
                 asyncio.get_running_loop().call_soon(self._try_again, one)
-        if event.call.is_closed and not (waiting or is_deferral or isinstance(outcome, Acknowledged)):
+        if event.request.is_closed and not (waiting or is_deferral or isinstance(outcome, Acknowledged)):
             self._failures[event.item.event_id] = outcome
 
     def _try_again(self, event: Pending) -> None:
@@ -201,24 +205,24 @@ class Ownership:
 
     async def _ask(self, events: Sequence[Pending]) -> None:
         """Watch the events that have an owner, and answer those whose owner has left a failure."""
-        calls = [one.item.event_id for one in events if one.item.delivery.event_type.startswith(TYPE_PREFIXES)]
+        jobs = [one.item.event_id for one in events if one.item.delivery.event_type.startswith(TYPE_PREFIXES)]
         event_ids, unstored = [one.item.event_id for one in events], dict.fromkeys(self._failures)
         async with self._pool.connection() as connection:
             is_after_outage = self._pool.outage.is_within(LEASE_SECONDS)
             found = await owners.find(connection, self._key, event_ids, is_after_outage=is_after_outage)
-            placed = await owners.with_place(connection, calls) if calls else ()
-            cancelled = await owners.cancelled(connection, calls) if calls else ()
+            with_checkpoint = await owners.with_checkpoint(connection, jobs) if jobs else ()
+            cancelled = await owners.cancelled(connection, jobs) if jobs else ()
         found = unstored | found  # a failure that an outage has kept from its row is awaited like a running function
         for event in events:
-            event.item.has_place |= event.item.event_id in placed
+            event.item.has_checkpoint |= event.item.event_id in with_checkpoint
             event.item.is_cancelled = event.item.event_id in cancelled  # perhaps only after its last attempt had ended
-            if event.state in (State.RETURNED, State.ANSWERED):
+            if event.state in (EventState.RETURNED, EventState.ANSWERED):
                 continue
             if event.item.event_id not in found:
                 event.requeue()
             elif (failure := found[event.item.event_id]) is not None:
                 event.answer(failure)
-            elif event.call.is_stopping():
+            elif event.request.is_stopping():
                 event.answer(RUNNING)
             else:
                 self._watch(event)
@@ -233,43 +237,43 @@ class Ownership:
             written, self._next_write = self._next_write, asyncio.Event()
             await self._write()
             written.set()
-            if watched := self.events(State.ELSEWHERE):
+            if watched := self.events(EventState.ELSEWHERE):
                 try:
                     async with asyncio.timeout(STATEMENT_SECONDS_MAX):
                         await self._ask(watched)
                 except Exception as error:  # noqa: BLE001 - logged; the events go on waiting
                     self._answers.unavailable(error)
-                free = [event for event in watched if event.state is State.QUEUED]
-                for call in {event.call for event in free}:
-                    self._start([event for event in free if event.call is call])
+                free = [event for event in watched if event.state is EventState.QUEUED]
+                for request in {event.request for event in free}:
+                    self._start([event for event in free if event.request is request])
 
     async def _write(self, abandoned: set[UUID] | None = None) -> None:
         """Make this process's rows say what it runs, if that has changed or their renewal is due."""
         now, failures = monotonic(), self._failures.copy()
-        here = self.events(State.RUNNING, State.RETURNED)
-        running = {one.item.event_id for one in here if one.call.is_closed or now - one.started_at >= SLOW_SECONDS}
+        here = self.events(EventState.RUNNING, EventState.RETURNED)
+        running = {one.item.event_id for one in here if one.request.is_closed or now - one.started_at >= SLOW_SECONDS}
         is_due = running and now - self._written_at >= LEASE_SECONDS / RENEWALS_PER_LEASE
         if not (is_due or failures or abandoned or running != self._written):
             return
         seconds = EXIT_SECONDS if abandoned else LEASE_SECONDS
         try:
             async with asyncio.timeout(STATEMENT_SECONDS_MAX), one_statement(self._pool) as connection:
-                await self._hold(abandoned or running, failures, seconds, connection)
+                await self._renew(abandoned or running, failures, seconds, connection)
         except Exception as error:  # noqa: BLE001 - logged, and tried again at the next tick
             self._answers.unavailable(error)
             return
         self._failures = {key: one for key, one in self._failures.items() if failures.get(key) is not one}
 
-    async def _hold(
+    async def _renew(
         self, running: set[UUID], failures: dict[UUID, Failed], seconds: float, connection: AsyncConnection[Any]
     ) -> None:
         sent_at = monotonic()
-        await owners.hold(connection, self._key, self._id, running, failures, lease_seconds=seconds)
+        await owners.renew(connection, self._key, self._id, running, failures, lease_seconds=seconds)
         self._written, self._written_at = running, sent_at
 
 
-def _place(caller: Caller) -> str | None:
-    return "its own process" if caller.has_child else place_of_thread(caller.thread)
+def _location(caller: Caller) -> str | None:
+    return "its own process" if caller.has_child else location_of_thread(caller.thread)
 
 
 def _is_deferral(outcome: Outcome) -> bool:
@@ -283,7 +287,7 @@ def _defer_followers(events: Sequence[Pending]) -> None:
     """No event of a run starts while an earlier one waits for its owner."""
     waiting: set[UUID] = set()
     for event in events:
-        if event.item.run is not None and event.state not in (State.QUEUED, State.ANSWERED):
+        if event.item.run is not None and event.state not in (EventState.QUEUED, EventState.ANSWERED):
             waiting.add(event.item.run)
         elif event.item.run in waiting:
             event.answer(DEFERRED)

@@ -27,15 +27,15 @@ from seapost.inbox.inbox import Inbox
 from seapost.inbox.link import one_statement
 from seapost.inbox.processes.children import Children
 from seapost.inbox.scheduling.answers import DEFERRED, INTERRUPTED, Answers, uncounted
-from seapost.inbox.scheduling.backlog import Call, Pending, State
-from seapost.inbox.scheduling.function_queue import FunctionQueue, Run
+from seapost.inbox.scheduling.backlog import EventState, OpenRequest, Pending
+from seapost.inbox.scheduling.function_queue import FunctionQueue, FunctionRun
 from seapost.inbox.scheduling.pacing import EVENTS_MAX
 from seapost.inbox.scheduling.scheduler import Scheduler
 from seapost.inbox.scheduling.starvation import Usage
 from seapost.inbox.scheduling.workers import Ended, Workers, error_of
 from seapost.inbox.transactions.transaction import call_outside, new_receipt, span
 from seapost.model.durations import Durations
-from seapost.model.marks import NO_RESULTS
+from seapost.model.reference_labels import NO_RESULTS
 from seapost.model.single_start import SingleStart
 from seapost.store import handler_transaction as store
 from seapost.store.inbox import KnownReceipt, NewReceipt, ReceiptWithValue
@@ -69,7 +69,7 @@ class Effects:
         self._sharing: Sharing | None = getattr(inbox, "sharing", None)  # only a `TaskQueue` has these
         self._durations: Durations | None = getattr(inbox, "durations", None)
         self._children: Children | None = None
-        self._unended: set[Run] = set()  # also after their timeout
+        self._unended: set[FunctionRun] = set()  # also after their timeout
         self._admitting: set[asyncio.Task[None]] = set()
         self._recorder: asyncio.Task[None] | None = None
         self._record_now = asyncio.Event()
@@ -97,11 +97,11 @@ class Effects:
         self._admitting.add(task := asyncio.create_task(step))
         task.add_done_callback(self._admitting.discard)
 
-    def give_back(self, call: Call) -> None:
+    def give_back(self, request: OpenRequest) -> None:
         """Release the events of a call that wait for a place, and forget those that have an outcome."""
         for queue in self.queues.values():
             for event in queue.waiting:
-                if event.call is call:
+                if event.request is request:
                     event.give_back()
             queue.waiting = deque(event for event in queue.waiting if not event.is_answered)
 
@@ -129,7 +129,7 @@ class Effects:
         for start in range(0, len(events), EVENTS_MAX):
             part = events[start : start + EVENTS_MAX]
             try:
-                async with asyncio.timeout(part[0].call.seconds_left):
+                async with asyncio.timeout(part[0].request.seconds_left):
                     known, _ = await self._transact(part, ())
                 for event in part:
                     queue, single = self.queues[event.item.handler.event], event.single_start
@@ -156,11 +156,11 @@ class Effects:
 
     def _pump(self, queue: FunctionQueue) -> None:
         now = monotonic()
-        is_held = self._is_closed or self._probe or (queue.handler.prepare and self._scheduler.is_behind)
-        while queue.waiting and not (is_held or queue.is_full) and self._capacity():
-            if (event := queue.waiting.popleft()).state is not State.QUEUED:
+        must_wait = self._is_closed or self._probe or (queue.handler.prepare and self._scheduler.is_behind)
+        while queue.waiting and not (must_wait or queue.is_full) and self._capacity():
+            if (event := queue.waiting.popleft()).state is not EventState.QUEUED:
                 continue
-            if event.call.is_stopping():
+            if event.request.is_stopping():
                 event.answer(DEFERRED)
             elif self._workers.refuses(event.item.event_id):
                 event.answer(self._answers.failed(event.item.delivery, HandlerTimedOut()))
@@ -188,7 +188,7 @@ class Effects:
             return []
         events, capacity = [first], self._capacity()
         while queue.waiting and len(events) < capacity:
-            if (event := queue.waiting[0]).state is not State.QUEUED or event.size_max == 1:
+            if (event := queue.waiting[0]).state is not EventState.QUEUED or event.size_max == 1:
                 break
             queue.waiting.popleft().start(now)
             events.append(event)
@@ -197,14 +197,14 @@ class Effects:
     async def _start_once(self, queue: FunctionQueue, event: Pending, single: SingleStart) -> None:
         """Commit the mark first. The function's timeout begins afterwards."""
         try:
-            refusal = None if await single.mark() else BUSY
+            refusal = None if await single.record() else BUSY
         except Exception as error:  # noqa: BLE001 - whatever the database raises, the function has not run
             refusal = uncounted(self._answers.unavailable(error))
         finally:
             queue.reserved.discard(event)
         if refusal is not None:
             event.answer(refusal)
-        elif event.state is State.RUNNING:
+        elif event.state is EventState.RUNNING:
             self._start(queue, event, monotonic())
         self._pump(queue)
 
@@ -214,10 +214,12 @@ class Effects:
         handler = event.item.handler.prepare or event.item.handler
         seconds, is_default = timeout_of(self._inbox, handler), handler.timeout_seconds is None
         on_earlier = partial(asyncio.get_running_loop().call_soon_threadsafe, queue.look_by)
-        event.item.caller = caller = Caller(seconds, is_default, now + seconds, event.call.is_stopping, on_earlier)
+        event.item.caller = caller = Caller(seconds, is_default, now + seconds, event.request.is_stopping, on_earlier)
         caller.in_child = self._children.run if self._children else None
         shared = self._share(queue, event, now) if self._sharing else ()
-        self._unended.add(run := Run(event, caller, calls, queue.ramp.started(calls, now) if queue.ramp else 0, shared))
+        self._unended.add(
+            run := FunctionRun(event, caller, calls, queue.ramp.started(calls, now) if queue.ramp else 0, shared)
+        )
         ended = self._workers.start(partial(self._perform, queue, run, caller), is_async=handler.is_async)
         queue.look_by(now + seconds)
         queue.running[ended] = run
@@ -225,7 +227,7 @@ class Effects:
         if queue.sampling is None and queue.is_full:
             queue.sample()
 
-    async def _perform(self, queue: FunctionQueue, run: Run, caller: Caller) -> None:
+    async def _perform(self, queue: FunctionQueue, run: FunctionRun, caller: Caller) -> None:
         if self._sharing and run.shared:
             caller.thread = get_ident()
             run.result = self._sharing.function([one.item.take_event() for one in run.shared])
@@ -244,7 +246,7 @@ class Effects:
             usage.stop()
             run.usage = usage
 
-    def _time_up(self, queue: FunctionQueue, run: Run, ended: Ended) -> None:
+    def _time_up(self, queue: FunctionQueue, run: FunctionRun, ended: Ended) -> None:
         """A coroutine is cancelled. A thread cannot be stopped, so it only becomes overdue (DLV-32)."""
         if isinstance(ended, asyncio.Task):
             ended.add_done_callback(partial(self._answers.ended_late, run.event.item))
@@ -253,7 +255,7 @@ class Effects:
             queue.mark_overdue(run)
         self._ended(queue, run, ended)
 
-    def _ended(self, queue: FunctionQueue, run: Run, ended: Ended) -> None:
+    def _ended(self, queue: FunctionQueue, run: FunctionRun, ended: Ended) -> None:
         """The function has ended or its time is up. After a timeout, this is called again when the function ends."""
         event, now = run.event, monotonic()
         if ended.done():
@@ -285,7 +287,7 @@ class Effects:
                 self._failed(event, error)
         self._pump(queue)
 
-    def _shared_call_ended(self, queue: FunctionQueue, run: Run, ended: Ended, now: float) -> None:
+    def _shared_call_ended(self, queue: FunctionQueue, run: FunctionRun, ended: Ended, now: float) -> None:
         """The events that it has left run next, each alone."""
         self._ownership.overdue.pop(run.event, None)
         if queue.running.pop(ended, None):
@@ -294,19 +296,19 @@ class Effects:
             if position in cast("Collection[int]", run.result or ()):
                 metrics.apply_seconds(self._inbox.name, (now - event.started_at) / len(run.shared))
                 self._succeeded(event, None)
-            elif event.state is State.RUNNING:
+            elif event.state is EventState.RUNNING:
                 event.requeue()
                 event.size_max = 1
-                event.give_back() if event.call.is_closed else queue.waiting.appendleft(event)
+                event.give_back() if event.request.is_closed else queue.waiting.appendleft(event)
         self._pump(queue)
 
     def _failed(self, event: Pending, error: BaseException) -> None:
-        if event.state is State.RUNNING:
+        if event.state is EventState.RUNNING:
             if event.single_start and may_restart(error):
                 event.single_start.revoke()
             outcome = self._answers.failed(event.item, error, is_effect=not event.item.handler.prepare)
             # systemd and Heroku signal every process, so the stop itself may have killed the function's programs.
-            event.answer(uncounted(outcome) if event.call.is_stopping() and not event.single_start else outcome)
+            event.answer(uncounted(outcome) if event.request.is_stopping() and not event.single_start else outcome)
         if not (self._probe or self._is_closed) and has_lost_database(error):
             self._probe = asyncio.create_task(self._await_database(event))
 
@@ -322,7 +324,7 @@ class Effects:
         self._pump_all()
 
     def _succeeded(self, event: Pending, result: object) -> None:
-        if event.state in (State.RETURNED, State.ANSWERED):
+        if event.state in (EventState.RETURNED, EventState.ANSWERED):
             return
         event.returned()
         if event.item.handler.prepare is not None:

@@ -17,7 +17,7 @@ class _Item(Protocol):
     def prepared(self) -> object: ...
 
 
-class Batch:
+class BatchMetadata:
     """The metadata of several events.
 
     Attributes:

@@ -12,10 +12,10 @@ from typing import Any, Final, Protocol, cast
 from seapost.contracts.envelope import Tenant, open_envelope
 from seapost.contracts.events import Event
 from seapost.contracts.handling import HANDLED_TENANT
-from seapost.inbox.handlers.batches import Batch
+from seapost.inbox.handlers.batches import BatchMetadata
 from seapost.inbox.handlers.metadata import Received
 from seapost.inbox.handlers.signatures import check_event_position, signature_of
-from seapost.inbox.transactions.stray_writes import Watch
+from seapost.inbox.transactions.stray_writes import WriteWatch
 from seapost.model.errors import InvalidSetting, Reject, Retry
 from seapost.model.jobs import IN_JOB
 
@@ -124,7 +124,7 @@ class Handler:
         return copy_context().run(self._call_watched, transaction, event, item)
 
     def _call_watched(self, transaction: object, event: Event | list[Event], item: Applied) -> object:
-        with Watch(transaction):
+        with WriteWatch(transaction):
             return self.call_in_context(transaction, event, item)
 
     def call_in_context(self, transaction: object, event: Event | list[Event], item: Applied) -> object:
@@ -136,7 +136,7 @@ class Handler:
 
     async def call_async(self, transaction: object, event: Event | list[Event], item: Applied) -> object:
         """Run an asynchronous function."""
-        with nullcontext() if self.effect is None else Watch():  # a handler's transaction watches it and its flush
+        with nullcontext() if self.effect is None else WriteWatch():  # a handler's transaction watches it and its flush
             result = await cast("Awaitable[object]", self._call(transaction, event, item))
             if result is not None:
                 while inspect.iscoroutine(result):  # `return other(...)` without await
@@ -162,7 +162,7 @@ class Handler:
 
 
 def _tenant_of(item: Applied) -> Tenant:
-    return item.tenant() if isinstance(item, Batch) else cast("Received", item.received).tenant
+    return item.tenant() if isinstance(item, BatchMetadata) else cast("Received", item.received).tenant
 
 
 def _copied(prepared: object) -> object:

@@ -62,11 +62,11 @@ class Received:
         )
 
 
-class RunningCall(Protocol):
+class RunningJob(Protocol):
     """A call of a task. Most tasks never read their metadata, so it is built on first use."""
 
     caller: Caller | None
-    has_place: bool
+    has_checkpoint: bool
     """It has committed steps. A first attempt does not ask the database."""
 
     @property
@@ -75,7 +75,7 @@ class RunningCall(Protocol):
         ...
 
 
-RUNNING: Final[ContextVar[RunningCall | None]] = ContextVar("seapost_task", default=None)
+RUNNING: Final[ContextVar[RunningJob | None]] = ContextVar("seapost_task", default=None)
 
 
 def received() -> Received:
@@ -86,12 +86,12 @@ def received() -> Received:
 
 
 @contextmanager
-def stand_in_call() -> Generator[None]:
+def stand_in_job() -> Generator[None]:
     """For a block that enters an adapter's `context` only to inspect its sessions, as that may call `received()`."""
     nil, now = UUID(int=0), datetime.now(UTC)
     aggregate, correlation = Aggregate("none", str(nil), 1), Correlation(str(nil))
     received = Received(nil, "", "", "", aggregate, SINGLE_TENANT, correlation, now, 1)
-    token = RUNNING.set(cast("RunningCall", SimpleNamespace(received=received)))
+    token = RUNNING.set(cast("RunningJob", SimpleNamespace(received=received)))
     try:
         yield
     finally:

@@ -52,7 +52,7 @@ class Children:
         caller.has_child, supervision = True, Supervision(caller)
         timeout = caller.timeout_seconds, caller.is_timeout_default
         delivery = item.delivery._replace(start=None)
-        job = Job(task, modules, delivery, item.subject, item.has_place, *timeout, tracing.current_traceparent())
+        job = Job(task, modules, delivery, item.subject, item.has_checkpoint, *timeout, tracing.current_traceparent())
         self._spawning.permits.acquire(caller)
         self._jobs[supervision] = item.event_id
         try:

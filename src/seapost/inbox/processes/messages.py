@@ -43,7 +43,7 @@ class Order(Enum):
         return Cancelled() if self is Order.CANCEL else Paused()
 
 
-class Report(Enum):
+class ChildReport(Enum):
     """Comes from the child, in this order, each with a value."""
 
     DEADLINE = auto()

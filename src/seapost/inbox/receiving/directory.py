@@ -29,7 +29,7 @@ UNREGISTERED: Final = Retryable(
 
 _log = get_logger("seapost.inbox")
 
-_Line = tuple[DefinitionQuad, str, str, str]
+_RouteKey = tuple[DefinitionQuad, str, str, str]
 
 
 class MemberDirectory:
@@ -38,7 +38,7 @@ class MemberDirectory:
     def __init__(self, pool: AsyncPool) -> None:
         self._pool = pool
         self._definitions: dict[str, DefinitionQuad] = {}  # by digest: several producers may use one version
-        self._members: dict[_Line, Member] = {}
+        self._members: dict[_RouteKey, Member] = {}
         self._read_at: float | None = None
         self._reading = asyncio.Lock()
 
@@ -82,8 +82,8 @@ class MemberDirectory:
     def _add(self, members: Iterable[Member]) -> None:
         for member in members:
             self._definitions[member.definition.digest] = member.definition
-            line = (member.definition, member.event_type, member.schema_version, member.destination)
-            self._members[line] = member
+            key = (member.definition, member.event_type, member.schema_version, member.destination)
+            self._members[key] = member
 
     def find(
         self, definition: DefinitionQuad, event_type: str, schema_version: str, destination: str

@@ -37,8 +37,8 @@ from seapost.inbox.receiving.directory import MemberDirectory
 from seapost.model.causes import UNHANDLED
 from seapost.model.delivery_set import Member
 from seapost.model.errors import ContractError
-from seapost.model.marks import OTHER_VERSION
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
+from seapost.model.reference_labels import OTHER_VERSION
 from seapost.telemetry.sentry import JobScope
 from seapost.transport.protocol import IncomingDelivery
 
@@ -71,7 +71,7 @@ class Accepted:
     refusal: Exception | None = field(default=None, init=False)
     scope: JobScope | None = field(default=None, init=False)
     caller: Caller | None = field(default=None, init=False)
-    has_place: bool = field(default=False, init=False)
+    has_checkpoint: bool = field(default=False, init=False)
     is_cancelled: bool = field(default=False, init=False)
     _envelope: Envelope | None = field(default=None, init=False)
     _received: Received | None = field(default=None, init=False)
@@ -134,7 +134,7 @@ class Examiner:
         self._inbox = inbox
         self._directory = directory
         self._select = inbox.select if isinstance(inbox, SelectingInbox) else None
-        self._lines: dict[tuple[int, str, str], Handler | Refused] = {}
+        self._routes: dict[tuple[int, str, str], Handler | Refused] = {}
 
     def examine(self, delivery: IncomingDelivery) -> Accepted | Refused:
         """Validate one delivery; only a validator or an upcaster can raise. The request must outlive this."""
@@ -149,10 +149,10 @@ class Examiner:
         stated = (delivery.event_id.int, delivery.event_type, delivery.schema_version)
         if stated != (int(opened.event_id.replace("-", ""), 16), opened.event_type, opened.event_schema_version):
             return _IDENTITY
-        line = (id(delivery.definition), delivery.event_type, delivery.schema_version)
-        handler = self._lines.get(line)
+        route = (id(delivery.definition), delivery.event_type, delivery.schema_version)
+        handler = self._routes.get(route)
         if handler is None:
-            handler = self._lines[line] = self._find(delivery)
+            handler = self._routes[route] = self._find(delivery)
         if isinstance(handler, Refused):
             return handler
         try:

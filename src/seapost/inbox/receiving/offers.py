@@ -6,7 +6,7 @@ from typing import Final
 from seapost.database.pool import AsyncPool
 from seapost.inbox.receiving.examine import Accepted, Refused
 from seapost.inbox.scheduling.answers import DEFERRED, Answers
-from seapost.inbox.scheduling.backlog import Call
+from seapost.inbox.scheduling.backlog import OpenRequest
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.outcome import Acknowledged, ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.store import projections
@@ -22,13 +22,13 @@ class Offers:
     def __init__(self, target: ProjectionTarget | None, pool: AsyncPool, answers: Answers) -> None:
         self._target, self._pool, self._answers = target, pool, answers
 
-    async def keep(self, call: Call, request: DeliveryRequest, offered: set[int]) -> None:
+    async def keep(self, open_request: OpenRequest, request: DeliveryRequest, offered: set[int]) -> None:
         """Store what a projection failed to apply, for proofs and later versions. Only then is a rejection final."""
         if self._target is None:
             return
-        failed = {at: request.deliveries[at] for at in offered if _is_failure(call.outcomes.get(at, DEFERRED))}
+        failed = {at: request.deliveries[at] for at in offered if _is_failure(open_request.outcomes.get(at, DEFERRED))}
         if not self._target.concurrent:  # a feed would leave out what a cutover has held back, and overtake it
-            failed = {at: one for at, one in failed.items() if not _is_held_back(call.outcomes[at])}
+            failed = {at: one for at, one in failed.items() if not _is_held_back(open_request.outcomes[at])}
         if not failed:
             return
         try:
@@ -36,9 +36,9 @@ class Offers:
                 events = [(one.event_id, one.envelope) for one in failed.values()]
                 await projections.offer(connection, target=self._target, events=events)
         except Exception as error:  # noqa: BLE001 - the database cannot store them now: try again later
-            final = [at for at in failed if isinstance(call.outcomes[at], NonRetryable)]
+            final = [at for at in failed if isinstance(open_request.outcomes[at], NonRetryable)]
             if final:
-                call.outcomes.update(dict.fromkeys(final, self._answers.unavailable(error)))
+                open_request.outcomes.update(dict.fromkeys(final, self._answers.unavailable(error)))
 
     async def note_revisions(self, request: DeliveryRequest, accepted: dict[int, Accepted]) -> None:
         """Store what the producer says about the earlier revisions of the aggregates that it delivers."""

@@ -27,14 +27,14 @@ from seapost.inbox.receiving.examine import Accepted, Examiner
 from seapost.inbox.receiving.offers import Offers, is_genuine
 from seapost.inbox.receiving.sampling import inbox_sampler
 from seapost.inbox.scheduling.answers import DEFERRED, Answers
-from seapost.inbox.scheduling.backlog import Call, Pending, State
-from seapost.inbox.scheduling.line import Line
+from seapost.inbox.scheduling.backlog import EventState, OpenRequest, Pending
 from seapost.inbox.scheduling.scheduler import Scheduler
+from seapost.inbox.scheduling.serial_queue import SerialQueue
 from seapost.inbox.scheduling.workers import CLOSE_SECONDS
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.failure import Blame, Failure, Want
-from seapost.model.marks import DEFINITION_REQUESTED
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
+from seapost.model.reference_labels import DEFINITION_REQUESTED
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.deadline import BUSY, IS_STOPPING, UNFINISHED
@@ -96,7 +96,7 @@ class Receiving:
         self._ownership = Ownership(inbox, owner_pool or pool, self._start)
         self._effects = Effects(inbox, pool, self._scheduler, self._ownership)
         self.abandoned = 0
-        self._calls: set[Call] = set()
+        self._requests: set[OpenRequest] = set()
         self._is_stopping = False
         self.sampler = inbox_sampler(inbox, self.check.pool, self.ready)
 
@@ -113,13 +113,13 @@ class Receiving:
     def log_running(self) -> None:
         """Name what runs when a stop begins, because the process may be killed before the stop ends."""
         self._scheduler.mark_started()
-        for event in self._ownership.events(State.RUNNING)[:NAMED_MAX]:
+        for event in self._ownership.events(EventState.RUNNING)[:NAMED_MAX]:
             self._answers.still_running(event.item.delivery, monotonic() - event.started_at)
 
-    def end_calls(self) -> None:
+    def end_requests(self) -> None:
         """Let the waiting calls answer now, as at their deadline. Their functions go on."""
-        for call in self._calls:
-            call.answered.set()
+        for open_request in self._requests:
+            open_request.answered.set()
 
     @property
     def is_busy(self) -> bool:
@@ -127,7 +127,7 @@ class Receiving:
         return self._scheduler.is_busy or self._effects.is_busy
 
     @property
-    def marks_starts(self) -> bool:
+    def records_starts(self) -> bool:
         """Whether it has effects that obey `IncomingDelivery.start`. A relay only publishes, so it may repeat that."""
         is_relay = getattr(self.inbox, "sharing", None) is not None
         return not is_relay and any(one.effect for one in self.inbox.handlers.values())
@@ -139,7 +139,7 @@ class Receiving:
             both = queue.occupancy(), self._scheduler.occupancy(handler)
             busy = [one for one in both if one.running] or both
             seconds = max((one.seconds for one in busy if one.seconds is not None), default=None)
-            return Occupancy(min(one.places for one in busy), sum(one.running for one in busy), seconds)
+            return Occupancy(min(one.slots for one in busy), sum(one.running for one in busy), seconds)
         return queue.occupancy() if queue else self._scheduler.occupancy(handler)
 
     async def aclose(self) -> None:
@@ -150,10 +150,10 @@ class Receiving:
             await asyncio.sleep(CLOSE_POLL_SECONDS)
         self._scheduler.mark_started()
         for event in self._ownership.stop():
-            if event.state is not State.QUEUED:
+            if event.state is not EventState.QUEUED:
                 self.abandoned += 1
                 self._answers.abandoned(event.item, monotonic() - event.started_at)
-            event.answer(DEFERRED if event.state is State.QUEUED else UNFINISHED)
+            event.answer(DEFERRED if event.state is EventState.QUEUED else UNFINISHED)
         await asyncio.gather(self.sampler.aclose(), self._scheduler.aclose(), self._effects.aclose())
         await self._ownership.aclose(self._effects.in_threads)
         if self.abandoned:
@@ -176,8 +176,8 @@ class Receiving:
         if (request.destination, request.consumer_name) != (self.inbox.destination, self.inbox.name):
             return [NonRetryable(ErrorCode.IDENTITY_CONFLICT)] * len(deliveries)
         is_caller_stopping = IS_STOPPING.get()
-        call = Call(request.timeout_seconds, lambda: self._is_stopping or is_caller_stopping())
-        call.has_tenant_limit = request.has_tenant_limit
+        open_request = OpenRequest(request.timeout_seconds, lambda: self._is_stopping or is_caller_stopping())
+        open_request.has_tenant_limit = request.has_tenant_limit
         try:
             await self._learn_definitions(request)
         except Exception as error:  # noqa: BLE001 - the registry cannot be read: try again later
@@ -190,7 +190,7 @@ class Receiving:
             try:
                 found = examiner.examine(delivery)
             except Exception as error:  # noqa: BLE001 - a validator of the event class may raise anything
-                call.outcomes[position] = self._answers.failed(delivery, error)
+                open_request.outcomes[position] = self._answers.failed(delivery, error)
                 offered.add(position)
                 continue
             if self.inbox.projection is not None and is_genuine(found):
@@ -198,18 +198,18 @@ class Receiving:
             if isinstance(found, Accepted):
                 accepted[position] = found
             elif may_ask and found.outcome is UNREGISTERED:
-                call.outcomes[position] = _REQUEST
+                open_request.outcomes[position] = _REQUEST
             else:
-                call.outcomes[position] = self._answers.refused(delivery, found)
+                open_request.outcomes[position] = self._answers.refused(delivery, found)
         if self.inbox.is_in_line:
-            call.line = Line(deliveries, accepted)
+            open_request.serial_queue = SerialQueue(deliveries, accepted)
         elif request.runs:
-            call.runs = _mark_runs(request, accepted)
+            open_request.runs = _assign_runs(request, accepted)
         await self._offers.note_revisions(request, accepted)
-        with reporting(request.on_progress, partial(self._look, call, request)):
-            await self._apply_all(call, accepted)
-            await self._offers.keep(call, request, offered)
-        outcomes = [call.outcomes.get(position, DEFERRED) for position in range(len(deliveries))]
+        with reporting(request.on_progress, partial(self._look, open_request, request)):
+            await self._apply_all(open_request, accepted)
+            await self._offers.keep(open_request, request, offered)
+        outcomes = [open_request.outcomes.get(position, DEFERRED) for position in range(len(deliveries))]
         self._answers.count(outcome for outcome in outcomes if outcome is not _REQUEST)
         return outcomes
 
@@ -221,19 +221,29 @@ class Receiving:
                     await self._directory.accept(request)
                 await self._directory.know(definitions)
 
-    def _look(self, call: Call, request: DeliveryRequest) -> tuple[dict[UUID, Outcome], dict[UUID, float]]:
+    def _look(
+        self, open_request: OpenRequest, request: DeliveryRequest
+    ) -> tuple[dict[UUID, Outcome], dict[UUID, float]]:
         """The outcomes of a call so far, and since when each of its running events has run."""
-        if monotonic() - call.began_at >= GIVE_BACK_SECONDS:
-            self._effects.give_back(call)
-            self._scheduler.give_back(call)
+        if monotonic() - open_request.began_at >= GIVE_BACK_SECONDS:
+            self._effects.give_back(open_request)
+            self._scheduler.give_back(open_request)
         ids = [delivery.event_id for delivery in request.deliveries]
-        started = (one for one in call.events if one.state in (State.JOINED, State.ELSEWHERE, State.RUNNING))
-        running = {one.item.event_id: one.started_at for one in started} | self._scheduler.running(call)
+        started = (
+            one
+            for one in open_request.events
+            if one.state in (EventState.JOINED, EventState.ELSEWHERE, EventState.RUNNING)
+        )
+        running = {one.item.event_id: one.started_at for one in started} | self._scheduler.running(open_request)
         is_projection = self.inbox.projection is not None  # its rejections are reported once they are stored
-        ended = {at: one for at, one in call.outcomes.items() if not (is_projection and isinstance(one, NonRetryable))}
+        ended = {
+            at: one
+            for at, one in open_request.outcomes.items()
+            if not (is_projection and isinstance(one, NonRetryable))
+        }
         return {ids[position]: outcome for position, outcome in ended.items()}, running
 
-    async def _apply_all(self, call: Call, accepted: dict[int, Accepted]) -> None:
+    async def _apply_all(self, open_request: OpenRequest, accepted: dict[int, Accepted]) -> None:
         """Apply each event once; a second copy of it gets the first one's outcome."""
         first: dict[int, int] = {}  # by the number that is the event's id, which hashes and sorts faster than the id
         batch: dict[int, Accepted] = {}
@@ -249,38 +259,40 @@ class Receiving:
                 later.append({position: item})  # the same id with other content: compared with the committed receipt
         try:
             for items in (batch, *later):
-                if not call.unanswered and (events := self._scheduler.admit(call, items)):
-                    await self._apply(call, events)
+                if not open_request.unanswered and (events := self._scheduler.admit(open_request, items)):
+                    await self._apply(open_request, events)
         except asyncio.CancelledError:
-            if call.unanswered and call.is_stopping():  # the leases are released next, while the functions still run
-                call.is_closed = True
-                await self._ownership.announce(call)
+            if (
+                open_request.unanswered and open_request.is_stopping()
+            ):  # the leases are released next, while the functions still run
+                open_request.is_closed = True
+                await self._ownership.announce(open_request)
             raise
         finally:
-            call.is_closed, call.events = True, ()
-            self._scheduler.forget(call)
-        if call.unanswered:
-            await self._ownership.announce(call)
+            open_request.is_closed, open_request.events = True, ()
+            self._scheduler.forget(open_request)
+        if open_request.unanswered:
+            await self._ownership.announce(open_request)
         for position, original in copies:
-            call.outcomes[position] = call.outcomes.get(original, DEFERRED)
+            open_request.outcomes[position] = open_request.outcomes.get(original, DEFERRED)
 
-    async def _apply(self, call: Call, events: Sequence[Pending]) -> None:
+    async def _apply(self, open_request: OpenRequest, events: Sequence[Pending]) -> None:
         """Wait for the outcomes of distinct events until the deadline. Those still unanswered then are running."""
-        call.expect(events)
-        self._calls.add(call)
-        seconds = call.seconds_left
-        timer = None if seconds is None else asyncio.get_running_loop().call_later(seconds, call.answered.set)
+        open_request.expect(events)
+        self._requests.add(open_request)
+        seconds = open_request.seconds_left
+        timer = None if seconds is None else asyncio.get_running_loop().call_later(seconds, open_request.answered.set)
         try:
             await self._ownership.claim(events)
-            await call.answered.wait()
+            await open_request.answered.wait()
         finally:
             if timer is not None:
                 timer.cancel()
-            self._calls.discard(call)
-            if call.unanswered:
+            self._requests.discard(open_request)
+            if open_request.unanswered:
                 is_busy = self._scheduler.is_saturated or self._effects.is_busy
-                self._scheduler.withdraw(call, BUSY if is_busy else DEFERRED)
-                self._effects.give_back(call)
+                self._scheduler.withdraw(open_request, BUSY if is_busy else DEFERRED)
+                self._effects.give_back(open_request)
             self._ownership.release(events)
 
     def _start(self, events: Sequence[Pending]) -> None:
@@ -299,7 +311,7 @@ class Receiving:
             self._effects.add(outside)
 
 
-def _mark_runs(request: DeliveryRequest, accepted: dict[int, Accepted]) -> list[list[int]]:
+def _assign_runs(request: DeliveryRequest, accepted: dict[int, Accepted]) -> list[list[int]]:
     """Tell each event its run, and return the positions of each run."""
     runs: dict[UUID, list[int]] = {head: [] for head in request.runs.values()}
     for position, delivery in enumerate(request.deliveries):

@@ -32,7 +32,7 @@ class Versions:
 
     def __init__(self, receivings: Sequence[Receiving]) -> None:
         self._receivings = receivings
-        self._places = {one.inbox.projection: place for place, one in enumerate(receivings)}
+        self._positions = {one.inbox.projection: position for position, one in enumerate(receivings)}
         self._directory = MemberDirectory(receivings[0].pool)
 
     def transport(self) -> InProcessTransport:
@@ -46,7 +46,7 @@ class Versions:
             elif len(self._receivings) == 1:
                 occupancies[key] = partial(first.occupancy, handler)
         transport.batch_sizes, transport.occupancies = sizes, occupancies
-        transport.marks_starts = first.marks_starts
+        transport.records_starts = first.records_starts
         return transport
 
     async def ready(self) -> None:
@@ -104,30 +104,30 @@ class Versions:
         for position, one in enumerate(request.deliveries):
             member = self._directory.find(one.definition, one.event_type, one.schema_version, request.destination)
             projection = member.projection if isinstance(member, Member) else None
-            shares[self._places.get(projection, 0)].append(position)
+            shares[self._positions.get(projection, 0)].append(position)
         return shares
 
 
-def by_place(receivings: Iterable[Receiving]) -> dict[tuple[str, str], Versions]:
+def by_consumer(receivings: Iterable[Receiving]) -> dict[tuple[str, str], Versions]:
     """The inboxes by destination and consumer name.
 
     Raises:
         InvalidSetting: two inboxes have one place and are not two versions of one projection.
     """
-    places: dict[tuple[str, str], list[Receiving]] = {}
+    grouped: dict[tuple[str, str], list[Receiving]] = {}
     for receiving in receivings:
         inbox = receiving.inbox
-        place = (inbox.destination, inbox.name)
-        others = [one.inbox.projection for one in places.setdefault(place, [])]
+        key = (inbox.destination, inbox.name)
+        others = [one.inbox.projection for one in grouped.setdefault(key, [])]
         if any(
             one is None or inbox.projection is None or one.name != inbox.projection.name or one == inbox.projection
             for one in others
         ):
             raise InvalidSetting(
-                f"Two inboxes serve {place[0]} as {place[1]}; only versions of one projection may share both names."
+                f"Two inboxes serve {key[0]} as {key[1]}; only versions of one projection may share both names."
             )
-        places[place].append(receiving)
-    return {place: Versions(found) for place, found in places.items()}
+        grouped[key].append(receiving)
+    return {key: Versions(found) for key, found in grouped.items()}
 
 
 async def answer_read(inboxes: Mapping[tuple[str, str], Versions], body: bytes) -> bytes:

@@ -21,7 +21,7 @@ def connections_of(
         return {True: adapter.open}, concurrency or CONCURRENCY
     opens: dict[bool, Open] = {}
     if sync_pool is not None:  # a round reads after it locks, which needs read committed
-        is_plain = not isinstance(inbox, DecidingInbox)
-        opens[False] = partial(open_transaction, sync_pool, inherit_isolation=is_plain, is_guarded=is_plain)
+        is_ordinary = not isinstance(inbox, DecidingInbox)
+        opens[False] = partial(open_transaction, sync_pool, inherit_isolation=is_ordinary, is_guarded=is_ordinary)
     opens[True] = partial(open_transaction_async, pool, is_guarded=True)
     return opens, concurrency or (sync_pool or pool).max_size

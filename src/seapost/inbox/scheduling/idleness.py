@@ -6,7 +6,7 @@ from time import monotonic
 from typing import Final
 
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.scheduling.running import Running
+from seapost.inbox.scheduling.running import RunningTransaction
 from seapost.model.health import HANDLERS_IDLE
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
@@ -31,7 +31,7 @@ class Idleness:
         """Whether idle handlers have recently held every connection."""
         return monotonic() < self._exhausted_until
 
-    def observe(self, transactions: Sequence[Running], *, is_starved: bool) -> None:
+    def observe(self, transactions: Sequence[RunningTransaction], *, is_starved: bool) -> None:
         """Take one sample; `is_starved` says that events are waiting for a connection."""
         idle = [one for one in transactions if _is_idle(one)] if is_starved else []
         if 2 * len(idle) <= len(transactions):
@@ -49,7 +49,7 @@ class Idleness:
             self._exhausted_until = monotonic() + HOLD_SECONDS
 
 
-def _is_idle(running: Running) -> bool:
+def _is_idle(running: RunningTransaction) -> bool:
     link = running.transaction.link
     is_slow = max(running.events[0].pace.seconds or 0.0, running.step_seconds(monotonic())) >= CALL_SECONDS_MIN
     return is_slow and running.transaction.position is not None and link is not None and not link.is_executing

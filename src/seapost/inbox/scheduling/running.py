@@ -21,7 +21,7 @@ from seapost.inbox.failures import (
 )
 from seapost.inbox.link import OWN_STATEMENT_SECONDS
 from seapost.inbox.scheduling.answers import Answers, cause_of, uncounted
-from seapost.inbox.scheduling.backlog import Call, Pending
+from seapost.inbox.scheduling.backlog import OpenRequest, Pending
 from seapost.inbox.scheduling.pacing import (
     CHANGED_PARAMETER,
     MIXED_TENANTS,
@@ -32,7 +32,7 @@ from seapost.inbox.scheduling.pacing import (
 )
 from seapost.inbox.scheduling.workers import Ended
 from seapost.inbox.transactions.transaction import HandlerTransaction
-from seapost.model.marks import NO_RESULTS
+from seapost.model.reference_labels import NO_RESULTS
 from seapost.telemetry import metrics
 
 STALL_SECONDS: Final = 2.0
@@ -40,7 +40,7 @@ BATCH_STALL_SECONDS: Final = 10.0
 
 
 @dataclass(slots=True, eq=False)
-class Running:
+class RunningTransaction:
     """One started transaction.
 
     Attributes:
@@ -57,9 +57,9 @@ class Running:
     started_at: float = field(default_factory=monotonic)
 
     @property
-    def call(self) -> Call:
+    def request(self) -> OpenRequest:
         """The request that its events came in."""
-        return self.events[0].call
+        return self.events[0].request
 
     @property
     def pace(self) -> Pace:
@@ -84,7 +84,7 @@ class Running:
 
     def is_overdue(self, now: float) -> bool:
         """Whether the step has taken longer than a whole call may."""
-        return self.step_seconds(now) > self.call.timeout_seconds
+        return self.step_seconds(now) > self.request.timeout_seconds
 
     def is_silent(self, now: float) -> bool:
         """Whether a statement of the inbox gets no answer. A commit and a round's hooks may run application code."""
@@ -107,7 +107,9 @@ class Running:
 
     @property
     def _stall_seconds(self) -> float:
-        return min(BATCH_STALL_SECONDS if self.transaction.is_batch else STALL_SECONDS, self.call.timeout_seconds / 3)
+        return min(
+            BATCH_STALL_SECONDS if self.transaction.is_batch else STALL_SECONDS, self.request.timeout_seconds / 3
+        )
 
     def measure(self) -> None:
         """Tell each handler's pace what the transaction observed."""
@@ -206,7 +208,7 @@ class Running:
         self.answers.split(None, error, count)
         cause = cause_of(error)
         bisect_seconds = self.step_seconds(monotonic()) * count.bit_length()
-        is_slow = isinstance(cause, HandlerTimedOut) or bisect_seconds > self.call.deadline - monotonic()
+        is_slow = isinstance(cause, HandlerTimedOut) or bisect_seconds > self.request.deadline - monotonic()
         for event in self.events:
             event.size_max = 1 if is_slow else (count + 1) // 2
         is_conflict = is_lock_conflict(cause)

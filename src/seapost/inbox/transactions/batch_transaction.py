@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager
 from typing import override
 
 from seapost.inbox.failures import HandlerFailed, LockWaitHidden
-from seapost.inbox.handlers.batches import Batch
+from seapost.inbox.handlers.batches import BatchMetadata
 from seapost.inbox.receiving.examine import Accepted
 from seapost.inbox.transactions.guard import Guard
 from seapost.inbox.transactions.transaction import HandlerTransaction, new_receipt
@@ -20,7 +20,7 @@ class BatchTransaction(HandlerTransaction):
 
     is_batch = True
     _new: Sequence[Accepted] = ()
-    _batch = Batch(())
+    _batch = BatchMetadata(())
 
     @override
     async def _apply(self, guard: Guard) -> None:
@@ -28,7 +28,7 @@ class BatchTransaction(HandlerTransaction):
         short_locks = len(self.items) > 1 and kind not in self._traits.hide_lock_waits
         positions = await self._begin(guard, short_locks=short_locks)
         self._new = [self.items[position] for position in positions]
-        self._batch = Batch(self._new)
+        self._batch = BatchMetadata(self._new)
         if positions:
             await self._handle(0)
             if self._batch.refusal is not None:

@@ -1,7 +1,7 @@
 """Fails a call whose writes through Django or SQLAlchemy would be repeated or lost.
 
 A write that commits apart from the receipt is refused before it is sent. One that is never committed shows when the
-function returns. The adapters observe the libraries, and report to the call's `Watch`.
+function returns. The adapters observe the libraries, and report to the call's `WriteWatch`.
 """
 
 import asyncio
@@ -23,7 +23,7 @@ from seapost.model.jobs import JOB_ONLY
 
 COMMIT_IS_REPLACED: Final = ContextVar("seapost_commit_is_replaced", default=False)
 """Set in a test whose sessions only flush, where no write ever looks committed."""
-_WATCH: Final[ContextVar[Watch | None]] = ContextVar(f"{JOB_ONLY}watch", default=None)
+_WATCH: Final[ContextVar[WriteWatch | None]] = ContextVar(f"{JOB_ONLY}watch", default=None)
 _OBSERVERS: Final = {"sqlalchemy": "seapost.adapters._job_writes", "django.db": "seapost.adapters._django.guard"}
 _MAY_REPEAT: Final = frozenset({"logging", "django.core.cache.backends.db"})
 _QUOTED: Final = re.compile(r"""--[^\n]*|/\*.*?\*/|'[^']*'|"[^"]*"|`[^`]*`""", re.DOTALL)
@@ -59,13 +59,13 @@ class _AdapterMissing(InvalidSetting):
 
 
 class _Expected(NamedTuple):
-    place: str
+    location: str
     is_uncommitted: Callable[[], bool]
     may_stay_open: bool
     task: asyncio.Task[Any] | None
 
 
-class Watch:
+class WriteWatch:
     """Surrounds one call of a handler, effect or task.
 
     Attributes:
@@ -77,7 +77,7 @@ class Watch:
 
     def __init__(self, handed: object = None, *, is_projection: bool = False) -> None:
         self.handed, self.is_projection, self.is_over = handed, is_projection, False
-        self.on_return: Callable[[Watch], None] | None = None
+        self.on_return: Callable[[WriteWatch], None] | None = None
         self._lost: dict[frozenset[str], str] = {}  # the line of what an accident has discarded, by its targets
         self._open: dict[object, _Expected] = {}
         self._refusal: InvalidSetting | None = None
@@ -91,22 +91,27 @@ class Watch:
         self.is_over = True  # a task that the function started keeps its copy of the context
         if self.on_return and not kind:
             self.on_return(self)
-        place = self.uncommitted_at() if not kind and (self._open or self._lost) else None
+        location = self.uncommitted_at() if not kind and (self._open or self._lost) else None
         self._open.clear()
         if self._refusal and not kind:  # the function has caught it, so the write is missing
             raise self._refusal
-        if place and not COMMIT_IS_REPLACED.get():
+        if location and not COMMIT_IS_REPLACED.get():
             remedy = "Commit" if self.handed is None else "Use the session that the handler gets, or commit"
             raise NotCommitted(
-                f"The function returned without committing what it wrote or enqueued at {place}. {remedy}; "
+                f"The function returned without committing what it wrote or enqueued at {location}. {remedy}; "
                 "to discard it on purpose, call rollback()."
             )
 
     def expect_commit(
-        self, key: object, place: str, is_uncommitted: Callable[[], bool] = lambda: True, *, may_stay_open: bool = False
+        self,
+        key: object,
+        location: str,
+        is_uncommitted: Callable[[], bool] = lambda: True,
+        *,
+        may_stay_open: bool = False,
     ) -> None:
         """Note a write, or a session that may have one. If it may stay open, only an accident loses it."""
-        self._open.setdefault(key, _Expected(place, is_uncommitted, may_stay_open, _current_task()))
+        self._open.setdefault(key, _Expected(location, is_uncommitted, may_stay_open, _current_task()))
 
     def expected(self) -> list[object]:
         """The keys that `expect_commit` has noted, and that have not ended."""
@@ -119,7 +124,7 @@ class Watch:
             targets: the tables that it has written, or else its statements.
         """
         if (found := self._open.pop(key, None)) and is_accident and found.is_uncommitted():
-            self._lost.setdefault(frozenset(targets), found.place)
+            self._lost.setdefault(frozenset(targets), found.location)
 
     def note_write(self, statement: str) -> None:
         """A later write to the same table may save what was discarded, as `merge` does, so the loss is not certain."""
@@ -129,10 +134,10 @@ class Watch:
 
     def uncommitted_at(self) -> str | None:
         """The line of a write that is lost if the function returns now. Its background tasks may still commit."""
-        for place, is_uncommitted, may_stay_open, task in list(self._open.values()):
+        for location, is_uncommitted, may_stay_open, task in list(self._open.values()):
             is_elsewhere = task is not None and not task.done() and task is not _current_task()
             if not (may_stay_open or is_elsewhere) and is_uncommitted():
-                return next(iter(self._lost.values()), place)
+                return next(iter(self._lost.values()), location)
         return next(iter(self._lost.values()), None)
 
     def refuse(self) -> None:
@@ -150,7 +155,7 @@ def _current_task() -> asyncio.Task[Any] | None:
         return None
 
 
-def current_watch() -> Watch | None:
+def current_watch() -> WriteWatch | None:
     """That of the running handler, effect or task."""
     watch = _WATCH.get()
     return None if watch is None or watch.is_over else watch
@@ -160,7 +165,7 @@ def watched_projection(function: Callable[..., Any]) -> Callable[..., Any]:
     """A projection's handler, which a rebuild also calls."""
 
     def call(transaction: object, *arguments: object) -> object:
-        with Watch(transaction, is_projection=True):
+        with WriteWatch(transaction, is_projection=True):
             return function(transaction, *arguments)
 
     return call

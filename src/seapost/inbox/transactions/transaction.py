@@ -19,7 +19,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from seapost.database.sqlstates import DatabaseReadOnly
-from seapost.database.statement_monitor import Scope, StatementMonitor
+from seapost.database.statement_monitor import ChangeScope, StatementMonitor
 from seapost.inbox.drivers import Transactions
 from seapost.inbox.effects.caller import CALLER, Caller
 from seapost.inbox.failures import (
@@ -37,10 +37,10 @@ from seapost.inbox.receiving.examine import Accepted
 from seapost.inbox.scheduling.pacing import CHANGED_PARAMETER, SLOW_SECONDS
 from seapost.inbox.scheduling.stepping import stepped
 from seapost.inbox.transactions.guard import LOCK_TIMEOUT_MILLISECONDS, DatabaseTraits, Guard
-from seapost.inbox.transactions.stray_writes import Watch
+from seapost.inbox.transactions.stray_writes import WriteWatch
 from seapost.model.durations import Durations
 from seapost.model.outcome import Acknowledged
-from seapost.store.handler_transaction import mark_idle
+from seapost.store.handler_transaction import take_idle_lock
 from seapost.store.inbox import KnownReceipt, NewReceipt, ReceiptWithValue, Returned
 from seapost.telemetry import metrics, sentry, tracing
 
@@ -50,7 +50,7 @@ WRITERS_MAX: Final = 16
 Open = Callable[[], AbstractContextManager[Any] | AbstractAsyncContextManager[Any]]
 
 _NOTHING: Final = nullcontext()
-_UNUSED, _DATA = Scope.NOTHING, Scope.DATA
+_UNUSED, _DATA = ChangeScope.NOTHING, ChangeScope.DATA
 
 
 class HandlerTransaction:
@@ -67,7 +67,7 @@ class HandlerTransaction:
         durations: seconds that each handler took, by position.
         unshared_position: position of a handler that needs a transaction of its own, and `unshared_reason` why.
         callback_error: what a commit callback raised.
-        is_marked_idle: it tells `seapost status` that idle handlers exhaust the pool.
+        has_idle_lock: it tells `seapost status` that idle handlers exhaust the pool.
     """
 
     is_batch = is_round = False
@@ -88,7 +88,7 @@ class HandlerTransaction:
         self.unshared_position: int | None = None
         self.unshared_reason = CHANGED_PARAMETER
         self.callback_error: BaseException | None = None
-        self.is_marked_idle = False
+        self.has_idle_lock = False
         self._inbox = inbox
         self._task_durations: Durations | None = getattr(inbox, "durations", None)  # only a `TaskQueue` has them
         self._traits = traits
@@ -158,8 +158,8 @@ class HandlerTransaction:
             self._monitor.discard = True  # the session would stay read-only after a write freeze
             raise
         self.known = known
-        if self.is_marked_idle and self.link is not None:
-            await mark_idle(self.link.connection, self._inbox.destination)
+        if self.has_idle_lock and self.link is not None:
+            await take_idle_lock(self.link.connection, self._inbox.destination)
         return self._new_positions() if known else list(range(len(events)))
 
     def _new_positions(self) -> list[int]:
@@ -222,7 +222,7 @@ class HandlerTransaction:
         started, reason = self._step(position), None
         try:
             traced = self._span(item) if self._is_traced or item.opened.traceparent else _NOTHING
-            with traced, Watch(self._opened.handed):
+            with traced, WriteWatch(self._opened.handed):
                 try:
                     result = self._call(position)
                     if item.handler.is_async:
@@ -235,7 +235,7 @@ class HandlerTransaction:
                     await flushing
         except BaseException as error:
             if isinstance(error, TransactionLost | asyncio.CancelledError):
-                monitor.widen(Scope.SESSION)
+                monitor.widen(ChangeScope.SESSION)
                 reason = "it ended its transaction, left it aborted or was cancelled"
             raise HandlerFailed(position, has_left_transaction=monitor.has_left_transaction) from error
         finally:

@@ -16,7 +16,7 @@ from seapost.model.extras import extra_of, needs
 from seapost.runtime.cli.exit_codes import ExitCode
 from seapost.runtime.cli.output import OutputLost
 
-__all__ = ["DEBUG_VARIABLE", "ChildFailed", "Failure", "debugging", "failure_of"]
+__all__ = ["DEBUG_VARIABLE", "ChildFailed", "CommandFailure", "debugging", "failure_of"]
 
 DEBUG_VARIABLE: Final = "SEAPOST_DEBUG"
 """If this variable is 1, an unexpected error also shows its source location, for bug reports."""
@@ -46,7 +46,7 @@ _CODES: Final[tuple[tuple[type[SeapostError], ExitCode], ...]] = (
 
 
 @dataclass(frozen=True, slots=True)
-class Failure:
+class CommandFailure:
     """A command's failure. `kind` is the error's class name, as listed in the error reference."""
 
     code: IntEnum
@@ -61,63 +61,63 @@ class Failure:
 class ChildFailed(Exception):
     """A child process failed, and the command ends with its message and exit code."""
 
-    def __init__(self, failure: Failure) -> None:
+    def __init__(self, failure: CommandFailure) -> None:
         self.failure = failure
         super().__init__(failure.message)
 
 
-def failure_of(error: BaseException, program: str = "seapost") -> Failure:
+def failure_of(error: BaseException, program: str = "seapost") -> CommandFailure:
     """Describe an exception of a program. Unexpected ones include their message, which is not logged elsewhere."""
     match error:
         case ChildFailed():
             return error.failure
         case SeapostError():
-            return Failure(_code_of(error), type(error).__name__, as_typed(_one_line(str(error))))
+            return CommandFailure(_code_of(error), type(error).__name__, as_typed(_one_line(str(error))))
         case typer.TyperException():
-            return Failure(ExitCode.USAGE, "UsageError", _one_line(error.format_message()))
+            return CommandFailure(ExitCode.USAGE, "UsageError", _one_line(error.format_message()))
         case psycopg.Error():
             return _database_failure(error, program)
         case BaseExceptionGroup():
             return failure_of(error.exceptions[0], program)  # the first exception is the cause
         case ModuleNotFoundError() if extra := extra_of(error):
             is_explained = isinstance(error.__cause__, ModuleNotFoundError)
-            return Failure(
+            return CommandFailure(
                 ExitCode.SETTING, "InvalidSetting", str(error) if is_explained else needs("This command", extra)
             )
         case OSError():
             name = f"{error.filename}: " if error.filename else ""
             text = error.strerror or str(error) or type(error).__name__
-            return Failure(ExitCode.FAILED, type(error).__name__, _one_line(f"{name}{text}"))
+            return CommandFailure(ExitCode.FAILED, type(error).__name__, _one_line(f"{name}{text}"))
         case _:
             kind = type(error).__name__
             where = _location(error)
-            return Failure(ExitCode.FAILED, kind, _one_line(f"Unexpected {kind}: {error}{where}"))
+            return CommandFailure(ExitCode.FAILED, kind, _one_line(f"Unexpected {kind}: {error}{where}"))
 
 
 def _code_of(error: SeapostError) -> ExitCode:
     return next((code for kind, code in _CODES if isinstance(error, kind)), ExitCode.FAILED)
 
 
-def _database_failure(error: psycopg.Error, program: str) -> Failure:
+def _database_failure(error: psycopg.Error, program: str) -> CommandFailure:
     kind = type(error).__name__
     text = _one_line(error.diag.message_primary or str(error)).removesuffix(".")
     match error:
         case psycopg.errors.InsufficientPrivilege() if error.pgresult is None and " grant " in text:
-            return Failure(ExitCode.FAILED, kind, text)
+            return CommandFailure(ExitCode.FAILED, kind, text)
         case psycopg.errors.InsufficientPrivilege():
-            return Failure(ExitCode.FAILED, kind, f"Database error: {text}. {_GRANTS.get(program, _GRANT)}")
+            return CommandFailure(ExitCode.FAILED, kind, f"Database error: {text}. {_GRANTS.get(program, _GRANT)}")
         case psycopg.errors.QueryCanceled() | psycopg.errors.LockNotAvailable():
-            return Failure(ExitCode.UNREACHABLE, kind, f"The database timed out: {text}.")
+            return CommandFailure(ExitCode.UNREACHABLE, kind, f"The database timed out: {text}.")
         case psycopg.errors.UndefinedTable() | psycopg.errors.UndefinedFunction() | psycopg.errors.InvalidSchemaName():
             message = f"The schema does not match this release: {text}; run `seapost migrate`."
-            return Failure(ExitCode.SCHEMA, kind, as_typed(message))
+            return CommandFailure(ExitCode.SCHEMA, kind, as_typed(message))
         case psycopg.errors.ReadOnlySqlTransaction():
             message = f"The database is read-only: {text}. Lift the write freeze, or connect to the primary."
-            return Failure(ExitCode.FAILED, kind, message)
+            return CommandFailure(ExitCode.FAILED, kind, message)
         case psycopg.OperationalError():
-            return Failure(ExitCode.UNREACHABLE, kind, f"The database cannot be reached: {text}.")
+            return CommandFailure(ExitCode.UNREACHABLE, kind, f"The database cannot be reached: {text}.")
         case _:
-            return Failure(ExitCode.FAILED, kind, f"Database error: {text} (SQLSTATE {error.sqlstate}).")
+            return CommandFailure(ExitCode.FAILED, kind, f"Database error: {text} (SQLSTATE {error.sqlstate}).")
 
 
 def _location(error: BaseException) -> str:

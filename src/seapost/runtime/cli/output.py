@@ -235,7 +235,7 @@ def rendered(block: Block) -> str:
 def _for_pipe(table: Table, rows: list[list[str]]) -> str:
     """Aligned columns without truncation or wrapping, for grep and awk."""
     lines = [list(table.columns), *rows]
-    widths = [max(len(line[place]) for line in lines) for place in range(len(table.columns))]
+    widths = [max(len(line[column]) for line in lines) for column in range(len(table.columns))]
     text = "" if table.title is None else f"{inert(table.title)}\n"
     for line in lines:
         cells = (f"{cell:<{width}}" for cell, width in zip(line, widths, strict=True))

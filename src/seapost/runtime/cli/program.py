@@ -21,7 +21,7 @@ from seapost.runtime.cli.output import StdoutClosed, to_json, write_stderr, writ
 from seapost.telemetry.version import release
 
 if TYPE_CHECKING:
-    from seapost.runtime.cli.failures import Failure
+    from seapost.runtime.cli.failures import CommandFailure
 
 DONE: Final = 0
 FAILED: Final = 1
@@ -103,7 +103,7 @@ def _root(
 
 
 def run_program(
-    app: typer.Typer, name: str, arguments: Sequence[str], failure_of: Callable[[BaseException], Failure]
+    app: typer.Typer, name: str, arguments: Sequence[str], failure_of: Callable[[BaseException], CommandFailure]
 ) -> int:
     """Run one command line; return its exit code and raise nothing.
 
@@ -145,7 +145,7 @@ def leave(code: int) -> NoReturn:
     sys.exit(code)
 
 
-def _report(name: str, error: BaseException, failure: Failure, *, as_json: bool) -> int:
+def _report(name: str, error: BaseException, failure: CommandFailure, *, as_json: bool) -> int:
     from seapost.runtime.cli.failures import debugging  # noqa: PLC0415 - loads psycopg
 
     if debugging():

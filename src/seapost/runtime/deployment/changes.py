@@ -6,11 +6,11 @@ from seapost.outbox.routes import RoutePlan
 
 def schema_changes(report: MigrationReport) -> list[str]:
     """A line if the schema was changed, or is newer, and one if the database is held."""
-    held = [] if report.hold is None else [f"Seapost: {report.hold}"]
+    paused = [] if report.hold is None else [f"Seapost: {report.hold}"]
     if report.plan.is_newer:
-        return [f"Seapost: {report.to_text().strip()}", *held]
+        return [f"Seapost: {report.to_text().strip()}", *paused]
     roles = "in single-role mode" if report.plan.is_single_role else "with the roles seapost_*"
-    return [f"Seapost: migrated the schema to {report.number_after:04d} {roles}", *held] if report.changed else held
+    return [f"Seapost: migrated the schema to {report.number_after:04d} {roles}", *paused] if report.changed else paused
 
 
 def route_changes(plan: RoutePlan) -> list[str]:

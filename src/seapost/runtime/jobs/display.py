@@ -20,7 +20,7 @@ _one_line: Final = partial(json.dumps, ensure_ascii=False)
 _json: Final = partial(json.dumps, indent=2, ensure_ascii=False)
 
 
-class Call(NamedTuple):
+class JobDisplay(NamedTuple):
     """`arguments` has a task's, or an event's fields: masked, named, in full and on one line. `progress` is short.
 
     Attributes:
@@ -34,20 +34,18 @@ class Call(NamedTuple):
     parameters: tuple[str, ...] | None = None
 
 
-def call_in(event_type: str, envelope: bytes, hidden: tuple[str, ...]) -> Call:
+def job_in(event_type: str, envelope: bytes, hidden: tuple[str, ...]) -> JobDisplay:
     """Masking may import the task, so call this outside an event loop."""
     with suppress(ValueError, LookupError, TypeError, AttributeError):  # a damaged event must not hide the list
         fields = shown_payload(envelope, hidden)
-        call: dict[str, Any] = (
-            fields if event_type.startswith(TYPE_PREFIXES) else {"kwargs": _identifiers_first(fields)}
-        )
-        names = tuple(parameter_names(call["task"])) if "task" in call else None
-        is_partial = bool({"omitted", "unnamed_arguments_omitted"} & {*call})
-        named = zip(chain(names or (), repeat("")), call.get("args", ()), strict=False)
+        job: dict[str, Any] = fields if event_type.startswith(TYPE_PREFIXES) else {"kwargs": _identifiers_first(fields)}
+        names = tuple(parameter_names(job["task"])) if "task" in job else None
+        is_partial = bool({"omitted", "unnamed_arguments_omitted"} & {*job})
+        named = zip(chain(names or (), repeat("")), job.get("args", ()), strict=False)
         parts = [f"{name}=" * bool(name) + _one_line(value) for name, value in named] + [CUT] * is_partial
-        parts += [f"{key}={_one_line(value)}" for key, value in call.get("kwargs", {}).items()]
-        return Call(", ".join(parts), call.get("id"), is_partial, parameters=names)
-    return Call()
+        parts += [f"{key}={_one_line(value)}" for key, value in job.get("kwargs", {}).items()]
+        return JobDisplay(", ".join(parts), job.get("id"), is_partial, parameters=names)
+    return JobDisplay()
 
 
 def _identifiers_first(fields: dict[str, Any]) -> dict[str, Any]:
@@ -55,9 +53,9 @@ def _identifiers_first(fields: dict[str, Any]) -> dict[str, Any]:
     return dict(sorted(fields.items(), key=lambda one: not _IDENTIFIER.search(one[0])))
 
 
-def progress_text(place: str, hidden: tuple[str, ...]) -> str:
+def progress_text(checkpoint: str, hidden: tuple[str, ...]) -> str:
     """A resumable call's stored place, as masked JSON on one line."""
-    return _one_line(shown_value(json.loads(place), hidden))
+    return _one_line(shown_value(json.loads(checkpoint), hidden))
 
 
 def shortened(arguments: str) -> str | None:
@@ -66,11 +64,11 @@ def shortened(arguments: str) -> str | None:
     return bounded_message(text, _LINE_LENGTH_MAX)
 
 
-def call_text(call: dict[str, Any]) -> str:
+def job_text(job: dict[str, Any]) -> str:
     """The call as code, followed by what else Celery's message has."""
-    name = call["task"].removeprefix(CELERY_PREFIX).replace(":", ".")
-    arguments = [*map(_json, call.get("args", ()))]
-    arguments += [f"{key}={_json(value)}" for key, value in call.get("kwargs", {}).items()]
+    name = job["task"].removeprefix(CELERY_PREFIX).replace(":", ".")
+    arguments = [*map(_json, job.get("args", ()))]
+    arguments += [f"{key}={_json(value)}" for key, value in job.get("kwargs", {}).items()]
     inside = "".join(f"\n{indent(one, '    ')}," for one in arguments) + "\n" if arguments else ""
-    rest = [f"{key}: {_json(one)}" for key, one in call.items() if key not in {"task", "args", "kwargs", "omitted"}]
-    return "\n".join([call.get("omitted") or f"{name}({inside})", "", *rest]).rstrip()
+    rest = [f"{key}: {_json(one)}" for key, one in job.items() if key not in {"task", "args", "kwargs", "omitted"}]
+    return "\n".join([job.get("omitted") or f"{name}({inside})", "", *rest]).rstrip()

@@ -24,9 +24,9 @@ def shown_payload(envelope: bytes | str, names: tuple[str, ...]) -> Any:  # noqa
     payload = event["payload"]
     if event.get("eventType", "").startswith(TYPE_PREFIXES):
         path, args, kwargs = payload["task"], unpacked(payload["args"]), unpacked(payload["kwargs"])
-        call = _celery_call(path, kwargs, names) if path.startswith(CELERY_PREFIX) else _call(path, args, kwargs, names)
-        call |= {"priority": payload[PRIORITY]} if payload.get(PRIORITY) else {}
-        return shown_value(call, names)
+        job = _celery_job(path, kwargs, names) if path.startswith(CELERY_PREFIX) else _job(path, args, kwargs, names)
+        job |= {"priority": payload[PRIORITY]} if payload.get(PRIORITY) else {}
+        return shown_value(job, names)
     return _masked(payload, names)
 
 
@@ -41,7 +41,7 @@ def parameter_names(path: str) -> list[str]:
     return [one for find in PARAMETERS for one in find(path)]
 
 
-def _call(path: str, args: Any, kwargs: object, names: tuple[str, ...], *, may_shift: bool = False) -> dict[str, Any]:  # noqa: ANN401
+def _job(path: str, args: Any, kwargs: object, names: tuple[str, ...], *, may_shift: bool = False) -> dict[str, Any]:  # noqa: ANN401
     """With `may_shift`, the result of an earlier task may come before these arguments."""
     parameters = parameter_names(path)
     named = args[: len(parameters)] if names else args
@@ -53,13 +53,13 @@ def _call(path: str, args: Any, kwargs: object, names: tuple[str, ...], *, may_s
     return {"task": path, "args": shown, "kwargs": kwargs} | (rest if len(named) < len(args) else {})
 
 
-def _celery_call(path: str, message: Any, names: tuple[str, ...]) -> dict[str, Any]:  # noqa: ANN401 - JSON
+def _celery_job(path: str, message: Any, names: tuple[str, ...]) -> dict[str, Any]:  # noqa: ANN401 - JSON
     """Headers and options are left out, because some repeat the arguments as text. Only JSON is ever decoded."""
 
     def plain(node: dict[str, Any]) -> object:
         if {"task", "args", "kwargs", "options"} <= node.keys():  # a later task of a workflow
             later = f"{CELERY_PREFIX}{node['task']}"
-            return _call(later, node["args"], node["kwargs"], names, may_shift=not node.get("immutable"))
+            return _job(later, node["args"], node["kwargs"], names, may_shift=not node.get("immutable"))
         return node["__value__"] if node.keys() == {"__type__", "__value__"} else node
 
     headers, body = message["headers"], b64decode(message["body"])
@@ -69,7 +69,7 @@ def _celery_call(path: str, message: Any, names: tuple[str, ...]) -> dict[str, A
         if len(body) == _BODY_BYTES_MAX:
             return {"task": path, "omitted": "The arguments are too large to show: they have 4 MiB or more."} | facts
         args, kwargs, workflow = json.loads(body, object_hook=plain)
-        return _call(path, args, kwargs, names) | facts | {name: one for name, one in workflow.items() if one}
+        return _job(path, args, kwargs, names) | facts | {name: one for name, one in workflow.items() if one}
     return {"task": path, "omitted": "The arguments cannot be read as JSON, so they cannot be masked."} | facts
 
 

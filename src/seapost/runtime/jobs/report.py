@@ -12,14 +12,14 @@ from uuid import UUID
 from seapost.model.causes import AFTER_STEP, SNOOZED, TASK_CANCELLED, cause_of, has_failed
 from seapost.model.deliveries import LEASED
 from seapost.model.failure import Blame, Failure
-from seapost.model.marks import NO_RESULTS
 from seapost.model.outcome import ErrorCode
+from seapost.model.reference_labels import NO_RESULTS
 from seapost.model.task_names import QUEUE_TYPE_PREFIX, GroupResult, task_name
 from seapost.runtime.jobs.display import progress_text
 from seapost.runtime.jobs.masking import shown_value
-from seapost.store import call_facts
-from seapost.store.call_facts import CallState, Facts, Retirement
+from seapost.store import job_facts
 from seapost.store.inspection import summaries
+from seapost.store.job_facts import Facts, JobState, Retirement
 from seapost.store.status import AttemptRecord, EventRecord
 from seapost.tasks import groups
 from seapost.tasks.packing import unpacked
@@ -76,7 +76,7 @@ class LimitWait(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CallReport:
+class JobReport:
     """One call. Only `value` and `progress` are the application's data.
 
     Attributes:
@@ -100,8 +100,8 @@ class CallReport:
     outcomes: Mapping[int, str]
     last_run: str | None
     retirement: Retirement | None
-    hooks: Sequence[Relative]
-    hook_of: Relative | None
+    failure_jobs: Sequence[Relative]
+    failure_of: Relative | None
     group: GroupResult | None
     follow_up: Relative | None
     failed_members: Sequence[Relative]
@@ -129,26 +129,26 @@ class CallReport:
         return f"{self.group.total:,} {'job' if self.group.total == 1 else 'jobs'}: {parts}".removesuffix(": ")
 
 
-async def describe_call(
+async def describe_job(
     operator: Operator, event: EventRecord, deliveries: Sequence[DeliveryDetails], *, may_read: bool
-) -> CallReport | None:
+) -> JobReport | None:
     """None if the event is no call, or had no route. `may_read`: the reader may see payloads."""
     if (task := task_name(event.event_type, event.aggregate_kind)) is None or not deliveries:
         return None
     delivery, attempts = deliveries[0].delivery, deliveries[0].attempts
     async with operator.readers.connection() as connection:
-        stored = (await call_facts.states(connection, [event.event_id])).get(event.event_id)
+        stored = (await job_facts.states(connection, [event.event_id])).get(event.event_id)
         state = stored.state if stored else _ARCHIVED.get(delivery.status, "failed")
-        facts = await call_facts.inspect(connection, event.event_id)
-        place = (await call_facts.places(connection, [event.event_id])).get(event.event_id)
-        retirement = await call_facts.retirement(connection, delivery) if state == "retired" else None
-        hooks, hook_of = await _relatives(connection, facts.hooks), await _call_of(connection, event)
-        group = groups.result_of(await call_facts.group_of(connection, event.event_id))
+        facts = await job_facts.inspect(connection, event.event_id)
+        checkpoint = (await job_facts.checkpoints(connection, [event.event_id])).get(event.event_id)
+        retirement = await job_facts.retirement(connection, delivery) if state == "retired" else None
+        failure_jobs, failure_of = await _relatives(connection, facts.hooks), await _failed_job_of(connection, event)
+        group = groups.result_of(await job_facts.group_of(connection, event.event_id))
         follow_ups = await _relatives(connection, [group.id] if group else [])
         failed_members = await _relatives(connection, group.failed_ids[:FAILED_MEMBERS_MAX] if group else [])
-        snoozes = await call_facts.snoozes(connection, event.event_id)
-        is_cancellable = state in ("waiting", *LEASED) and await call_facts.is_cancellable(connection, event.event_id)
-        found = await call_facts.limit_wait(connection, delivery) if state == "waiting" else None
+        snoozes = await job_facts.snoozes(connection, event.event_id)
+        is_cancellable = state in ("waiting", *LEASED) and await job_facts.is_cancellable(connection, event.event_id)
+        found = await job_facts.limit_wait(connection, delivery) if state == "waiting" else None
         limit_wait = LimitWait(found[0], await _relatives(connection, found[1])) if found else None
     awaited = group.waiting + group.running if group and (group.id, state) == (event.event_id, "waiting") else 0
     outcomes = {one.attempt_number: _outcome(one, state) for one in attempts}
@@ -163,15 +163,15 @@ async def describe_call(
         retirement and _retired(retirement),
     ]
     hidden, value = operator.settings.display.masked_fields, facts.value if state == "succeeded" else None
-    return CallReport(
+    return JobReport(
         task=task,
         state=state,
         notes=[one for one in notes if one],
         outcomes=outcomes,
         last_run=runs[-1][1] if runs else None,
         retirement=retirement,
-        hooks=hooks,
-        hook_of=hook_of,
+        failure_jobs=failure_jobs,
+        failure_of=failure_of,
         group=group,
         follow_up=next(iter(follow_ups), None),
         failed_members=failed_members,
@@ -181,8 +181,8 @@ async def describe_call(
         limit_wait=limit_wait,
         has_value=value is not None,
         value=_value_text(event, value, hidden) if may_read and value else None,
-        has_progress=place is not None,
-        progress=progress_text(place, hidden) if may_read and place else None,
+        has_progress=checkpoint is not None,
+        progress=progress_text(checkpoint, hidden) if may_read and checkpoint else None,
     )
 
 
@@ -193,16 +193,16 @@ def _value_text(event: EventRecord, stored: str, hidden: tuple[str, ...]) -> str
     return json.dumps(shown_value(value, hidden), indent=2, ensure_ascii=False)
 
 
-async def call_states(operator: Operator, event_ids: Iterable[UUID]) -> dict[UUID, CallState]:
+async def job_states(operator: Operator, event_ids: Iterable[UUID]) -> dict[UUID, JobState]:
     """For a list: the states of those events that are calls."""
     async with operator.readers.connection() as connection:
-        return await call_facts.states(connection, [*event_ids])
+        return await job_facts.states(connection, [*event_ids])
 
 
 async def _relatives(connection: Session, event_ids: list[UUID]) -> list[Relative]:
     if not event_ids:
         return []
-    states = await call_facts.states(connection, event_ids)
+    states = await job_facts.states(connection, event_ids)
     return [
         Relative(one.event_id, task_name(one.event_type, one.aggregate_kind), stored.state, stored.destination)
         for one in await summaries(connection, [*states])
@@ -210,12 +210,12 @@ async def _relatives(connection: Session, event_ids: list[UUID]) -> list[Relativ
     ]
 
 
-async def _call_of(connection: Session, event: EventRecord) -> Relative | None:
+async def _failed_job_of(connection: Session, event: EventRecord) -> Relative | None:
     """An application may give any event a causation, so the call must also have this hook."""
     cause = None
     with suppress(ValueError):
         cause = UUID(event.causation_id or "")
-    if cause is None or event.event_id not in (await call_facts.inspect(connection, cause)).hooks:
+    if cause is None or event.event_id not in (await job_facts.inspect(connection, cause)).hooks:
         return None
     return next(iter(await _relatives(connection, [cause])), None)
 

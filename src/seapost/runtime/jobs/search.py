@@ -16,18 +16,18 @@ from uuid import UUID
 from seapost.model.deliveries import DeliveryFilter, DeliverySummary
 from seapost.model.inspection import EventFilter, EventSummary
 from seapost.model.task_names import task_name
-from seapost.runtime.jobs.display import Call, call_in, progress_text, shortened
+from seapost.runtime.jobs.display import JobDisplay, job_in, progress_text, shortened
 from seapost.runtime.jobs.narrowing import Narrowing
 from seapost.runtime.operator.present import scheduled_by
-from seapost.store import call_facts, health
+from seapost.store import health, job_facts
 from seapost.store.calls import call_async
 from seapost.store.inspection import ENVELOPES
 
 if TYPE_CHECKING:
     from seapost.runtime import Operator
 
-InThread: TypeAlias = Callable[[Callable[[], dict[UUID, Call]]], Awaitable[dict[UUID, Call]]]
-type _Page[ItemT] = tuple[Sequence[ItemT], dict[UUID, Call], str | None]
+InThread: TypeAlias = Callable[[Callable[[], dict[UUID, JobDisplay]]], Awaitable[dict[UUID, JobDisplay]]]
+type _Page[ItemT] = tuple[Sequence[ItemT], dict[UUID, JobDisplay], str | None]
 
 PAGE_SIZE: Final = 100
 EVENTS_PAGE_SIZE: Final = 50
@@ -45,7 +45,7 @@ class Found[ItemT: DeliverySummary | EventSummary = DeliverySummary]:
     """
 
     items: list[ItemT]
-    calls: dict[UUID, Call]
+    jobs: dict[UUID, JobDisplay]
     next: str | None = None
     unsearched: int = 0
     searched_to: datetime | None = None
@@ -66,14 +66,14 @@ async def find(
     from seapost.runtime.operator.deliveries import list_deliveries  # noqa: PLC0415 - it loads much of a worker
 
     if (named := await _with_id(operator, where, text)) or (_as_id(text) and not may_read):
-        return Found(named, await read_calls(operator, named, in_thread) if may_read else {})
+        return Found(named, await read_jobs(operator, named, in_thread) if may_read else {})
 
     async def page_at(cursor: str | None, size: int, seconds: float, narrowing: str | None) -> _Page[DeliverySummary]:
         async with operator.readers.connection() as connection:
             page = await list_deliveries(
                 connection, where, limit=size, cursor=cursor, seconds=seconds, messages=True, narrowing=narrowing
             )
-        return page.items, await read_calls(operator, page.items, in_thread) if may_read else {}, page.next
+        return page.items, await read_jobs(operator, page.items, in_thread) if may_read else {}, page.next
 
     return await _scan(page_at, await _unscheduled(operator, text), cursor, limit, seconds)
 
@@ -85,7 +85,7 @@ async def find_events(
     cursor: str | None,
     *,
     may_read: bool,
-    only_calls: bool = False,
+    only_jobs: bool = False,
     in_thread: InThread = asyncio.to_thread,
 ) -> Found[EventSummary]:
     """The same among the stored events, finished or not, newest first."""
@@ -95,14 +95,14 @@ async def find_events(
         page = await search_events(
             operator.readers, where, limit=size, cursor=cursor, seconds=seconds, narrowing=narrowing
         )
-        items = [one for one in page.items if not only_calls or _task(one)]
-        return items, await read_calls(operator, items, in_thread) if may_read else {}, page.next
+        items = [one for one in page.items if not only_jobs or _task(one)]
+        return items, await read_jobs(operator, items, in_thread) if may_read else {}, page.next
 
     if (event_id := _as_id(text)) and (await operator.events(named := replace(where, event_id=event_id))).items:
         where, text = named, ""
     elif event_id and not may_read:
         return Found([], {})
-    seconds = SECONDS if text or only_calls or where.acknowledged_by else SEARCH_SECONDS
+    seconds = SECONDS if text or only_jobs or where.acknowledged_by else SEARCH_SECONDS
     found = await _scan(page_at, await _unscheduled(operator, text), cursor, EVENTS_PAGE_SIZE, seconds)
     is_cut_short = found.next and len(found.items) < EVENTS_PAGE_SIZE
     return replace(found, searched_to=time_of(UUID(found.next))) if is_cut_short else found
@@ -120,7 +120,7 @@ async def _scan[ItemT: DeliverySummary | EventSummary = DeliverySummary](
     limit: int,
     seconds: float,
 ) -> Found[ItemT]:
-    items, calls, unsearched = list[ItemT](), dict[UUID, Call](), 0
+    items, jobs, unsearched = list[ItemT](), dict[UUID, JobDisplay](), 0
     words, deadline = _words(text), monotonic() + seconds
     narrowing = Narrowing(words)
     while True:
@@ -128,17 +128,17 @@ async def _scan[ItemT: DeliverySummary | EventSummary = DeliverySummary](
         page, read, cursor = await page_at(cursor, size, max(deadline - monotonic(), 0), narrowing.argument())
         for one in page:
             if len(items) == limit:
-                return Found(items, calls, _cursor_after(items[-1]), unsearched)
-            call = read.get(one.event_id, Call())
-            if call.parameters is not None:  # never without the permission to read arguments
-                narrowing.learn(_type_and_kind(one), _task(one) or "", call.parameters)
-            if call.celery_id == text.strip() or _has(_task(one), call, words):
+                return Found(items, jobs, _cursor_after(items[-1]), unsearched)
+            job = read.get(one.event_id, JobDisplay())
+            if job.parameters is not None:  # never without the permission to read arguments
+                narrowing.learn(_type_and_kind(one), _task(one) or "", job.parameters)
+            if job.celery_id == text.strip() or _has(_task(one), job, words):
                 items.append(one)
-                calls[one.event_id] = call
+                jobs[one.event_id] = job
             else:
-                unsearched += call.is_partial
+                unsearched += job.is_partial
         if cursor is None or len(items) == limit or monotonic() >= deadline:
-            return Found(items, calls, cursor, unsearched)
+            return Found(items, jobs, cursor, unsearched)
 
 
 def _cursor_after(item: DeliverySummary | EventSummary) -> str:
@@ -154,20 +154,20 @@ def _task(item: DeliverySummary | EventSummary) -> str | None:
     return task_name(item.event_type, item.key if isinstance(item, DeliverySummary) else item.aggregate_kind)
 
 
-async def read_calls(
+async def read_jobs(
     operator: Operator, items: Sequence[DeliverySummary | EventSummary], in_thread: InThread = asyncio.to_thread
-) -> dict[UUID, Call]:
+) -> dict[UUID, JobDisplay]:
     """The masked arguments and progress of those events that are stored."""
     if not (types := {one.event_id: one.event_type or "" for one in items}):
         return {}
     async with operator.readers.connection() as connection:
         stored = await call_async(connection, ENVELOPES, ([*types],))
-        places = await call_facts.places(connection, [*types])
+        checkpoints = await job_facts.checkpoints(connection, [*types])
     hidden = operator.settings.display.masked_fields
-    calls = await in_thread(lambda: {one: call_in(types[one], envelope, hidden) for one, envelope in stored})
+    jobs = await in_thread(lambda: {one: job_in(types[one], envelope, hidden) for one, envelope in stored})
     return {
-        one: call._replace(progress=shortened(progress_text(places[one], hidden))) if one in places else call
-        for one, call in calls.items()
+        one: job._replace(progress=shortened(progress_text(checkpoints[one], hidden))) if one in checkpoints else job
+        for one, job in jobs.items()
     }
 
 
@@ -185,9 +185,9 @@ def _unquoted(word: str) -> str:
     return re.sub(rf"\\([\\{word[0]}])", r"\1", word[1:-1]) if re.fullmatch(r"""(["']).*\1""", word) else word
 
 
-def _has(task: str | None, call: Call, words: list[str]) -> bool:
+def _has(task: str | None, job: JobDisplay, words: list[str]) -> bool:
     """A word may be typed as the row shows it, or without JSON's escapes."""
-    folded = f"{task or ''}({call.arguments})".casefold()
+    folded = f"{task or ''}({job.arguments})".casefold()
     return all(_pattern(one).search(folded) for one in words)
 
 

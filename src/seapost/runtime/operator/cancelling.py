@@ -4,16 +4,16 @@ from uuid import UUID
 
 from seapost.model.errors import UnknownEvent
 from seapost.runtime.databases import acting
-from seapost.runtime.jobs.report import STOPPING, CallReport, call_states, describe_call
+from seapost.runtime.jobs.report import STOPPING, JobReport, describe_job, job_states
 from seapost.runtime.operator.client import Operator
-from seapost.store import call_facts
+from seapost.store import job_facts
 
 
-async def preview(operator: Operator, event_id: UUID) -> tuple[CallReport, str]:
+async def preview(operator: Operator, event_id: UUID) -> tuple[JobReport, str]:
     """The job, and what cancelling it would do or why that cannot be done. Raises `UnknownEvent`."""
     found = await operator.event(event_id)
     deliveries = [await operator.delivery(event_id, one.destination) for one in found.deliveries]
-    if (job := await describe_call(operator, found.event, deliveries, may_read=False)) is None:
+    if (job := await describe_job(operator, found.event, deliveries, may_read=False)) is None:
         raise UnknownEvent(f"The event {event_id} is no job of a task.")
     if not job.is_cancellable:
         return job, f"This job cannot be cancelled here now. Its state is {job.state}."
@@ -23,10 +23,10 @@ async def preview(operator: Operator, event_id: UUID) -> tuple[CallReport, str]:
 
 async def cancel(operator: Operator, event_id: UUID) -> tuple[str, bool]:
     """Return what has become of the job, and whether that is what the user asked for. Raises `UnknownEvent`."""
-    if (before := (await call_states(operator, [event_id])).get(event_id)) is None:
+    if (before := (await job_states(operator, [event_id])).get(event_id)) is None:
         raise UnknownEvent(f"There is no job {event_id} in this database.")
     async with acting(operator.settings.database) as connection:
-        is_accepted = await call_facts.cancel(connection, event_id, before.destination, actor=operator.actor)
+        is_accepted = await job_facts.cancel(connection, event_id, before.destination, actor=operator.actor)
     if not is_accepted:
         return "The job was not cancelled, because it had already ended.", False
     return "The cancellation was accepted. The job does not start again.", True

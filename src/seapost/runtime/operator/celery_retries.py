@@ -7,7 +7,7 @@ from seapost.model.deliveries import DeliveryFilter
 from seapost.runtime.jobs.search import SECONDS, find
 from seapost.runtime.operator.client import Operator
 from seapost.runtime.operator.deliveries import SELECTION_MAX, cursor_before
-from seapost.store.celery_retries import Message, messages
+from seapost.store.celery_retries import CeleryMessage, messages
 
 
 async def retries_among(operator: Operator, event_ids: list[UUID]) -> set[UUID]:
@@ -29,7 +29,7 @@ async def successors(operator: Operator, destination: str, finished: Sequence[UU
     return {event_id: latest[one.task_id] for event_id, one in earlier.items() if one.task_id in latest}
 
 
-async def _read(operator: Operator, event_ids: list[UUID]) -> dict[UUID, Message]:
+async def _read(operator: Operator, event_ids: list[UUID]) -> dict[UUID, CeleryMessage]:
     if not event_ids:
         return {}
     async with operator.readers.connection() as connection:

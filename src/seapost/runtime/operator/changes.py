@@ -15,7 +15,7 @@ from seapost.model.errors import InvalidSetting
 from seapost.model.redelivery import LEFT_OUT_BY_RULE, JobKind, Selection, left_out_lines
 from seapost.model.task_names import task_name
 from seapost.runtime.jobs.display import shortened
-from seapost.runtime.jobs.search import InThread, find, read_calls, unsearched_note
+from seapost.runtime.jobs.search import InThread, find, read_jobs, unsearched_note
 from seapost.runtime.operator.brief_jobs import run_briefly
 from seapost.runtime.operator.celery_retries import retries_among, successors
 from seapost.runtime.operator.client import Operator
@@ -169,9 +169,9 @@ class Change:
             name = task_name(one.event_type, one.key) or one.event_type
             alike[name, one.state, in_words(one.cause, one.error_code)].append(one)
         examples = [one for group in alike.values() for one in group[:EXAMPLES_MAX]] if self.may_read else []
-        if calls := await read_calls(self.operator, examples, self.in_thread):
-            _log.info(LogEvent.PAYLOAD_VIEWED, actor=self.operator.actor, event_ids=sorted(calls))
-        texts = {event_id: text for event_id, call in calls.items() if (text := shortened(call.arguments))}
+        if jobs := await read_jobs(self.operator, examples, self.in_thread):
+            _log.info(LogEvent.PAYLOAD_VIEWED, actor=self.operator.actor, event_ids=sorted(jobs))
+        texts = {event_id: text for event_id, job in jobs.items() if (text := shortened(job.arguments))}
         groups = [
             Group(*key, len(group), [texts[one.event_id] for one in group[:EXAMPLES_MAX] if one.event_id in texts])
             for key, group in alike.items()
@@ -223,7 +223,7 @@ class Change:
         jobs, is_retry = self.operator.redelivery, self.action == "retry"
         selection, key = self._selection(destination, event_ids, as_of), f"{origin}-{uuid4()}"
         preview = await jobs.preview(self._kind, selection)
-        scope = store.Scope(self._kind, selection.to_json(), as_of or preview.as_of)
+        scope = store.RedeliveryScope(self._kind, selection.to_json(), as_of or preview.as_of)
         done, is_cut_short, lines = 0, False, left_out_lines(preview.skipped)
         states = await self._states(destination, event_ids) if is_retry else {}  # a worker changes them at once
         if preview.total:  # the job comes first, so that nothing has changed if it is refused
@@ -266,7 +266,7 @@ class Change:
     async def _states(self, destination: str, event_ids: list[UUID]) -> dict[UUID, str]:
         """Only a reconciliation's candidates include every state."""
         async with self.operator.readers.connection() as connection:
-            scope = store.Scope("reconcile", {"destination": destination}, await store.now(connection))
+            scope = store.RedeliveryScope("reconcile", {"destination": destination}, await store.now(connection))
             found = {one.event_id: one.state for one in await store.candidates(connection, scope, event_ids)}
         return {event_id: found.get(event_id, "") for event_id in event_ids}
 

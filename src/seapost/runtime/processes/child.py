@@ -11,11 +11,11 @@ from contextlib import suppress
 from dataclasses import replace
 from multiprocessing.connection import Connection
 
-from seapost.runtime.cli.failures import Failure, debugging, failure_of
+from seapost.runtime.cli.failures import CommandFailure, debugging, failure_of
 from seapost.runtime.lifecycle.event_loop import exit_after, run_worker
 from seapost.runtime.lifecycle.logs import configure_logging
 from seapost.runtime.lifecycle.user_code import load
-from seapost.runtime.processes.job import LOOPBACK, Job, Started, Stopped, share
+from seapost.runtime.processes.job import LOOPBACK, DispatchArguments, Started, StopReport, share
 from seapost.runtime.signals import STOP_SIGNALS, StopSignals
 from seapost.runtime.workers import dispatching
 
@@ -23,14 +23,14 @@ from seapost.runtime.workers import dispatching
 class _Parent:
     """The connection to the supervisor. A thread reads it, because a handler may block the event loop."""
 
-    def __init__(self, connection: Connection, job: Job) -> None:
+    def __init__(self, connection: Connection, job: DispatchArguments) -> None:
         self._connection = connection
         self._job = job
         self._signals = 0
         self._notify: Callable[[], object] = lambda: None
         threading.Thread(target=self._listen, name="seapost-parent", daemon=True).start()
 
-    def send(self, message: Started | Stopped | Failure) -> None:
+    def send(self, message: Started | StopReport | CommandFailure) -> None:
         with suppress(OSError):  # `_listen` handles a dead supervisor
             self._connection.send(message)
 
@@ -62,7 +62,7 @@ class _Parent:
             self._notify()
 
 
-def _plan(job: Job, index: int, parent: _Parent) -> dispatching.Work:
+def _plan(job: DispatchArguments, index: int, parent: _Parent) -> dispatching.Work:
     settings = job.settings
     if settings.monitor.port is not None:
         settings = replace(settings, monitor=settings.monitor.model_copy(update={"host": LOOPBACK, "port": 0}))
@@ -85,7 +85,7 @@ def main(index: int, descriptor: int) -> int:
     """Run until stopped and return the exit code. Errors go to the supervisor, which prints one for all children."""
     os.set_inheritable(descriptor, False)  # noqa: FBT003 - positional only
     connection = Connection(descriptor)
-    job: Job = connection.recv()
+    job: DispatchArguments = connection.recv()
     parent = _Parent(connection, job)
     configure_logging(job.settings.log.level, output=job.settings.log.output)
     try:
@@ -97,7 +97,7 @@ def main(index: int, descriptor: int) -> int:
         parent.send(failure)
         return failure.code
     else:
-        parent.send(Stopped(report))
+        parent.send(StopReport(report))
         return code
     finally:
         exit_after(job.stop_seconds_max, "a thread of the application did not end")

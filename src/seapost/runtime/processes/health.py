@@ -31,16 +31,16 @@ class Health:
 
     def progress(self) -> list[LoopStatus]:
         """The loops of all children. A child that has exited is not hanging: the supervisor replaces it."""
-        turns: list[LoopStatus] = []
+        loops: list[LoopStatus] = []
         for index, answer in enumerate(self._ask("/livez")):
             if isinstance(answer, TimeoutError):
-                turns.append(LoopStatus(f"process {index}", ANSWER_SECONDS_MAX, 0.0))
+                loops.append(LoopStatus(f"process {index}", ANSWER_SECONDS_MAX, 0.0))
             elif isinstance(answer, str):
-                turns += [
+                loops += [
                     LoopStatus(f"process {index}: {one['name']}", one["ageSeconds"], one["limitSeconds"] or math.inf)
                     for one in json.loads(answer)["loops"]
                 ]
-        return turns
+        return loops
 
     def obstacles(self) -> list[str]:
         """Why any of the children cannot deliver."""

@@ -12,7 +12,7 @@ LOOPBACK: Final = "127.0.0.1"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Job:
+class DispatchArguments:
     """The arguments of `seapost dispatch`. Only the children import `apps`."""
 
     settings: Settings
@@ -39,7 +39,7 @@ class Started:
 
 
 @dataclass(frozen=True, slots=True)
-class Stopped:
+class StopReport:
     """A child's report, as `seapost dispatch --json` prints it for one process."""
 
     report: dict[str, object]

@@ -15,10 +15,10 @@ from multiprocessing import Pipe
 from typing import Final
 
 from seapost.runtime.cli.exit_codes import ABANDONED, ExitCode
-from seapost.runtime.cli.failures import ChildFailed, Failure
+from seapost.runtime.cli.failures import ChildFailed, CommandFailure
 from seapost.runtime.databases import dsn_of
 from seapost.runtime.processes.health import Health
-from seapost.runtime.processes.job import Job, Started, Stopped
+from seapost.runtime.processes.job import DispatchArguments, Started, StopReport
 from seapost.runtime.serving.monitor import monitoring
 from seapost.runtime.serving.sockets import base_url
 from seapost.runtime.signals import STOP_SIGNALS, URGENT_ORDERS
@@ -44,9 +44,9 @@ def restart_delay(previous_seconds: float, uptime_seconds: float) -> float:
 class _Child:
     """One process and what it has reported. It has its own session, so Ctrl-C reaches only the supervisor."""
 
-    def __init__(self, job: Job, index: int) -> None:
+    def __init__(self, job: DispatchArguments, index: int) -> None:
         self.started: Started | None = None
-        self.result: Stopped | Failure | None = None
+        self.result: StopReport | CommandFailure | None = None
         self.launched_at = time.monotonic()
         self._connection, theirs = Pipe()
         with theirs:
@@ -58,7 +58,7 @@ class _Child:
             )
         self.send(job)
 
-    def send(self, message: Job | int) -> None:
+    def send(self, message: DispatchArguments | int) -> None:
         with suppress(OSError):  # `poll` reports the exit
             self._connection.send(message)
 
@@ -81,7 +81,7 @@ class _Child:
         self._connection.close()
 
     def report(self) -> dict[str, object]:
-        report = self.result.report if isinstance(self.result, Stopped) else {"drained": self.started is None}
+        report = self.result.report if isinstance(self.result, StopReport) else {"drained": self.started is None}
         return {**report, "pid": self.process.pid, "exitCode": self.process.returncode}
 
 
@@ -101,10 +101,10 @@ class _Slot:
         return child.started if child else None
 
 
-class Supervisor:
+class DispatcherSupervisor:
     """Runs `job.processes` dispatchers. Use it in the main thread."""
 
-    def __init__(self, job: Job) -> None:
+    def __init__(self, job: DispatchArguments) -> None:
         self._job = job
         self._slots = [_Slot(index) for index in range(job.processes)]
         self._signals = 0
@@ -148,8 +148,8 @@ class Supervisor:
             slot.child = None
             how = f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
             failure = child.result
-            if not isinstance(failure, Failure):
-                failure = Failure(ExitCode.FAILED, ChildFailed.__name__, f"Process {slot.index} {how}.")
+            if not isinstance(failure, CommandFailure):
+                failure = CommandFailure(ExitCode.FAILED, ChildFailed.__name__, f"Process {slot.index} {how}.")
             if self._is_fatal(slot, child, failure):
                 raise ChildFailed(failure)
             _schedule_restart(slot, failure.message, time.monotonic() - child.launched_at)
@@ -164,7 +164,7 @@ class Supervisor:
         else:
             _LOG.info(LogEvent.PROCESS_STARTED, process=slot.index, pid=slot.child.process.pid)
 
-    def _is_fatal(self, slot: _Slot, child: _Child, failure: Failure) -> bool:
+    def _is_fatal(self, slot: _Slot, child: _Child, failure: CommandFailure) -> bool:
         """A replacement that cannot start, perhaps during a deployment, must not stop the processes that work."""
         if not slot.restarts:
             return child.started is None or failure.code in _MISCONFIGURED

@@ -98,19 +98,19 @@ def monitoring(
         server.server_close()
 
 
-def liveness(turns: Sequence[LoopStatus]) -> tuple[bool, bytes]:
+def liveness(loops: Sequence[LoopStatus]) -> tuple[bool, bytes]:
     """Whether no loop is overdue, and the response body."""
-    hanging = [turn.name for turn in turns if turn.overdue]
+    hanging = [loop.name for loop in loops if loop.overdue]
     document = {
         "status": "hanging" if hanging else "ok",
         "hanging": hanging,
         "loops": [
             {
-                "name": turn.name,
-                "ageSeconds": round(turn.age_seconds, 3),
-                "limitSeconds": None if math.isinf(turn.limit_seconds) else round(turn.limit_seconds, 3),
+                "name": loop.name,
+                "ageSeconds": round(loop.age_seconds, 3),
+                "limitSeconds": None if math.isinf(loop.limit_seconds) else round(loop.limit_seconds, 3),
             }
-            for turn in turns
+            for loop in loops
         ],
     }
     return not hanging, json.dumps(document).encode()

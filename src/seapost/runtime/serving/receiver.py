@@ -90,7 +90,7 @@ class Receiver:
         An ASGI server ends the lifespan only after its requests; call this in the event loop when it begins to stop.
         """
         self._drain.start()
-        self._drain.end_calls()
+        self._drain.end_requests()
 
     @property
     def is_drained(self) -> bool:
@@ -120,7 +120,7 @@ class Receiver:
         follow_log_output(settings.log.output)
         warn_of_remote_limits(self._inboxes)
         verifier = _verifier(settings.receiver)
-        limits = receiver.ReceiverSettings(**settings.receiver.limits)  # pyright: ignore[reportArgumentType]
+        limits = receiver.RequestLimits(**settings.receiver.limits)  # pyright: ignore[reportArgumentType]
         dsn = await wait_for_database(settings.consumer, "consumer", wait_seconds=self._wait_seconds, roles=[CONSUMER])
         async with AsyncExitStack() as stack:
             stack.enter_context(showing_details(enabled=settings.log.error_details))

@@ -16,9 +16,9 @@ from seapost.runtime.settings.layers import Given, Layer
 def choose_databases(layer: Layer, variables: Mapping[str, str], dev_directory: Path) -> None:
     """Leave one database in each of the sections `database` and `consumer`, if there is any."""
     _check_empty(layer)
-    for place, given in layer.items():
-        if place[-1].endswith("dsn"):
-            layer[place] = replace(given, value=dsn_text(given.value))
+    for key_path, given in layer.items():
+        if key_path[-1].endswith("dsn"):
+            layer[key_path] = replace(given, value=dsn_text(given.value))
     _refuse_two_databases(layer)
     _drop_foreign_direct_dsn(layer, fallback_dsn(variables))
     _default_databases(layer, variables, dev_directory)
@@ -26,15 +26,15 @@ def choose_databases(layer: Layer, variables: Mapping[str, str], dev_directory: 
 
 def _check_empty(layer: Layer) -> None:
     """None is unset. An empty string means libpq's defaults, which a secondary connection seldom wants."""
-    for place in [one for one in layer if one[-1].endswith("dsn")]:
-        given = layer.pop(place)
+    for key_path in [one for one in layer if one[-1].endswith("dsn")]:
+        given = layer.pop(key_path)
         while given and given.value is None:
             given = given.overrides
         if given:
-            layer[place] = given
-            if dsn_text(given.value) == "" and place != ("database", "dsn") and given.source != "--dsn":
+            layer[key_path] = given
+            if dsn_text(given.value) == "" and key_path != ("database", "dsn") and given.source != "--dsn":
                 message = "%s: is empty, which means libpq's defaults; leave it out, or use None, to unset it (%s)"
-                logging.getLogger("seapost").warning(message, ".".join(place), given.source)
+                logging.getLogger("seapost").warning(message, ".".join(key_path), given.source)
 
 
 def _default_databases(layer: Layer, variables: Mapping[str, str], dev_directory: Path) -> None:

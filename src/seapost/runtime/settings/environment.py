@@ -28,10 +28,10 @@ def settings_in(
         for name, text in environment.items()
         if name.startswith(prefix) and not _is_link(name, text)
     }
-    sections = {f"{prefix}{field.place[0].upper()}_": field.place[0] for field in known}
-    fields = [field for field in known if MANY not in field.place]
+    sections = {f"{prefix}{field.key_path[0].upper()}_": field.key_path[0] for field in known}
+    fields = [field for field in known if MANY not in field.key_path]
     for start, section in sections.items():
-        if many := [field for field in known if field.place[:2] == (section, MANY)]:
+        if many := [field for field in known if field.key_path[:2] == (section, MANY)]:
             own = {name.removeprefix(start): text for name, text in given.items() if name.startswith(start)}
             fields += [field.named(name) for name in _names(start, own, many, names) for field in many]
             given = {name: text for name, text in given.items() if not _is_name(name, start, many)}
@@ -58,7 +58,7 @@ def _is_link(variable: str, text: str) -> bool:
 
 
 def _suffixes(many: Sequence[SettingField]) -> list[str]:
-    return sorted((f"_{variable_part(field.place[-1])}" for field in many), key=len, reverse=True)
+    return sorted((f"_{variable_part(field.key_path[-1])}" for field in many), key=len, reverse=True)
 
 
 def _is_name(variable: str, start: str, many: Sequence[SettingField]) -> bool:
@@ -92,9 +92,9 @@ def _names(start: str, own: Mapping[str, str], many: Sequence[SettingField], kno
 def _with_section_corrected(variable: str, known: Sequence[SettingField]) -> str | None:
     """The setting that the variable names once its first word is replaced by a similar section."""
     word, _, rest = variable.removeprefix(known[0].prefix).partition("_")
-    similar = difflib.get_close_matches(word.lower(), {one.place[0] for one in known}, cutoff=MISSPELLING_SIMILARITY)
+    similar = difflib.get_close_matches(word.lower(), {one.key_path[0] for one in known}, cutoff=MISSPELLING_SIMILARITY)
     for field in known:
-        last = variable_part(field.place[-1])
-        if field.place[0] in similar and (rest.endswith(f"_{last}") if MANY in field.place else rest == last):
-            return f"{field.prefix}{field.place[0].upper()}_{rest}"
+        last = variable_part(field.key_path[-1])
+        if field.key_path[0] in similar and (rest.endswith(f"_{last}") if MANY in field.key_path else rest == last):
+            return f"{field.prefix}{field.key_path[0].upper()}_{rest}"
     return None

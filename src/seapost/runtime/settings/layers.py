@@ -31,12 +31,12 @@ class SettingField:
     """One setting, which a flag, a variable or the file can set.
 
     Attributes:
-        place: section and field; `destinations.*.url` is `("destinations", "*", "url")`.
+        key_path: section and field; `destinations.*.url` is `("destinations", "*", "url")`.
         kind: the type, as shown in the reference.
         default: the default, as shown in the reference; None if there is none.
     """
 
-    place: Place
+    key_path: Place
     shape: Shape
     kind: str
     default: str | None
@@ -46,11 +46,11 @@ class SettingField:
     @property
     def variable(self) -> str:
         """The environment variable, with `<NAME>` for the wildcard."""
-        return self.prefix + "_".join("<NAME>" if part == MANY else variable_part(part) for part in self.place)
+        return self.prefix + "_".join("<NAME>" if part == MANY else variable_part(part) for part in self.key_path)
 
     def named(self, name: str) -> SettingField:
         """This setting with the wildcard replaced by a name, such as a destination's."""
-        return dataclasses.replace(self, place=tuple(name if part == MANY else part for part in self.place))
+        return dataclasses.replace(self, key_path=tuple(name if part == MANY else part for part in self.key_path))
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +91,7 @@ def attribute_descriptions(model: type[Any]) -> dict[str, str]:
     return found
 
 
-def _field(place: Place, hint: object, default: str | None, description: str) -> SettingField:
+def _field(key_path: Place, hint: object, default: str | None, description: str) -> SettingField:
     text = str(hint) if not isinstance(hint, type) else hint.__name__
     if "list[" in text or "tuple[" in text:
         shape = Shape.PATHS if "Path" in text else Shape.LIST
@@ -99,7 +99,7 @@ def _field(place: Place, hint: object, default: str | None, description: str) ->
         shape = Shape.PATH
     else:
         shape = Shape.ONE
-    return SettingField(place, shape, _kind(text, shape), default, description)
+    return SettingField(key_path, shape, _kind(text, shape), default, description)
 
 
 def _kind(text: str, shape: Shape) -> str:

@@ -69,10 +69,10 @@ def read_layers(
     from_file = {} if file is None else file_layer(file, known)
     from_file = merged(_document_layer(django or {}, known, "SEAPOST['SETTINGS']", Path()), from_file)
     from_values = _document_layer(values or {}, known, "values", Path())
-    tables = {place[1] for place in (*from_file, *from_values) if place[2:]}
+    tables = {key_path[1] for key_path in (*from_file, *from_values) if key_path[2:]}
     from_flags = {
-        place: Given(value, f"--{place[-1].replace('_', '-')}")
-        for place, value in (flags or {}).items()
+        key_path: Given(value, f"--{key_path[-1].replace('_', '-')}")
+        for key_path, value in (flags or {}).items()
         if value is not None
     }
     return merged(from_flags, from_values, environment_layer(environment, known, sorted({*tables, *names})), from_file)
@@ -82,7 +82,9 @@ def merged(*layers: Layer) -> Layer:
     """The layers as one; the first that has a setting wins, and keeps the value that it overrides."""
     found: Layer = {}
     for layer in reversed(layers):
-        found |= {place: replace(one, overrides=found.get(place, one.overrides)) for place, one in layer.items()}
+        found |= {
+            key_path: replace(one, overrides=found.get(key_path, one.overrides)) for key_path, one in layer.items()
+        }
     return found
 
 
@@ -98,35 +100,37 @@ def file_layer(path: Path, known: Sequence[SettingField]) -> Layer:
 
 
 def _document_layer(document: Mapping[str, object], known: Sequence[SettingField], source: str, folder: Path) -> Layer:
-    fields = {field.place: field for field in known}
-    tables = {place[:depth] for place in fields for depth in range(1, len(place))}
+    fields = {field.key_path: field for field in known}
+    tables = {key_path[:depth] for key_path in fields for depth in range(1, len(key_path))}
 
     def walk(node: Mapping[str, object], parent: Place, pattern: Place) -> Iterator[tuple[Place, Given]]:
         for name, value in node.items():
-            place = (*parent, name)
+            key_path = (*parent, name)
             here = (*pattern, MANY if (*pattern, MANY) in tables else name)
-            dotted = ".".join(place)
+            dotted = ".".join(key_path)
             if here in fields:
                 if isinstance(value, bool) and fields[here].kind in {"integer", "number"}:
                     message = "%s: must be a number; %s is read as %d (%s)"
                     logging.getLogger("seapost").warning(message, dotted, value, value, source)
-                yield place, Given(_under(folder, _keyword(value, fields[here]), fields[here].shape), source)
+                yield key_path, Given(_under(folder, _keyword(value, fields[here]), fields[here].shape), source)
             elif here not in tables:
-                raise InvalidSetting(f"{dotted}: unknown setting{_meant(place, known)} ({source})")
+                raise InvalidSetting(f"{dotted}: unknown setting{_meant(key_path, known)} ({source})")
             elif isinstance(value, Mapping):
-                yield from walk(cast("Mapping[str, object]", value), place, here)
+                yield from walk(cast("Mapping[str, object]", value), key_path, here)
             else:
-                raise InvalidSetting(f"{dotted}: must be a table of settings{_meant(place, known)} ({source})")
+                raise InvalidSetting(f"{dotted}: must be a table of settings{_meant(key_path, known)} ({source})")
 
     return dict(walk(document, (), ()))
 
 
-def _meant(place: Place, known: Sequence[SettingField]) -> str:
+def _meant(key_path: Place, known: Sequence[SettingField]) -> str:
     """A hint that prefers the setting or section of a similar name, wherever that belongs."""
-    paths = {".".join(field.named(place[1] if place[2:] else "NAME").place): field.place[-1] for field in known}
-    paths |= {field.place[0]: field.place[0] for field in known}
-    paths.pop(dotted := ".".join(place), None)
-    names = get_close_matches(place[-1].lower(), set(paths.values()), 1, MISSPELLING_SIMILARITY)
+    paths = {
+        ".".join(field.named(key_path[1] if key_path[2:] else "NAME").key_path): field.key_path[-1] for field in known
+    }
+    paths |= {field.key_path[0]: field.key_path[0] for field in known}
+    paths.pop(dotted := ".".join(key_path), None)
+    names = get_close_matches(key_path[-1].lower(), set(paths.values()), 1, MISSPELLING_SIMILARITY)
     similar = [path for path, name in paths.items() if name in names]
     return hint(dotted.lower(), similar, 0) or hint(dotted.lower(), paths)
 
@@ -135,12 +139,12 @@ def environment_layer(environment: Mapping[str, str], known: Sequence[SettingFie
     """The settings in environment variables; `names` are the destinations and streams known otherwise."""
     layer: Layer = {}
     for field, text in settings_in(environment, known, names):
-        is_dsn = field.place[-1].endswith("dsn")
+        is_dsn = field.key_path[-1].endswith("dsn")
         if not text.strip() and (is_dsn or field.kind.removeprefix("list of ").startswith(_NEVER_EMPTY)):
             continue  # a template left it empty
         is_list = field.shape in {Shape.LIST, Shape.PATHS}
         value = [part.strip() for part in text.split(",") if part.strip()] if is_list else _keyword(text, field)
-        layer[field.place] = Given(_under(Path(), value, field.shape), field.variable)
+        layer[field.key_path] = Given(_under(Path(), value, field.shape), field.variable)
     return layer
 
 
@@ -158,11 +162,11 @@ def _under(folder: Path, value: object, shape: Shape) -> object:
     return value
 
 
-def validate_section[SectionT](model: type[SectionT], place: Place, layer: Layer, **fixed: object) -> SectionT:
+def validate_section[SectionT](model: type[SectionT], key_path: Place, layer: Layer, **fixed: object) -> SectionT:
     """Build one section, or raise `InvalidSetting` naming the setting, its rule and its source."""
-    given = {key[-1]: item for key, item in layer.items() if key[:-1] == place}
+    given = {key[-1]: item for key, item in layer.items() if key[:-1] == key_path}
     values = {name: item.value for name, item in given.items()} | fixed
-    dotted = ".".join(place)
+    dotted = ".".join(key_path)
     try:
         return TypeAdapter(model).validate_python(values)
     except ValidationError as error:

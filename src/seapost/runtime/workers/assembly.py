@@ -22,13 +22,13 @@ from pydantic import SecretStr
 
 from seapost.database.outages import outage_of
 from seapost.database.pool import RoleTimeouts, open_pool, open_sync_pool
-from seapost.dispatcher.destination import Destination
+from seapost.dispatcher.destination import OpenDestination
 from seapost.dispatcher.settings import DestinationSettings
 from seapost.inbox.handlers.selecting import functions_of, timeout_of
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receiving.database_check import DatabaseCheck
 from seapost.inbox.receiving.receive import Receiving, needs_sync_pool, share_pool
-from seapost.inbox.receiving.versions import answer_read, by_place
+from seapost.inbox.receiving.versions import answer_read, by_consumer
 from seapost.model.commands import in_django
 from seapost.model.errors import AddressRefused, InvalidSetting, SchemaMissing
 from seapost.model.task_names import DESTINATION_PREFIXES
@@ -252,24 +252,24 @@ async def opened_destinations(
     entries: Mapping[str, DestinationEntry],
     receivings: Sequence[Receiving],
     applications: Sequence[Application] = (),
-) -> AsyncGenerator[list[Destination]]:
+) -> AsyncGenerator[list[OpenDestination]]:
     """The destinations with their transports: in-process where an inbox serves one, else by URL scheme."""
-    places, looked_up = by_place(receivings), lookups_of(applications)
-    local = {destination: versions for (destination, _), versions in places.items()}
+    consumers, looked_up = by_consumer(receivings), lookups_of(applications)
+    local = {destination: versions for (destination, _), versions in consumers.items()}
     # In one database, receipts are restored together with their acknowledgements.
-    lookup = None if settings.is_one_database else local_lookup(partial(answer_read, places))
+    lookup = None if settings.is_one_database else local_lookup(partial(answer_read, consumers))
     async with AsyncExitStack() as stack:
-        destinations: list[Destination] = []
+        destinations: list[OpenDestination] = []
         for name, entry in entries.items():
             if name in local:
-                destination = Destination(entry.worker, local[name].transport(), lookup)
+                destination = OpenDestination(entry.worker, local[name].transport(), lookup)
             elif name in looked_up:
                 tls = _ssl_context(name, entry.address.ca_file)
-                destination = Destination(
+                destination = OpenDestination(
                     entry.worker, await endpoints_of(stack, settings, entry, looked_up[name], tls)
                 )
             else:
-                destination = Destination.replaceable(entry.worker, await _opener(stack, settings, name, entry))
+                destination = OpenDestination.replaceable(entry.worker, await _opener(stack, settings, name, entry))
             stack.push_async_callback(destination.transport.aclose)
             destinations.append(destination)
         yield destinations

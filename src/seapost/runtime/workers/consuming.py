@@ -12,12 +12,12 @@ from seapost.database.urls import Dsn
 from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.receiving.receive import Receiving, keeping_events
-from seapost.inbox.receiving.versions import answer_read, by_place
+from seapost.inbox.receiving.versions import answer_read, by_consumer
 from seapost.model.causes import is_in_doubt
 from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.failure import Blame, Failure
-from seapost.model.marks import ROLLED_BACK
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
+from seapost.model.reference_labels import ROLLED_BACK
 from seapost.projections.projection import Projection
 from seapost.runtime.deployment.privileges import CONSUMER
 from seapost.runtime.lifecycle.event_loop import Loop, freeze_loaded, run_worker
@@ -224,12 +224,12 @@ class _Destination:
             )
         self.name = name
         self._seconds_max = settings.receiver.handle_seconds
-        self._inboxes = by_place([])
+        self._inboxes = by_consumer([])
         self._probe = Probe([])
         self.listener: Listener = factories.listener(endpoint, self._receive, self.is_ready)
 
     def start(self, receivings: Sequence[Receiving]) -> None:
-        self._inboxes = by_place(one for one in receivings if one.inbox.destination == self.name)
+        self._inboxes = by_consumer(one for one in receivings if one.inbox.destination == self.name)
         self._probe = Probe(one.ready for one in self._inboxes.values())
         self.listener.start()
 
@@ -253,7 +253,7 @@ class _Destination:
             error = await self._probe.failure()
             if error is not None and (isinstance(error, TimeoutError) or is_unavailable(error)):
                 # Otherwise each process of a large group would use up an attempt before it stops pulling.
-                reference = logging.new_reference("inbox_unavailable", mark=ROLLED_BACK)
+                reference = logging.new_reference("inbox_unavailable", flag=ROLLED_BACK)
                 unstarted = Retryable(ErrorCode.DEFERRED, reference, 1.0, failure=Failure(Blame.CONSUMER))
                 return [
                     replace(UNFINISHED, retry_after_seconds=1.0) if is_in_doubt(one) else unstarted for one in outcomes

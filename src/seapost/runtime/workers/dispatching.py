@@ -8,7 +8,7 @@ from functools import partial
 
 from seapost.contracts.receipt_registry import ReceiptRegistry, merged_receipts
 from seapost.database.pool import open_pool
-from seapost.dispatcher.destination import Destination, Observer
+from seapost.dispatcher.destination import Observer, OpenDestination
 from seapost.dispatcher.dispatcher import Dispatcher
 from seapost.dispatcher.settings import POOL_SIZE_MAX, DispatcherSettings, pool_size
 from seapost.inbox.drivers import CONCURRENCY
@@ -39,7 +39,7 @@ from seapost.runtime.workers.budget import Budget
 from seapost.runtime.workers.draining import has_abandoned
 from seapost.runtime.workers.endpoints import lookups_of
 from seapost.runtime.workers.route_watch import Code, route_watch
-from seapost.runtime.workers.schedules import ticking
+from seapost.runtime.workers.schedules import running_schedules
 from seapost.runtime.workers.streaming import start_intake
 from seapost.telemetry import logging, metrics
 from seapost.telemetry.catalog import LogEvent
@@ -124,7 +124,7 @@ async def run(work: Work, control: Callable[[StopSignals], None] | None = None) 
 @asynccontextmanager
 async def assemble_dispatcher(
     dsn: str,
-    destinations: Sequence[Destination],
+    destinations: Sequence[OpenDestination],
     *,
     receipts: ReceiptRegistry,
     settings: DispatcherSettings | None = None,
@@ -149,14 +149,14 @@ async def assemble_dispatcher(
         code: what to compare with the active routes.
     """
     settings, database = settings or DispatcherSettings(), database or DatabaseSettings()
-    lanes = pool_size([one.settings for one in destinations])
+    needed = pool_size([one.settings for one in destinations])
     async with AsyncExitStack() as stack:
         pool = await stack.enter_async_context(
             open_pool(
                 dsn,
                 program=program,
                 part=part,
-                size_max=database.pool_size or min(lanes + (sample_seconds is not None), POOL_SIZE_MAX),
+                size_max=database.pool_size or min(needed + (sample_seconds is not None), POOL_SIZE_MAX),
                 role_timeouts=settings.role_timeouts,
                 role=database.role,
                 behind_pooler=database.behind_pooler,
@@ -175,7 +175,7 @@ async def assemble_dispatcher(
         )
         if code is not None:
             await stack.enter_async_context(route_watch(pool, code))
-            await stack.enter_async_context(ticking(pool, code.applications))
+            await stack.enter_async_context(running_schedules(pool, code.applications))
         if sample_seconds is not None:
             from seapost.runtime.workers.outbox_metrics import outbox_sampler  # noqa: PLC0415 - only if the worker monitors
 

@@ -42,10 +42,10 @@ class Drain:
             receiving.stop()
             receiving.log_running()
 
-    def end_calls(self) -> None:
+    def end_requests(self) -> None:
         """Answer the requests that are open when the time is up. A broken connection would look like a crash."""
         for receiving in self._receivings:
-            asyncio.get_running_loop().call_later(self._deadline - monotonic(), receiving.end_calls)
+            asyncio.get_running_loop().call_later(self._deadline - monotonic(), receiving.end_requests)
 
     async def wait(self) -> None:
         """Return when the inboxes are idle or the time is up. A handler can outlive the request that started it."""

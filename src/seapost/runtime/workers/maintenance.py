@@ -20,7 +20,7 @@ from seapost.runtime.settings import DatabaseSettings, MaintenanceSettings, Sett
 from seapost.store import deletion
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
-from seapost.upkeep.archive.places import open_place
+from seapost.upkeep.archive.storage import open_storage
 from seapost.upkeep.maintenance import Maintenance, MaintenanceReport, Policy
 from seapost.upkeep.preflight import policy_problems
 
@@ -100,7 +100,7 @@ def maintenance_problems(settings: Settings) -> list[str]:
         return []
     drill_dsn = None if given.drill_dsn is None else given.drill_dsn.get_secret_value()
     try:
-        return policy_problems(open_place(given.archive_to), drill_dsn)
+        return policy_problems(open_storage(given.archive_to), drill_dsn)
     except (SeapostError, OSError) as error:
         return [f"maintenance.archive_to: {error}"]
 
@@ -137,7 +137,7 @@ class _Pass:
         given = settings.maintenance
         _validate(given)
         drill_dsn = None if given.drill_dsn is None else check_dsn(given.drill_dsn.get_secret_value())
-        root = None if given.archive_to is None else open_place(given.archive_to)
+        root = None if given.archive_to is None else open_storage(given.archive_to)
         self._policy = Policy(
             root, given.delete_after_days or given.keep_days, given.partition_days, given.horizon_days, drill_dsn
         )

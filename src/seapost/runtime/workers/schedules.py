@@ -25,13 +25,13 @@ _log = get_logger("seapost.periodic")
 
 
 @asynccontextmanager
-async def ticking(pool: Pool, applications: Sequence[Application]) -> AsyncGenerator[None]:
+async def running_schedules(pool: Pool, applications: Sequence[Application]) -> AsyncGenerator[None]:
     """Append ticks during the block. Each schedule has a task, so one that fails or hangs delays no other."""
-    tickers: dict[store.Identity, _Ticker] = {}
+    tickers: dict[store.Identity, _ScheduleLoop] = {}
     for application in applications:
         for schedule in application.schedules:
             schedule.check()
-            if tickers.setdefault(schedule.identity, _Ticker(pool, schedule)).schedule is not schedule:
+            if tickers.setdefault(schedule.identity, _ScheduleLoop(pool, schedule)).schedule is not schedule:
                 raise InvalidSetting(f"apps: two applications declare the schedule {'/'.join(schedule.identity)}.")
     tasks = [asyncio.create_task(one.run(), name="seapost-periodic") for one in tickers.values()]
     try:
@@ -43,7 +43,7 @@ async def ticking(pool: Pool, applications: Sequence[Application]) -> AsyncGener
             await asyncio.wait(running, timeout=CANCEL_SECONDS)
 
 
-class _Ticker:
+class _ScheduleLoop:
     def __init__(self, pool: Pool, schedule: Schedule) -> None:
         self.schedule, self.is_closed = schedule, False
         self._pool = pool
@@ -53,14 +53,14 @@ class _Ticker:
         failure = None
         while not self.is_closed:
             try:
-                seconds, failure = await self._turn(), None
+                seconds, failure = await self._append_due(), None
             except Exception as error:  # noqa: BLE001 - the tick stays due
                 if type(error) is not failure and not self.is_closed:
                     _log.error(LogEvent.TICK_FAILED, schedule="/".join(self.schedule.identity), exc_info=error)
                 seconds, failure = LOOK_SECONDS, type(error)
             await asyncio.sleep(0 if self.is_closed else min(seconds, LOOK_SECONDS))
 
-    async def _turn(self) -> float:
+    async def _append_due(self) -> float:
         """Append one tick if it is due; return the seconds until the next may be."""
         schedule = self.schedule
         async with session(self._pool, READ_SECONDS_MAX, set()) as connection:

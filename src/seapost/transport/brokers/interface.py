@@ -78,7 +78,7 @@ class Unconfirmed:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Received:
+class FetchedMessage:
     """A fetched message, all of which is untrusted. `position` is as in `Confirmed`.
 
     `offset` is the partition and the place in it, if the broker keeps history.
@@ -90,7 +90,7 @@ class Received:
 
 
 @dataclass(frozen=True, slots=True)
-class Backlog:
+class SubscriptionBacklog:
     """What a subscription had left to read.
 
     Attributes:
@@ -109,14 +109,14 @@ class Subscription(Protocol):
     Every coroutine but `close` raises `BrokerUnavailable`, and can be called again afterwards.
     """
 
-    async def fetch(self, limit: int, wait_seconds: float) -> Sequence[Received]:
+    async def fetch(self, limit: int, wait_seconds: float) -> Sequence[FetchedMessage]:
         """Up to `limit` messages as soon as there are any, or none after about `wait_seconds`.
 
         What the previous call returned and was not acknowledged is given back, and will be delivered again.
         """
         ...
 
-    async def acknowledge(self, received: Sequence[Received]) -> None:
+    async def acknowledge(self, received: Sequence[FetchedMessage]) -> None:
         """Mark messages of the latest `fetch` as done. After a failure they may still be delivered again."""
         ...
 
@@ -124,7 +124,7 @@ class Subscription(Protocol):
         """About how many messages wait for the whole subscription. Zero is no proof that nothing is missing."""
         ...
 
-    def partitions(self) -> Backlog | None:
+    def partitions(self) -> SubscriptionBacklog | None:
         """The latest measurement of `lag` by partition. None if the broker delivers all messages in one order."""
         ...
 

@@ -26,8 +26,8 @@ from seapost.transport.brokers.interface import (
     CONTENT_TYPE,
     Broker,
     Confirmed,
+    FetchedMessage,
     Message,
-    Received,
     Start,
     Subscription,
     Unconfirmed,
@@ -147,7 +147,7 @@ class _Subscription:
     def __init__(self, connection: Connection, stream: Stream, config: ConsumerConfig) -> None:
         self._connection, self._stream, self._config = connection, stream, config
         self._names = (connection.address.stream, config.durable_name or "")
-        self._held: dict[Received, str] = {}
+        self._held: dict[FetchedMessage, str] = {}
         self._verified_at: float | None = None
         self._batch_max: int | None = None
 
@@ -164,7 +164,7 @@ class _Subscription:
         self._verified_at = time.monotonic()
         return True
 
-    async def fetch(self, limit: int, wait_seconds: float) -> list[Received]:
+    async def fetch(self, limit: int, wait_seconds: float) -> list[FetchedMessage]:
         async with self._connection.calling():
             await self._give_back()
             if self._verified_at is None and not await self.verify():
@@ -179,7 +179,7 @@ class _Subscription:
                 await self.verify()
             return list(self._held)
 
-    async def acknowledge(self, received: Sequence[Received]) -> None:
+    async def acknowledge(self, received: Sequence[FetchedMessage]) -> None:
         if replies := [self._held.pop(one) for one in received if one in self._held]:
             async with self._connection.calling():
                 for reply in replies[:-1]:
@@ -284,9 +284,9 @@ def _escaped(name: str, value: str) -> str:
     return quote(value, _UNESCAPED) if name.startswith("ce-") else value
 
 
-def _received(raw: Msg) -> Received:
+def _received(raw: Msg) -> FetchedMessage:
     sequence = raw.metadata.sequence.stream
-    return Received(_message(raw.data, raw.headers), str(sequence), ("", sequence))
+    return FetchedMessage(_message(raw.data, raw.headers), str(sequence), ("", sequence))
 
 
 def _message(body: bytes, given: Mapping[str, str] | None) -> Message:

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
-from seapost.transport.brokers.interface import Backlog
+from seapost.transport.brokers.interface import SubscriptionBacklog
 from seapost.transport.brokers.kafka_calls import CALL_SECONDS, Problems, cause_of, committed_offsets, partitions_of
 
 _NO_ANSWER: Final = (0, math.inf)
@@ -29,7 +29,7 @@ class LagMeter:
         self._client: Consumer | None = None
         self._measuring: Future[int] | None = None
         self._lag: int | None = None
-        self.backlog: Backlog | None = None
+        self.backlog: SubscriptionBacklog | None = None
 
     async def read(self) -> int:
         """Start a measurement and return the previous one. Wait only if there is none, or it has failed."""
@@ -53,8 +53,8 @@ class LagMeter:
             led = [number for number, leader in leaders.items() if leader >= 0]
             offsets, deadline = committed_offsets(client, self._topic, led), time.monotonic() + CALL_SECONDS
             spans = {one.partition: span for one in offsets if (span := _unread(client, one, deadline))}
-            self.backlog = Backlog(began_at, {number: spans.get(number, _NO_ANSWER) for number in leaders})
-            self._lag = sum(end - place for place, end in spans.values())
+            self.backlog = SubscriptionBacklog(began_at, {number: spans.get(number, _NO_ANSWER) for number in leaders})
+            self._lag = sum(end - position for position, end in spans.values())
         except KafkaException as error:
             self._lag, cause = None, cause_of(error.args[0], self._client)
             self._disconnect()
@@ -73,7 +73,7 @@ def _unread(client: Consumer, committed: TopicPartition, deadline: float) -> tup
     """The group's next offset and the end, if the partition answers."""
     with suppress(KafkaException):
         asked, seconds = TopicPartition(committed.topic, committed.partition), deadline - time.monotonic()
-        if seconds > 0 and (marks := client.get_watermark_offsets(asked, timeout=seconds)):
-            low, high = marks
+        if seconds > 0 and (watermarks := client.get_watermark_offsets(asked, timeout=seconds)):
+            low, high = watermarks
             return (committed.offset if low <= committed.offset <= high else low), high
     return None

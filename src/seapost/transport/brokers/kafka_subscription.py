@@ -15,7 +15,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger
-from seapost.transport.brokers.interface import KEY, Backlog, Message, Received
+from seapost.transport.brokers.interface import KEY, FetchedMessage, Message, SubscriptionBacklog
 from seapost.transport.brokers.kafka_calls import (
     CALL_SECONDS,
     REPORT_SECONDS,
@@ -64,7 +64,7 @@ class KafkaSubscription:
         self._consumer: Consumer | None = None
         self._is_joined = False
         self._reported_at = -REPORT_SECONDS
-        self._held: dict[Received, tuple[int, int]] = {}
+        self._held: dict[FetchedMessage, tuple[int, int]] = {}
         self._ends: dict[int, int] = {}
 
     async def join(self) -> None:
@@ -75,7 +75,7 @@ class KafkaSubscription:
         """Look at the group's offsets without joining it."""
         return any(one.offset >= 0 for one in await self._call(self._committed))
 
-    async def fetch(self, limit: int, wait_seconds: float) -> list[Received]:
+    async def fetch(self, limit: int, wait_seconds: float) -> list[FetchedMessage]:
         """Poll in short steps, so that the thread is soon free after a cancellation."""
         deadline = time.monotonic() + wait_seconds
         if not await self._call(self._join):
@@ -87,7 +87,7 @@ class KafkaSubscription:
             if batch or time.monotonic() >= deadline:
                 return batch
 
-    async def acknowledge(self, received: Sequence[Received]) -> None:
+    async def acknowledge(self, received: Sequence[FetchedMessage]) -> None:
         """Commit each partition up to its first message that is still held."""
 
         def commit(consumer: Consumer) -> None:
@@ -105,7 +105,7 @@ class KafkaSubscription:
         """The distance between the committed offsets and the ends of the partitions, as last measured."""
         return await self._meter.read()
 
-    def partitions(self) -> Backlog | None:
+    def partitions(self) -> SubscriptionBacklog | None:
         """They are read at different paces, so a manifest can come long before or after its events."""
         return self._meter.backlog
 
@@ -213,7 +213,7 @@ class KafkaSubscription:
         found = checked(consumer.offsets_for_times(asked, timeout=CALL_SECONDS))
         return {one.partition: one.offset for one in found if one.offset >= 0}
 
-    def _poll(self, consumer: Consumer, limit: int, seconds: float) -> list[Received]:
+    def _poll(self, consumer: Consumer, limit: int, seconds: float) -> list[FetchedMessage]:
         if held := self._first_held():
             for partition in held.keys() & {one.partition for one in consumer.assignment()}:
                 consumer.seek(TopicPartition(self._topic, partition, held[partition]))
@@ -227,7 +227,7 @@ class KafkaSubscription:
                     continue
                 raise KafkaException(error)
             partition, offset = record.partition() or 0, record.offset() or 0
-            self._held[Received(_message(record), f"{partition}-{offset}", (str(partition), offset))] = (
+            self._held[FetchedMessage(_message(record), f"{partition}-{offset}", (str(partition), offset))] = (
                 partition,
                 offset,
             )
@@ -238,10 +238,10 @@ class KafkaSubscription:
         return dict(sorted(self._held.values(), reverse=True))
 
     def _watermarks(self, consumer: Consumer, partition: int) -> tuple[int, int]:
-        marks = consumer.get_watermark_offsets(TopicPartition(self._topic, partition), timeout=CALL_SECONDS)
-        if not marks:
+        watermarks = consumer.get_watermark_offsets(TopicPartition(self._topic, partition), timeout=CALL_SECONDS)
+        if not watermarks:
             raise KafkaException(KafkaError(KafkaError.REQUEST_TIMED_OUT))
-        return marks
+        return watermarks
 
     def _commit(self, consumer: Consumer, offsets: dict[int, int], note: str = "") -> None:
         positions = [TopicPartition(self._topic, partition, offset, note) for partition, offset in offsets.items()]

@@ -26,8 +26,8 @@ from seapost.transport.brokers.interface import (
     Broker,
     BrokerUnavailable,
     Confirmed,
+    FetchedMessage,
     Message,
-    Received,
     Start,
     Subscription,
     Unconfirmed,
@@ -196,7 +196,7 @@ class RabbitBroker:
     async def subscribe(self, name: str, start: Start) -> Subscription:
         """Declare the queue and bind it. There is no history, so the start only decides whether it is marked."""
         queue = f"{self._address.exchange}:{name}"
-        subscription = _Subscription(_Link(self._address), queue, is_marked=start != "beginning")
+        subscription = _Subscription(_Link(self._address), queue, is_flagged=start != "beginning")
         try:
             await subscription.lag()
         except asyncio.CancelledError:
@@ -277,16 +277,16 @@ class RabbitBroker:
 
 
 class _Subscription:
-    def __init__(self, link: _Link, name: str, *, is_marked: bool) -> None:
-        self._link, self._name, self._is_marked = link, name, is_marked
+    def __init__(self, link: _Link, name: str, *, is_flagged: bool) -> None:
+        self._link, self._name, self._is_flagged = link, name, is_flagged
         self._arrived: asyncio.Queue[AbstractIncomingMessage] = asyncio.Queue()
-        self._held: dict[Received, AbstractIncomingMessage] = {}
+        self._held: dict[FetchedMessage, AbstractIncomingMessage] = {}
         self._consumer: tuple[AbstractChannel, str] | None = None
         self._has_consumed = self._is_foreign = False
         self._prefetch = 0
         self._verified_at = 0.0
 
-    async def fetch(self, limit: int, wait_seconds: float) -> list[Received]:
+    async def fetch(self, limit: int, wait_seconds: float) -> list[FetchedMessage]:
         async with self._link.calling(wait_seconds):
             if limit > self._prefetch or not await self._is_consuming():
                 await self._consume(limit)
@@ -304,7 +304,7 @@ class _Subscription:
                 await self._declare()
             return list(self._held)
 
-    async def acknowledge(self, received: Sequence[Received]) -> None:
+    async def acknowledge(self, received: Sequence[FetchedMessage]) -> None:
         async with self._link.calling():
             with self._settling():
                 for raw in [self._held.pop(one) for one in received if one in self._held]:
@@ -361,7 +361,7 @@ class _Subscription:
             queue, is_foreign = await (await self._link.reach()).declare_queue(self._name, passive=True), True
         self._is_foreign = is_foreign
         await queue.bind(await self._link.exchange(declare=True), routing_key="")
-        if self._is_marked:
+        if self._is_flagged:
             await (await self._link.channel()).declare_exchange(self._name, durable=True, internal=True)
         self._verified_at = time.monotonic()
         return queue
@@ -376,13 +376,15 @@ def _outgoing(message: Message) -> aio_pika.Message:
     )
 
 
-def _received(raw: AbstractIncomingMessage) -> Received:
+def _received(raw: AbstractIncomingMessage) -> FetchedMessage:
     headers = {
         name.lower(): value.decode(errors="replace") if isinstance(value, bytes | bytearray) else str(value)
         for name, value in raw.headers.items()
         if not name.startswith("x-")  # the server's own, such as a count of deliveries
     }
-    return Received(Message.of(raw.body, headers | ({CONTENT_TYPE: raw.content_type} if raw.content_type else {})), "")
+    return FetchedMessage(
+        Message.of(raw.body, headers | ({CONTENT_TYPE: raw.content_type} if raw.content_type else {})), ""
+    )
 
 
 def _describe(error: BaseException) -> str:

@@ -18,11 +18,11 @@ from seapost.transport.nats.address import Address
 from seapost.transport.nats.connection import Connection
 from seapost.transport.nats.messages import (
     BODY_BYTES_MAX,
-    LIMIT_MARK,
+    LIMIT_FLAG,
     PROGRESS_SUFFIX,
     Keys,
-    Kind,
-    Message,
+    MessageKind,
+    NatsMessage,
 )
 
 PROBE_SECONDS: Final = 1
@@ -38,19 +38,19 @@ class Channel:
 
     subject: str
     peer: asyncio.Future[str] = field(default_factory=asyncio.Future[str])
-    answer: asyncio.Future[Message] = field(default_factory=asyncio.Future[Message])
+    answer: asyncio.Future[NatsMessage] = field(default_factory=asyncio.Future[NatsMessage])
     on_report: Callable[[bytes], None] | None = None
     _body: bytearray = field(default_factory=bytearray)
 
-    def add(self, part: Message) -> None:
+    def add(self, part: NatsMessage) -> None:
         """Append the peer's next part. Repeated parts, and those after a lost one, are ignored."""
         if self.answer.done() or not self.peer.done() or part.sender != self.peer.result():
             return
-        if part.kind is Kind.PROGRESS:
+        if part.kind is MessageKind.PROGRESS:
             if self.on_report is not None and not (part.offset or part.remaining):
                 self.on_report(part.body)
         elif part.offset + len(part.body) + part.remaining > BODY_BYTES_MAX:
-            self.answer.set_result(replace(part, kind=Kind.FAILED))
+            self.answer.set_result(replace(part, kind=MessageKind.FAILED))
         elif part.offset == len(self._body):
             self._body += part.body
             if not part.remaining:
@@ -69,7 +69,7 @@ class Channels:
     @contextmanager
     def open(self, on_report: Callable[[bytes], None] | None = None, *, is_limited: bool = False) -> Generator[Channel]:
         """A channel with a subject that is never used again."""
-        suffix = (LIMIT_MARK if is_limited else "") + ("" if on_report is None else PROGRESS_SUFFIX)
+        suffix = (LIMIT_FLAG if is_limited else "") + ("" if on_report is None else PROGRESS_SUFFIX)
         channel = Channel(f"{self._prefix}.{secrets.token_hex(16)}{suffix}", on_report=on_report)
         self._open[channel.subject] = channel
         try:
@@ -77,11 +77,11 @@ class Channels:
         finally:
             del self._open[channel.subject]
 
-    async def send(self, channel: Channel, kind: Kind, body: bytes = b"", timeout_ms: int = 0) -> None:
+    async def send(self, channel: Channel, kind: MessageKind, body: bytes = b"", timeout_ms: int = 0) -> None:
         """Send a message of any size to the channel's peer. It may be lost."""
-        await self._publish(Message(kind, channel.peer.result(), channel.subject, body, timeout_ms))
+        await self._publish(NatsMessage(kind, channel.peer.result(), channel.subject, body, timeout_ms))
 
-    async def receive(self, channel: Channel) -> Message | None:
+    async def receive(self, channel: Channel) -> NatsMessage | None:
         """Wait for the peer's answer: `WITHDRAWN` if it was lost, None if the peer has disconnected.
 
         The server reports a disconnected peer, so a handler that blocks its event loop is not mistaken for a crash.
@@ -89,7 +89,7 @@ class Channels:
         peer, state, seen_at = channel.peer.result(), _OPEN, time.monotonic()
         while not (await asyncio.wait([channel.answer], timeout=PROBE_SECONDS))[0]:
             if state == _CLOSED:
-                return Message(Kind.WITHDRAWN, channel.subject, peer)
+                return NatsMessage(MessageKind.WITHDRAWN, channel.subject, peer)
             if state is not None:
                 seen_at = time.monotonic()
             elif time.monotonic() - seen_at > RECONNECT_SECONDS:
@@ -97,7 +97,7 @@ class Channels:
             state = await self._probe(peer)
         return channel.answer.result()
 
-    def verify(self, raw: Msg) -> Message | None:
+    def verify(self, raw: Msg) -> NatsMessage | None:
         """The message if it is authentic."""
         try:
             return self.keys.verify(raw.subject, raw.data, raw.headers)
@@ -117,7 +117,7 @@ class Channels:
             self.connection.interruptions += 1
         return _OPEN if self.connection.is_open else None
 
-    async def _publish(self, message: Message) -> None:
+    async def _publish(self, message: NatsMessage) -> None:
         for part in message.parts(self.connection.body_bytes_max):
             await self.connection.client.publish(part.subject, part.body, headers=self.keys.sign(part))
 
@@ -130,10 +130,10 @@ class Channels:
             await self.connection.client.publish(raw.reply, _CLOSED if channel is None else _OPEN)
         elif (message := self.verify(raw)) is None:
             return
-        elif message.kind is not Kind.OFFER:
+        elif message.kind is not MessageKind.OFFER:
             if channel is not None:
                 channel.add(message)
         elif channel is not None and not channel.peer.done():
             channel.peer.set_result(message.sender)
         elif channel is None or channel.peer.result() != message.sender:  # a stale or duplicate request (BRK-05)
-            await self._publish(Message(Kind.WITHDRAWN, message.sender, message.subject))
+            await self._publish(NatsMessage(MessageKind.WITHDRAWN, message.sender, message.subject))

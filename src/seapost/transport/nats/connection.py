@@ -12,8 +12,8 @@ from nats.js import JetStreamContext
 from nats.js.errors import APIError, NoStreamResponseError
 
 from seapost.model.failure import Blame, Failure
-from seapost.model.marks import SENT
 from seapost.model.outcome import ErrorCode, Retryable
+from seapost.model.reference_labels import SENT
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport.brokers.interface import BrokerUnavailable

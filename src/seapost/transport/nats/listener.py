@@ -22,13 +22,13 @@ from seapost.transport.nats.connection import RETRY_SECONDS, describe
 from seapost.transport.nats.messages import (
     BODY_BYTES_MAX,
     LAST_PREFIX,
-    LIMIT_MARK,
+    LIMIT_FLAG,
     PROGRESS_SUFFIX,
     READ_PREFIX,
     TEXT_BYTES_MAX,
     Keys,
-    Kind,
-    Message,
+    MessageKind,
+    NatsMessage,
 )
 from seapost.transport.nats.streams import DURABLE, Stream
 from seapost.transport.progress import SLOW_SECONDS, Progress
@@ -147,7 +147,7 @@ class NatsListener:
         if raw.reply.startswith("$JS.ACK."):
             await raw.ack()
         request = self._channels.verify(raw)
-        if request is not None and request.kind is Kind.REQUEST:
+        if request is not None and request.kind is MessageKind.REQUEST:
             slot = self._capacity.take()
             self._spawn(self._exchange(request, slot)).add_done_callback(lambda _: slot.close())
 
@@ -157,25 +157,25 @@ class NatsListener:
         task.add_done_callback(self._working.discard)
         return task
 
-    async def _exchange(self, request: Message, slot: Slot) -> None:
+    async def _exchange(self, request: NatsMessage, slot: Slot) -> None:
         with self._channels.open() as channel:
             channel.peer.set_result(request.sender)
             offered_at = time.monotonic()
-            await self._send(channel, Kind.OFFER)
-            kind, body = Kind.WITHDRAWN, b""
+            await self._send(channel, MessageKind.OFFER)
+            kind, body = MessageKind.WITHDRAWN, b""
             try:
                 await asyncio.wait([channel.answer], timeout=RECONNECT_SECONDS)
-                if channel.answer.done() and (start := channel.answer.result()).kind is Kind.START:
+                if channel.answer.done() and (start := channel.answer.result()).kind is MessageKind.START:
                     seconds = start.timeout_ms / 1000 - (time.monotonic() - offered_at)
                     if seconds >= ANSWER_SECONDS_MIN:
                         mask, rest = _split_start(start.body)
                         kind, body = (
-                            Kind.RESULTS,
+                            MessageKind.RESULTS,
                             await self._handle(rest or request.body, mask, seconds, channel, slot),
                         )
             except Exception as error:  # noqa: BLE001 - the dispatcher retries the batch
                 _log.error(LogEvent.REQUEST_FAILED, destination=self._connection.address.destination, exc_info=error)
-                kind = Kind.FAILED
+                kind = MessageKind.FAILED
             finally:
                 await self._send(channel, kind, body)
 
@@ -188,14 +188,14 @@ class NatsListener:
                 _log.warning(LogEvent.REQUEST_FAILED, destination=self._connection.address.destination, exc_info=error)
                 self._has_failed = True
                 return b"{}"
-        marks = channel.peer.result().rpartition(".")[2]
-        request = replace(decode_request(body, body_bytes_max=BODY_BYTES_MAX), has_tenant_limit=LIMIT_MARK in marks)
+        flags = channel.peer.result().rpartition(".")[2]
+        request = replace(decode_request(body, body_bytes_max=BODY_BYTES_MAX), has_tenant_limit=LIMIT_FLAG in flags)
         request = with_last_attempts(request, mask)
 
         def report(progress: Progress) -> None:
             slot.observe(request, progress)
             for line in encode_progress(request, progress, text_bytes_max=TEXT_BYTES_MAX):
-                self._spawn(self._send(channel, Kind.PROGRESS, line))
+                self._spawn(self._send(channel, MessageKind.PROGRESS, line))
 
         on_progress = report if channel.peer.result().endswith(PROGRESS_SUFFIX) else None
         async with asyncio.timeout(seconds + MARGIN_SECONDS_MAX):
@@ -203,7 +203,7 @@ class NatsListener:
         self._has_failed |= all(isinstance(outcome, Retryable) for outcome in outcomes)
         return encode_response(request, outcomes, text_bytes_max=TEXT_BYTES_MAX)
 
-    async def _send(self, channel: Channel, kind: Kind, body: bytes = b"") -> None:
+    async def _send(self, channel: Channel, kind: MessageKind, body: bytes = b"") -> None:
         try:
             await self._channels.send(channel, kind, body)
         except Exception as error:  # noqa: BLE001 - the same as a lost message

@@ -21,12 +21,12 @@ READ_PREFIX: Final = b"read "
 PROGRESS_SUFFIX: Final = "-progress"
 LAST_PREFIX: Final = b"last "
 """Starts a line before the body of `START`, with the value of the HTTP header `seapost-last-attempts`."""
-LIMIT_MARK: Final = "-limit"
+LIMIT_FLAG: Final = "-limit"
 """In the last token of a dispatcher's subject: the destination has `tenant_concurrency`."""
 TEXT_BYTES_MAX: Final = 16_000
 
 
-class Kind(StrEnum):
+class MessageKind(StrEnum):
     """The step that a message represents."""
 
     REQUEST = "request"
@@ -45,10 +45,10 @@ class Kind(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Message:
+class NatsMessage:
     """A message or one part of it. `remaining` counts the bytes in the parts after this one."""
 
-    kind: Kind
+    kind: MessageKind
     subject: str
     sender: str
     body: bytes = b""
@@ -56,7 +56,7 @@ class Message:
     offset: int = 0
     remaining: int = 0
 
-    def parts(self, bytes_max: int) -> Iterator[Message]:
+    def parts(self, bytes_max: int) -> Iterator[NatsMessage]:
         """Split the body. An empty message has one part."""
         for offset in range(0, len(self.body) or 1, bytes_max):
             body = self.body[offset : offset + bytes_max]
@@ -82,14 +82,14 @@ class Keys:
     signer: TokenSigner
     verifier: TokenVerifier
 
-    def sign(self, message: Message) -> dict[str, str]:
+    def sign(self, message: NatsMessage) -> dict[str, str]:
         """The headers to publish with the message's body."""
         token = self.signer.mint(
             audience=self.destination, scope=SCOPE, purpose=message.kind.value, bindings=message.bindings()
         )
         return {TOKEN_HEADER: token}
 
-    def verify(self, subject: str, body: bytes, headers: dict[str, str] | None) -> Message:
+    def verify(self, subject: str, body: bytes, headers: dict[str, str] | None) -> NatsMessage:
         """The message that arrived on `subject`; raises `InvalidToken` unless the other side signed exactly that."""
         token = (headers or {}).get(TOKEN_HEADER)
         if not token or not token.isascii():
@@ -97,7 +97,7 @@ class Keys:
         claims = self.verifier.verify(token)
         try:
             numbers = [int(claims.bindings[name]) for name in ("timeoutMs", "offset", "remaining")]
-            message = Message(Kind(claims.purpose), subject, str(claims.bindings["sender"]), body, *numbers)
+            message = NatsMessage(MessageKind(claims.purpose), subject, str(claims.bindings["sender"]), body, *numbers)
         except KeyError, ValueError:
             raise InvalidToken("The workload token is not for a NATS message") from None
         claims.require(audience=self.destination, scope=SCOPE, purpose=claims.purpose, bindings=message.bindings())

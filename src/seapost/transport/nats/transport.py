@@ -13,8 +13,8 @@ from seapost.model.delivery import Claim
 from seapost.model.errors import ContractError
 from seapost.model.failure import INVALID_ANSWER, NO_ANSWER
 from seapost.model.latest_receipt import LatestReceipt
-from seapost.model.marks import NO_RESULTS, SENT
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
+from seapost.model.reference_labels import NO_RESULTS, SENT
 from seapost.transport.base import BaseTransport
 from seapost.transport.deadline import NOT_SENT, Deadline
 from seapost.transport.headers import last_attempts
@@ -22,7 +22,7 @@ from seapost.transport.lookup import UNANSWERED, Presence, presence_in, read_req
 from seapost.transport.nats.address import Address
 from seapost.transport.nats.channel import Channel, Channels
 from seapost.transport.nats.connection import API_SECONDS, HEADER_BYTES_MAX, RETRY_SECONDS, describe
-from seapost.transport.nats.messages import BODY_BYTES_MAX, LAST_PREFIX, READ_PREFIX, Keys, Kind, Message
+from seapost.transport.nats.messages import BODY_BYTES_MAX, LAST_PREFIX, READ_PREFIX, Keys, MessageKind, NatsMessage
 from seapost.transport.nats.streams import Stream
 from seapost.transport.progress import OnProgress
 from seapost.transport.progress_wire import decode_progress
@@ -61,7 +61,9 @@ class NatsTransport(BaseTransport):
             unsent = self._channels.connection.misrouted(reason)
         outcomes: list[Outcome] = [unsent] * len(claims)
         parcels = list(pack([claims[index] for index in sent], envelope_bytes_max=ENVELOPE_BYTES_MAX))
-        results = await asyncio.gather(*(self._call(parcel.request, deadline, on_progress) for parcel in parcels))
+        results = await asyncio.gather(
+            *(self._send_request(parcel.request, deadline, on_progress) for parcel in parcels)
+        )
         for parcel, answers in zip(parcels, results, strict=True):
             for position, answer in zip(parcel.positions, answers, strict=True):
                 outcomes[sent[position]] = answer
@@ -77,7 +79,7 @@ class NatsTransport(BaseTransport):
             return UNANSWERED if (found := presence_in(answer)) is None else found
         return answer
 
-    async def _call(
+    async def _send_request(
         self, request: DeliveryRequest, deadline: Deadline, on_progress: OnProgress | None = None
     ) -> Sequence[Outcome]:
         on_report = on_progress and partial(_pass_on, request, on_progress)
@@ -135,9 +137,9 @@ class _Exchange:
         if not task.cancelled() and (error := task.exception()) is not None:
             return connection.deferred(f"broker_unavailable{SENT}", describe(error), is_sent=True)
         answer = self._channel.answer.result() if self._channel.answer.done() else task.result() if done else None
-        if answer is not None and answer.kind is Kind.RESULTS:
+        if answer is not None and answer.kind is MessageKind.RESULTS:
             return answer.body
-        if answer is not None and answer.kind is Kind.WITHDRAWN:
+        if answer is not None and answer.kind is MessageKind.WITHDRAWN:
             return connection.deferred(
                 "results_lost", "the consumer shut down, or the broker lost a message", is_sent=True
             )
@@ -154,7 +156,9 @@ class _Exchange:
             self._is_stored = False
             try:
                 self._is_inline &= len(self._body) + HEADER_BYTES_MAX <= await self._stream.prepare()
-                message = Message(Kind.REQUEST, subject, self._channel.subject, self._body if self._is_inline else b"")
+                message = NatsMessage(
+                    MessageKind.REQUEST, subject, self._channel.subject, self._body if self._is_inline else b""
+                )
                 interruptions = self._connection.interruptions
                 await self._stream.publish(subject, message.body, self._channels.keys.sign(message), API_SECONDS)
                 self._is_stored = True
@@ -164,10 +168,10 @@ class _Exchange:
                 self._error = error
                 await asyncio.sleep(RETRY_SECONDS)
 
-    async def _start(self, mask: str) -> Message | None:
+    async def _start(self, mask: str) -> NatsMessage | None:
         timeout_ms = round(self._deadline.answer_seconds() * 1000)
         body = b"" if self._is_inline else self._body
         if mask:
             body = LAST_PREFIX + mask.encode() + b"\n" + body
-        await self._channels.send(self._channel, Kind.START, body, timeout_ms)
+        await self._channels.send(self._channel, MessageKind.START, body, timeout_ms)
         return await self._channels.receive(self._channel)

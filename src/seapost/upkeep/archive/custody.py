@@ -8,21 +8,21 @@ from psycopg import Connection
 
 from seapost.model.errors import ArchiveClosed, ArchiveUnreadable, InvalidArgument
 from seapost.store import archive as store
-from seapost.upkeep.archive.places import Place
 from seapost.upkeep.archive.reading import Archive, read_back, sealed_archive
+from seapost.upkeep.archive.storage import Storage
 
 
-def move(connection: Connection[Any], place: Place, *, actor: str) -> None:
+def move(connection: Connection[Any], storage: Storage, *, actor: str) -> None:
     """Read an archive back at a new location, and record that location.
 
     Raises:
         ArchiveUnreadable: it is incomplete or damaged there.
         ArchiveDiffers: this database did not seal it.
     """
-    archive = Archive(place)
+    archive = Archive(storage)
     read_back(archive)
     digest = bytes.fromhex(archive.manifest_sha256)
-    store.move(connection, source_id=archive.manifest.source_id, digest=digest, location=place.location, actor=actor)
+    store.move(connection, source_id=archive.manifest.source_id, digest=digest, location=storage.location, actor=actor)
 
 
 def write_off(connection: Connection[Any], name: str, *, reason: str, actor: str) -> store.ArchiveRecord:

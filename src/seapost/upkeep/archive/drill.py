@@ -40,7 +40,7 @@ from seapost.projections.batch_reader import Poisoned
 from seapost.projections.rebuild import Rebuild, RebuildSettings
 from seapost.store import archive as store
 from seapost.store.archive import ViewRecord
-from seapost.telemetry.error_details import place_of
+from seapost.telemetry.error_details import location_of
 from seapost.upkeep.archive.lines import MemberDigest, line_of, parts_of
 from seapost.upkeep.archive.reading import Archive
 from seapost.upkeep.archive.source import ArchiveSource
@@ -93,8 +93,8 @@ class Drill:
         """
         started = datetime.now(UTC)
         for archive in self._archives:
-            if faults := verify(archive.place).faults:
-                raise ArchiveUnreadable(f"{archive.place.location}: {faults[0].file}: {faults[0].problem}")
+            if faults := verify(archive.storage).faults:
+                raise ArchiveUnreadable(f"{archive.storage.location}: {faults[0].file}: {faults[0].problem}")
         migrate(self._dsn)
         with connect(
             part_dsn(self._dsn, "drill"), SessionOptions(pin_search_path=False), autocommit=True
@@ -157,10 +157,10 @@ class Drill:
         try:
             report = Rebuild(projection, self._dsn, actor=self._actor, sources=sources, settings=settings).run()
         except Poisoned as error:
-            place = place_of(error.__cause__ or error)
+            location = location_of(error.__cause__ or error)
             raise NotReady(
                 f"Version {target.version} of {target.name} cannot apply the archived event {error.event_id} "
-                f"({error.reason}{f' at {place}' if place else ''}). Fix its handler, and run the drill again."
+                f"({error.reason}{f' at {location}' if location else ''}). Fix its handler, and run the drill again."
             ) from error
         built = store.view(connection, target=target)
         assert built is not None  # noqa: S101 - registered just before

@@ -30,8 +30,8 @@ from seapost.store import archive as store
 from seapost.store.archive import OpenArchive, RegisteredFile, StoredDefinition, StoredEvent
 from seapost.store.projection_feed import FIRST
 from seapost.upkeep.archive.lines import DEFINITIONS, MANIFEST, MemberDigest, compressed, line_of, parts_of
-from seapost.upkeep.archive.places import FileTaken, Place
 from seapost.upkeep.archive.reading import lines_of
+from seapost.upkeep.archive.storage import FileTaken, Storage
 
 KINDS: Final[tuple[SourceKind, ...]] = ("event", "accepted_event")
 SCAN: Final = 5_000
@@ -93,7 +93,7 @@ class Export:
     def __init__(
         self,
         connection: psycopg.Connection[Any],
-        root: Place,
+        root: Storage,
         *,
         kind: SourceKind,
         before: datetime,
@@ -165,12 +165,12 @@ class Export:
             actor=self._actor,
         )
 
-    def _has_files(self, archive: OpenArchive, place: Place) -> bool:
+    def _has_files(self, archive: OpenArchive, storage: Storage) -> bool:
         """Whether the registered files still exist at this run's location."""
-        if archive.location != place.location:
+        if archive.location != storage.location:
             return False
         files = store.files(self._connection, archive_id=archive.archive_id)
-        return all(place.size(file.name) == file.size for file in files)
+        return all(storage.size(file.name) == file.size for file in files)
 
     def _drafts(self, archive: OpenArchive) -> Iterator[_Draft]:
         number, after, draft = archive.file_count, archive.last_event_id or FIRST, _Draft()
@@ -188,11 +188,11 @@ class Export:
                 return
             after = chosen.cursor
 
-    def _write_file(self, archive: OpenArchive, place: Place, number: int, draft: _Draft) -> None:
+    def _write_file(self, archive: OpenArchive, storage: Storage, number: int, draft: _Draft) -> None:
         data = compressed(draft.lines)
         digest = sha256(data).digest()
         name = f"events-{number:06d}-{digest.hex()[:16]}.jsonl.zst"
-        place.write(name, data)
+        storage.write(name, data)
         store.add(
             self._connection,
             archive_id=archive.archive_id,
@@ -204,20 +204,20 @@ class Export:
         if self._progress is not None:
             self._progress(len(draft.lines))
 
-    def _seal(self, archive: OpenArchive, place: Place, files: Sequence[RegisteredFile]) -> Sealed:
+    def _seal(self, archive: OpenArchive, storage: Storage, files: Sequence[RegisteredFile]) -> Sealed:
         """Read all files back, write the manifest, and have the database compare it with the registered files."""
         written = [
             ArchiveFile(name=file.name, bytes=file.size, sha256=file.digest.hex(), lines=file.lines) for file in files
         ]
         members = MemberDigest()
         for file in written:
-            for line in lines_of(place, file):
+            for line in lines_of(storage, file):
                 envelope, _ = parts_of(line)
                 members.add(UUID(open_envelope(envelope).event_id), sha256(envelope).digest())
         definitions = store.definitions(self._connection, archive_id=archive.archive_id)
         if definitions:
             data = compressed([one.candidate for one in definitions])
-            place.write(DEFINITIONS, data)
+            storage.write(DEFINITIONS, data)
             written.append(
                 ArchiveFile(name=DEFINITIONS, bytes=len(data), sha256=sha256(data).hexdigest(), lines=len(definitions))
             )
@@ -231,10 +231,10 @@ class Export:
             files=written,
         )
         text = manifest.canonical()
-        place.write(MANIFEST, text)
+        storage.write(MANIFEST, text)
         store.seal(self._connection, archive_id=archive.archive_id, manifest=text, actor=self._actor)
         size = sum(file.bytes for file in written)
-        return Sealed(self._kind, archive.source_id, place.location, members.count, size, sha256(text).hexdigest())
+        return Sealed(self._kind, archive.source_id, storage.location, members.count, size, sha256(text).hexdigest())
 
 
 def _quad(definition: StoredDefinition) -> ArchivedDefinition:

@@ -123,7 +123,7 @@ def _attempt(attempt: _Document) -> AttemptRecord:
 
 
 def _delivery(
-    event: EventRecord, route: store.RouteRecord, delivery: _Document, attempts: list[AttemptRecord]
+    event: EventRecord, route: store.DestinationRoute, delivery: _Document, attempts: list[AttemptRecord]
 ) -> DeliveryRecord:
     ack = delivery.get("acknowledgement", {})
     failed = [one for one in attempts if one.normalized_error_code]

@@ -8,7 +8,7 @@ from seapost.contracts.archive import ArchiveFile, ArchiveManifest
 from seapost.model.errors import ArchiveUnreadable, ContractError
 from seapost.store import deletion
 from seapost.upkeep.archive.lines import DEFINITIONS, MANIFEST, decompressed, parts_of
-from seapost.upkeep.archive.places import Place, open_place
+from seapost.upkeep.archive.storage import Storage, open_storage
 
 ARCHIVES_MAX: Final = 10_000
 
@@ -17,22 +17,22 @@ class Archive:
     """An archive opened for reading.
 
     Attributes:
-        place: its location.
+        storage: its location.
         manifest_sha256: the manifest's digest, which an approval refers to.
 
     Raises:
         ArchiveUnreadable: the manifest is missing or invalid.
     """
 
-    def __init__(self, place: Place) -> None:
-        self.place = place
-        text = place.read(MANIFEST)
+    def __init__(self, storage: Storage) -> None:
+        self.storage = storage
+        text = storage.read(MANIFEST)
         try:
             self.manifest = ArchiveManifest.read(text)
         except ContractError as error:
-            raise ArchiveUnreadable(f"{place.location}: {MANIFEST} is invalid: {error}") from None
+            raise ArchiveUnreadable(f"{storage.location}: {MANIFEST} is invalid: {error}") from None
         if self.manifest.canonical() != text:
-            raise ArchiveUnreadable(f"{place.location}: {MANIFEST} is not in canonical form.")
+            raise ArchiveUnreadable(f"{storage.location}: {MANIFEST} is not in canonical form.")
         self.manifest_sha256 = sha256(text).hexdigest()
 
     @property
@@ -50,7 +50,7 @@ class Archive:
         Raises:
             ArchiveUnreadable: the file is missing or does not match the manifest.
         """
-        return lines_of(self.place, file)
+        return lines_of(self.storage, file)
 
     def envelopes(self) -> Iterator[bytes]:
         """All envelopes, in event ID order."""
@@ -59,16 +59,16 @@ class Archive:
                 yield parts_of(line)[0]
 
 
-def _intact(place: Place, file: ArchiveFile) -> bytes:
-    data = place.read(file.name)
+def _intact(storage: Storage, file: ArchiveFile) -> bytes:
+    data = storage.read(file.name)
     if len(data) != file.bytes or sha256(data).hexdigest() != file.sha256:
         raise ArchiveUnreadable(f"{file.name} does not match the size or digest in the manifest.")
     return data
 
 
-def lines_of(place: Place, file: ArchiveFile) -> Iterator[bytes]:
+def lines_of(storage: Storage, file: ArchiveFile) -> Iterator[bytes]:
     """The lines of a file that matches its size and digest; raises as `Archive.lines`."""
-    data = _intact(place, file)
+    data = _intact(storage, file)
     count = 0
     for line in decompressed(data):
         count += 1
@@ -81,7 +81,7 @@ def sealed_archive(location: str, manifest_sha256: str | None) -> Archive:
     """Open the archive that was sealed with this manifest digest, or raise `ArchiveUnreadable`."""
     if location == deletion.LOCATION:
         raise ArchiveUnreadable("Events were deleted without an archive, by maintenance.delete_after_days.")
-    archive = Archive(open_place(location))
+    archive = Archive(open_storage(location))
     if archive.manifest_sha256 != manifest_sha256:
         raise ArchiveUnreadable(f"{location} does not match the sealed archive.")
     return archive
@@ -94,7 +94,7 @@ def read_back(
     for file in archive.manifest.files:
         if names is None or file.name in names or file.name == DEFINITIONS:
             progress(f"{archive.manifest.source_id}: reading {file.name}")
-            _intact(archive.place, file)
+            _intact(archive.storage, file)
 
 
 def sealed_events(location: str, manifest_sha256: str, name: str) -> Iterator[tuple[bytes, bytes]]:
@@ -103,7 +103,7 @@ def sealed_events(location: str, manifest_sha256: str, name: str) -> Iterator[tu
     return (parts_of(line) for file in archive.event_files if file.name == name for line in archive.lines(file))
 
 
-def places_at(root: Place) -> Sequence[Place]:
+def places_at(root: Storage) -> Sequence[Storage]:
     """Return the archive at an address, or those in its subdirectories, including incomplete ones."""
     if root.size(MANIFEST) is not None:
         return [root]

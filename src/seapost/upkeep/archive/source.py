@@ -78,18 +78,18 @@ def needed_archives(connection: psycopg.Connection[Any], target: ProjectionTarge
     return found
 
 
-def marked_envelopes(archive: Archive) -> Iterator[tuple[bytes, bool]]:
+def flagged_envelopes(archive: Archive) -> Iterator[tuple[bytes, bool]]:
     """Each envelope in ID order, and whether its event was cancelled."""
     for file in archive.event_files:
         for envelope, facts in map(parts_of, archive.lines(file)):
             yield envelope, b'"cancellation":{' in facts  # canonical JSON, whose strings escape their quotes
 
 
-def owed_envelopes(archive: Archive) -> Iterator[bytes]:
+def applicable_envelopes(archive: Archive) -> Iterator[bytes]:
     """The envelopes that a projection may apply, in ID order."""
-    return (envelope for envelope, is_cancelled in marked_envelopes(archive) if not is_cancelled)
+    return (envelope for envelope, is_cancelled in flagged_envelopes(archive) if not is_cancelled)
 
 
 def _events(archive: Archive) -> Iterator[SourceEvent]:
-    for envelope in owed_envelopes(archive):
+    for envelope in applicable_envelopes(archive):
         yield SourceEvent(UUID(open_envelope(envelope).event_id), envelope, sha256(envelope).digest())

@@ -19,8 +19,8 @@ from seapost.contracts.delivery_set import DeliverySetDefinition
 from seapost.contracts.envelope import Envelope, read_envelope
 from seapost.model.errors import ArchiveUnreadable, SeapostError
 from seapost.upkeep.archive.lines import DEFINITIONS, MANIFEST, MemberDigest, parts_of
-from seapost.upkeep.archive.places import Place
 from seapost.upkeep.archive.reading import Archive
+from seapost.upkeep.archive.storage import Storage
 
 if TYPE_CHECKING:
     from seapost.store.archive import ArchiveRecord
@@ -28,11 +28,11 @@ if TYPE_CHECKING:
 FAULTS_MAX: Final = 20
 """Verification stops after this many faults."""
 
-Owed = frozenset[str]
+Destinations = frozenset[str]
 
 
 @dataclass(frozen=True, slots=True)
-class Fault:
+class ArchiveFault:
     """A problem and its location; line 0 means the whole file."""
 
     file: str
@@ -41,7 +41,7 @@ class Fault:
 
 
 @dataclass(slots=True)
-class Verdict:
+class Verification:
     """The result of a verification.
 
     Attributes:
@@ -54,7 +54,7 @@ class Verdict:
     manifest_sha256: str | None = None
     events: int = 0
     receipts: int = 0
-    faults: list[Fault] = field(default_factory=list[Fault])
+    faults: list[ArchiveFault] = field(default_factory=list[ArchiveFault])
 
     @property
     def is_complete(self) -> bool:
@@ -66,13 +66,13 @@ class _TooManyFaults(Exception):
     """Ends a verification early."""
 
 
-def verify(place: Place, *, progress: Callable[[int], None] | None = None) -> Verdict:
+def verify(storage: Storage, *, progress: Callable[[int], None] | None = None) -> Verification:
     """Check an archive. Its problems are returned as faults, and never raised."""
-    verdict = Verdict(place.location)
+    verdict = Verification(storage.location)
     try:
-        archive = Archive(place)
+        archive = Archive(storage)
     except ArchiveUnreadable as error:
-        verdict.faults.append(Fault(MANIFEST, 0, str(error)))
+        verdict.faults.append(ArchiveFault(MANIFEST, 0, str(error)))
         return verdict
     verdict.source_id, verdict.manifest_sha256 = archive.manifest.source_id, archive.manifest_sha256
     with suppress(_TooManyFaults):
@@ -80,22 +80,24 @@ def verify(place: Place, *, progress: Callable[[int], None] | None = None) -> Ve
     return verdict
 
 
-def compare(verdict: Verdict, records: list[ArchiveRecord]) -> None:
+def compare(verdict: Verification, records: list[ArchiveRecord]) -> None:
     """Add a fault unless the database has sealed the archive with this manifest."""
     record = next((one for one in records if one.source_id == verdict.source_id), None)
     if record is None:
-        verdict.faults.append(Fault(MANIFEST, 0, "this archive is not registered in the database"))
+        verdict.faults.append(ArchiveFault(MANIFEST, 0, "this archive is not registered in the database"))
     elif record.sealed_at is None:
-        verdict.faults.append(Fault(MANIFEST, 0, "the database has not sealed this archive"))
+        verdict.faults.append(ArchiveFault(MANIFEST, 0, "the database has not sealed this archive"))
     elif record.manifest_sha256 != verdict.manifest_sha256:
-        verdict.faults.append(Fault(MANIFEST, 0, "the manifest differs from the one sealed in the database"))
+        verdict.faults.append(ArchiveFault(MANIFEST, 0, "the manifest differs from the one sealed in the database"))
 
 
-def absent(root: Place, found: list[Verdict], records: list[ArchiveRecord]) -> list[Verdict]:
+def absent(root: Storage, found: list[Verification], records: list[ArchiveRecord]) -> list[Verification]:
     """A failed verdict for each sealed archive that the database expects in `root`, and that was not found there."""
     locations = {verdict.location for verdict in found}
     return [
-        Verdict(one.location, faults=[Fault(MANIFEST, 0, "the database has sealed this archive, but it is missing")])
+        Verification(
+            one.location, faults=[ArchiveFault(MANIFEST, 0, "the database has sealed this archive, but it is missing")]
+        )
         for one in records
         if one.sealed_at is not None and one.written_off_at is None
         if one.location == root.inside(one.source_id).location and one.location not in locations
@@ -105,7 +107,7 @@ def absent(root: Place, found: list[Verdict], records: list[ArchiveRecord]) -> l
 class _Verification:
     """One pass over an archive."""
 
-    def __init__(self, archive: Archive, verdict: Verdict, progress: Callable[[int], None] | None) -> None:
+    def __init__(self, archive: Archive, verdict: Verification, progress: Callable[[int], None] | None) -> None:
         self._archive = archive
         self._verdict = verdict
         self._progress = progress
@@ -113,7 +115,7 @@ class _Verification:
         self._last = UUID(int=0)
         self._definitions: dict[str, DeliverySetDefinition] = {}
         self._used: set[str] = set()
-        self._owed: dict[tuple[str, str, str], Owed] = {}
+        self._expected: dict[tuple[str, str, str], Destinations] = {}
 
     def run(self) -> None:
         manifest = self._archive.manifest
@@ -185,8 +187,8 @@ class _Verification:
         facts = EventFacts.read(read)
         digest = facts.delivery_set_definition_digest
         self._used.add(digest)
-        owed = self._destinations(digest, envelope)
-        if len(facts.deliveries) != len(owed) or {one.destination for one in facts.deliveries} != owed:
+        expected = self._destinations(digest, envelope)
+        if len(facts.deliveries) != len(expected) or {one.destination for one in facts.deliveries} != expected:
             raise ArchiveUnreadable("The event's deliveries do not match its delivery set.")
         retired = {one.destination for one in facts.redeliveries or () if one.outcome == "retired"}
         for delivery in facts.deliveries:
@@ -203,17 +205,17 @@ class _Verification:
                 raise ArchiveUnreadable(f"The receipt of {delivery.destination} does not match its digest.")
             self._verdict.receipts += 1
 
-    def _destinations(self, digest: str, envelope: Envelope) -> Owed:
+    def _destinations(self, digest: str, envelope: Envelope) -> Destinations:
         key = (digest, envelope.event_type, envelope.event_schema_version)
-        if key not in self._owed:
+        if key not in self._expected:
             definition = self._definitions.get(digest)
             if definition is None:
                 raise ArchiveUnreadable(f"The definition {digest} is not in the archive.")
             members = definition.mandatory_members(envelope.event_type, envelope.event_schema_version)
-            self._owed[key] = frozenset(member.destination for member in members)
-        return self._owed[key]
+            self._expected[key] = frozenset(member.destination for member in members)
+        return self._expected[key]
 
     def _fault(self, file: str, line: int, problem: str) -> None:
-        self._verdict.faults.append(Fault(file, line, problem))
+        self._verdict.faults.append(ArchiveFault(file, line, problem))
         if len(self._verdict.faults) >= FAULTS_MAX:
             raise _TooManyFaults

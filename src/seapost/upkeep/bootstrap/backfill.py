@@ -19,8 +19,8 @@ from seapost.model.errors import BackPressure, InvalidSetting
 from seapost.store import bootstrap as store
 from seapost.store.bootstrap import Migration
 from seapost.store.legacy import Outside
-from seapost.upkeep.bootstrap.reading import BATCH_DEFAULT, BATCH_MAX, Reading
-from seapost.upkeep.bootstrap.validation import Classification, Fault, Historical, conflict
+from seapost.upkeep.bootstrap.reading import BATCH_DEFAULT, BATCH_MAX, LegacyReader
+from seapost.upkeep.bootstrap.validation import Classification, Historical, InvalidRow, conflict
 
 QUARANTINE_MAX_DEFAULT: Final = 100
 ATTEMPTS_MAX: Final = 8
@@ -36,7 +36,7 @@ TRANSIENT: Final = (
 """Another transaction wrote one of the same rows; the next attempt sees it."""
 
 
-class Progress(NamedTuple):
+class BackfillProgress(NamedTuple):
     """The rows processed, the rows to process, and whether the run is waiting for a destination."""
 
     done: int
@@ -86,7 +86,7 @@ class Backfill:
 
     def __init__(
         self,
-        reading: Reading,
+        reading: LegacyReader,
         *,
         actor: str,
         source_release: str = "",
@@ -102,7 +102,7 @@ class Backfill:
         known = store.counts(self._connection, self.migration)
         self._aside_before = sum(number for kind, number in known.items() if kind in {*Classification})
 
-    def run(self, progress: Callable[[Progress], None] | None = None) -> BackfillReport:
+    def run(self, progress: Callable[[BackfillProgress], None] | None = None) -> BackfillReport:
         """Process all remaining rows.
 
         Raises:
@@ -114,8 +114,8 @@ class Backfill:
         tell = progress or _no_progress
         after, is_whole_pass, found = self.migration.cursor_key, self.migration.cursor_key is None, 0
         while not self._stop.is_set():
-            last = self._retry_batch(after, lambda: tell(Progress(self._rows, expected, is_waiting=True)))
-            tell(Progress(self._rows, expected))
+            last = self._retry_batch(after, lambda: tell(BackfillProgress(self._rows, expected, is_waiting=True)))
+            tell(BackfillProgress(self._rows, expected))
             if last is not None:
                 after, found = last, found + 1
                 self._throttle(started)
@@ -176,7 +176,7 @@ class Backfill:
             self._claim()
             rows = self._reading.batch(after=after, limit=self._settings.batch, without=migration_id)
             validated = self._reading.validated(rows)
-            faults = [one for one in validated if isinstance(one, Fault)]
+            faults = [one for one in validated if isinstance(one, InvalidRow)]
             for group in without_conflicts([one for one in validated if isinstance(one, Historical)]):
                 faults += self._take(group)
             self._check(len(faults))
@@ -199,7 +199,7 @@ class Backfill:
                 "`seapost bootstrap plan` to see why, then correct the declaration or raise the limit."
             )
 
-    def _take(self, events: Sequence[Historical]) -> list[Fault]:
+    def _take(self, events: Sequence[Historical]) -> list[InvalidRow]:
         refused = store.take(
             self._connection,
             migration_id=self.migration.migration_id,
@@ -226,20 +226,20 @@ def without_conflicts(events: Iterable[Historical]) -> list[list[Historical]]:
     groups: list[list[Historical]] = []
     following: dict[object, int] = {}  # for each ID or revision, the first group that may still take it
     for one in events:
-        marks = (one.event_id, one.revision, one.legacy_id)
-        place = max(following.get(mark, 0) for mark in marks)
-        if place == len(groups):
+        identifiers = (one.event_id, one.revision, one.legacy_id)
+        position = max(following.get(identifier, 0) for identifier in identifiers)
+        if position == len(groups):
             groups.append([])
-        groups[place].append(one)
-        following |= dict.fromkeys((mark for mark in marks if mark is not None), place + 1)
+        groups[position].append(one)
+        following |= dict.fromkeys((identifier for identifier in identifiers if identifier is not None), position + 1)
     return groups
 
 
-def _no_progress(_: Progress) -> None:
+def _no_progress(_: BackfillProgress) -> None:
     """The default progress callback."""
 
 
-def _outside(fault: Fault) -> Outside:
+def _outside(fault: InvalidRow) -> Outside:
     return Outside(
         fault.key, str(fault.event_id), fault.classification, fault.reason, fault.event_type, fault.schema_version
     )

@@ -17,11 +17,11 @@ from seapost.store import bootstrap as store
 from seapost.store.bootstrap import Migration
 from seapost.store.legacy_sources import Sources
 from seapost.upkeep.bootstrap import problems
-from seapost.upkeep.bootstrap.problems import Problem
+from seapost.upkeep.bootstrap.problems import BootstrapProblem
 from seapost.upkeep.bootstrap.validation import Classification, Historical
 
 if TYPE_CHECKING:
-    from seapost.upkeep.bootstrap.reading import Reading
+    from seapost.upkeep.bootstrap.reading import LegacyReader
 
 BATCH: Final = 1_000
 GONE_BATCH: Final = 10_000
@@ -46,12 +46,12 @@ class Finished:
     left: int
     writers: int
     evidence: bytes | None
-    problems: tuple[Problem, ...] = ()
-    accepted: tuple[Problem, ...] = ()
+    problems: tuple[BootstrapProblem, ...] = ()
+    accepted: tuple[BootstrapProblem, ...] = ()
 
 
 def finish(
-    reading: Reading,
+    reading: LegacyReader,
     migration: Migration,
     *,
     actor: str,
@@ -97,7 +97,7 @@ def finish(
 
 
 def _rows(
-    reading: Reading, migration_id: int, conflicting: Container[str], progress: Callable[[int], None]
+    reading: LegacyReader, migration_id: int, conflicting: Container[str], progress: Callable[[int], None]
 ) -> tuple[int, list[str], dict[str, store.Revision]]:
     """Rebuild every envelope from its legacy row; also return the revisions of the valid rows in `conflicting`."""
     passed, failed, refused = 0, list[str](), dict[str, store.Revision]()
@@ -114,7 +114,7 @@ def _rows(
     return passed, failed, refused
 
 
-def _verify_deleted(reading: Reading, migration_id: int) -> tuple[int, list[str]]:
+def _verify_deleted(reading: LegacyReader, migration_id: int) -> tuple[int, list[str]]:
     """Read the stored envelopes of rows that no longer exist."""
     passed, failed, after = 0, list[str](), ""
     while keys := reading.table.gone(reading.connection, migration_id=migration_id, after=after, limit=GONE_BATCH):

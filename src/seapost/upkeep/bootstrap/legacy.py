@@ -179,17 +179,17 @@ class LegacyOutbox:
         for pair in sorted(pairs):
             reached = {one.destination for one in kept if one.mandatory and one.event_key() == pair}
             missing = [name for name in self.destinations if name not in reached]
-            owed = [name for name in missing if self.is_owed(active, pair, name if reached else None)]
-            if owed:
+            required = [name for name in missing if self.must_reach(active, pair, name if reached else None)]
+            if required:
                 raise self._wrong(
                     "events",
                     f"rows of {pair[0]} would not be delivered, because it has no mandatory route to "
-                    f"{' or '.join(owed)}; route that version and run `seapost routes apply`, convert the rows to a "
-                    "routed version, or list the class in `unrouted`",
+                    f"{' or '.join(required)}; route that version and run `seapost routes apply`, convert the rows "
+                    "to a routed version, or list the class in `unrouted`",
                 )
         return derive(self.delivery_set_version, kept, events=pairs, receipts=None)
 
-    def is_owed(self, active: DeliverySetDefinition | None, pair: tuple[str, str], destination: str | None) -> bool:
+    def must_reach(self, active: DeliverySetDefinition | None, pair: tuple[str, str], destination: str | None) -> bool:
         """Whether these events must reach a destination, as it takes a version of their type; None means any."""
         if any((one.event_type, one.event_schema_version) == pair for one in self.unrouted):
             return False

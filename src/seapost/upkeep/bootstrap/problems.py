@@ -9,7 +9,7 @@ from seapost.store import bootstrap as store
 
 if TYPE_CHECKING:
     from seapost.store.legacy_sources import Sources
-    from seapost.upkeep.bootstrap.reading import Reading
+    from seapost.upkeep.bootstrap.reading import LegacyReader
 
 EXAMPLES_MAX: Final = 5
 CONFLICTS: Final = frozenset({"reused_revision", "late_event_type", "corrected_rows"})
@@ -18,7 +18,7 @@ UNSEEN: Final = frozenset({"missed_rows", "row_security", "source_unchecked"})
 """What `LegacyOutbox.partial` accepts."""
 
 
-class Problem(NamedTuple):
+class BootstrapProblem(NamedTuple):
     """A stable name, the number of rows if it is known, and a message with the remedy."""
 
     name: str
@@ -26,20 +26,20 @@ class Problem(NamedTuple):
     message: str
 
 
-def changed(keys: Sequence[str]) -> Iterator[Problem]:
+def changed(keys: Sequence[str]) -> Iterator[BootstrapProblem]:
     """Rows that no longer match their events; `keys` has only the first ones."""
     if keys:
-        yield Problem("changed_rows", None, f"rows changed or arrived during verification: {_some(keys)}")
+        yield BootstrapProblem("changed_rows", None, f"rows changed or arrived during verification: {_some(keys)}")
 
 
-def undelivered(reading: Reading, migration_id: int) -> Iterator[Problem]:
+def undelivered(reading: LegacyReader, migration_id: int) -> Iterator[BootstrapProblem]:
     """Imported events without a delivery. An earlier release, or a change of routes, can leave them."""
     source, seen = reading.source, set[tuple[str, str]]()
     for destination in (None, *source.destinations) if source.destinations else ():
         for pair, rows in store.undelivered(reading.connection, migration_id, destination).items():
-            if pair not in seen and source.is_owed(reading.active, pair, destination):
+            if pair not in seen and source.must_reach(reading.active, pair, destination):
                 seen |= {pair} if destination is None else set()
-                yield Problem(
+                yield BootstrapProblem(
                     "undelivered",
                     rows,
                     f"{rows} imported events of {pair[0]} have no delivery to {destination or 'any destination'}; "
@@ -48,7 +48,9 @@ def undelivered(reading: Reading, migration_id: int) -> Iterator[Problem]:
                 )
 
 
-def reused_revisions(reading: Reading, migration_id: int, refused: Mapping[str, store.Revision]) -> Iterator[Problem]:
+def reused_revisions(
+    reading: LegacyReader, migration_id: int, refused: Mapping[str, store.Revision]
+) -> Iterator[BootstrapProblem]:
     """Rows whose revision new code has used; `refused` has the revisions of quarantined rows."""
     for is_quarantined, outcome in (
         (True, "are quarantined; append them again with new revisions"),
@@ -62,7 +64,7 @@ def reused_revisions(reading: Reading, migration_id: int, refused: Mapping[str, 
                 f"row {key}" if kind is None else f"row {key}: {kind} {name!r} revision {revision}"
                 for key, kind, name, revision in first
             )
-            yield Problem(
+            yield BootstrapProblem(
                 "reused_revision",
                 rows,
                 f"{rows} rows have a revision that another event has used ({shown}) and {outcome}, then pass "
@@ -70,10 +72,10 @@ def reused_revisions(reading: Reading, migration_id: int, refused: Mapping[str, 
             )
 
 
-def late_types(keys: Sequence[str]) -> Iterator[Problem]:
+def late_types(keys: Sequence[str]) -> Iterator[BootstrapProblem]:
     """Valid rows that are quarantined because the import's delivery set lacks their type."""
     if keys:
-        yield Problem(
+        yield BootstrapProblem(
             "late_event_type",
             len(keys),
             f"{len(keys)} valid rows ({_some(keys)}) are quarantined because their type first appeared after the "
@@ -81,10 +83,10 @@ def late_types(keys: Sequence[str]) -> Iterator[Problem]:
         )
 
 
-def corrected(keys: Sequence[str]) -> Iterator[Problem]:
+def corrected(keys: Sequence[str]) -> Iterator[BootstrapProblem]:
     """Rows that are valid now. The quarantine has only what they were."""
     if keys:
-        yield Problem(
+        yield BootstrapProblem(
             "corrected_rows",
             len(keys),
             f"{len(keys)} rows ({_some(keys)}) became valid after they were quarantined, and are not imported; append "
@@ -92,12 +94,12 @@ def corrected(keys: Sequence[str]) -> Iterator[Problem]:
         )
 
 
-def unseen(sources: Sources, migration_id: int) -> Iterator[Problem]:
+def unseen(sources: Sources, migration_id: int) -> Iterator[BootstrapProblem]:
     """Rows that exist, or may exist, behind the source and are not in it."""
     source, otherwise = sources.relations[0], "or set `partial = True` if it is meant to show only some rows"
     for one in sources.relations:
         if one.restricted:
-            yield Problem(
+            yield BootstrapProblem(
                 "row_security",
                 None,
                 f"row security on {one.name} can hide rows from {', '.join(one.restricted)}; add a policy `for select "
@@ -107,18 +109,20 @@ def unseen(sources: Sources, migration_id: int) -> Iterator[Problem]:
         return
     if unreadable := ", ".join(one.name for one in sources.relations if not one.is_readable):
         message = f"{source.name} cannot be compared with {unreadable}; grant SELECT on that, {otherwise}"
-        yield Problem("source_unchecked", None, message)
+        yield BootstrapProblem("source_unchecked", None, message)
         return
     stale = [(one, rows) for one in sources.relations if one.is_materialized and (rows := sources.stale(one))]
     for one, rows in stale:
         message = f"{one.name} lacks {rows} new or changed rows; run `refresh materialized view {one.name}`"
-        yield Problem("stale_view", rows, message)
+        yield BootstrapProblem("stale_view", rows, message)
     if not sources.tables:
-        yield Problem("source_unchecked", None, f"{source.name} names no table; select from the table, {otherwise}")
+        yield BootstrapProblem(
+            "source_unchecked", None, f"{source.name} names no table; select from the table, {otherwise}"
+        )
     elif not stale and (rows := sources.missed(migration_id)):
         tables = ", ".join(one.name for one in sources.tables)
         message = f"{source.name} lacks {rows} rows of {tables}; correct the view, {otherwise}"
-        yield Problem("missed_rows", rows, message)
+        yield BootstrapProblem("missed_rows", rows, message)
 
 
 def _some(keys: Sequence[str]) -> str:

@@ -11,7 +11,7 @@ from seapost.store import bootstrap as store
 from seapost.store.bootstrap import Migration
 from seapost.store.legacy import LegacyTable
 from seapost.upkeep.bootstrap.legacy import LegacyOutbox
-from seapost.upkeep.bootstrap.validation import Fault, Historical, LegacyRow, named, validate
+from seapost.upkeep.bootstrap.validation import Historical, InvalidRow, LegacyRow, named, validate
 
 BATCH_DEFAULT: Final = 500
 BATCH_MAX: Final = 10_000
@@ -19,7 +19,7 @@ BATCH_MAX: Final = 10_000
 Pair = tuple[str, str]
 
 
-class Reading:
+class LegacyReader:
     """Reads legacy rows in batches, on one connection.
 
     Args:
@@ -57,7 +57,7 @@ class Reading:
         found = store.migrations(self.connection)
         return next((one for one in found if one.source_name == self.source.name), None)
 
-    def validated(self, rows: list[LegacyRow]) -> list[Historical | Fault]:
+    def validated(self, rows: list[LegacyRow]) -> list[Historical | InvalidRow]:
         """Validate each row."""
         return [validate(self.source, row, self._definitions) for row in rows]
 

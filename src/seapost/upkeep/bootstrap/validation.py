@@ -74,7 +74,7 @@ class Historical:
 
 
 @dataclass(frozen=True, slots=True)
-class Fault:
+class InvalidRow:
     """An invalid legacy row. Its `event_id` is refused for new events."""
 
     key: str
@@ -98,7 +98,7 @@ class _Refused(Exception):
         self.classification = classification
 
 
-def validate(source: LegacyOutbox, row: LegacyRow, definitions: Mapping[str, str]) -> Historical | Fault:
+def validate(source: LegacyOutbox, row: LegacyRow, definitions: Mapping[str, str]) -> Historical | InvalidRow:
     """Build the envelope of a legacy row, or return why it is invalid.
 
     Args:
@@ -117,7 +117,7 @@ def validate(source: LegacyOutbox, row: LegacyRow, definitions: Mapping[str, str
         _check_definition(fields, definitions)
         return _historical(source, row, fields, event)
     except _Refused as refused:
-        return Fault(
+        return InvalidRow(
             row.key,
             _any_identity(source, fields, row),
             refused.classification,
@@ -127,10 +127,10 @@ def validate(source: LegacyOutbox, row: LegacyRow, definitions: Mapping[str, str
         )
 
 
-def conflict(event: Historical, classification: Classification) -> Fault:
+def conflict(event: Historical, classification: Classification) -> InvalidRow:
     """The fault for an event that conflicts with another one."""
     reason = _CONFLICTS[classification]
-    return Fault(event.key, event.event_id, classification, reason, event.event_type, event.schema_version)
+    return InvalidRow(event.key, event.event_id, classification, reason, event.event_type, event.schema_version)
 
 
 def named(source: LegacyOutbox, row: LegacyRow) -> tuple[str, str] | None:

@@ -20,7 +20,9 @@ class Scan:
         skips_unreadable: a reconciliation leaves out events whose archive it cannot read, instead of failing.
     """
 
-    def __init__(self, connection: store.Connection, scope: store.Scope, consumer: store.Connection | None) -> None:
+    def __init__(
+        self, connection: store.Connection, scope: store.RedeliveryScope, consumer: store.Connection | None
+    ) -> None:
         if scope.kind == "reconcile" and consumer is None:
             raise InvalidArgument("reconcile needs `consumer`, a connection to the consumer's database.")
         self.scope = scope
@@ -65,7 +67,7 @@ class Scan:
     async def _reconcile(
         self,
         consumer: store.Connection,
-        routes: list[store.RouteRecord],
+        routes: list[store.DestinationRoute],
         members: dict[tuple[str, str, str], int],
         found: list[Candidate],
     ) -> list[Candidate]:
@@ -102,7 +104,7 @@ class Scan:
 
 
 async def _compare(
-    consumer: store.Connection, routes: list[store.RouteRecord], found: list[Candidate]
+    consumer: store.Connection, routes: list[store.DestinationRoute], found: list[Candidate]
 ) -> list[Candidate]:
     """Keep only those acknowledged deliveries selected whose receipt is missing."""
     by_member: defaultdict[int, list[Candidate]] = defaultdict(list)

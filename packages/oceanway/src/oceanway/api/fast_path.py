@@ -83,10 +83,12 @@ class FastPath:
                 )
                 if not books:
                     return None
-                hold = runs.estimated(new, books[0]["version"], books[0]["prices"])
+                reservation = runs.estimated(new, books[0]["version"], books[0]["prices"])
             else:
-                hold = None
-            rows = await self._call("call_admit_v2", guard, *runs.admission_arguments(names, new, hold, attempt_id))
+                reservation = None
+            rows = await self._call(
+                "call_admit_v2", guard, *runs.admission_arguments(names, new, reservation, attempt_id)
+            )
         else:
             closure, stored = Closure.model_validate(body), names.stored(_ID.validate_python(run_id))
             found = await self._call("run_prices_v2", guard, stored)

@@ -130,19 +130,21 @@ def _price(one: UsageRecord, books: PriceBooks, now: datetime, rules: int | None
 def _guard_langchain(session: Session, books: PriceBooks, priced: list[_Item | Exception], now: datetime) -> None:
     """Replace the items that would bill a tool both from LangChain's messages and from a separate report."""
     found: dict[int, tuple[UsageRecord, set[sources.Source]]] = {}
-    for place, item in enumerate(priced):
+    for position, item in enumerate(priced):
         if isinstance(item, _Item) and not item.quantities.keys() <= sources.TOKENS:
             terms = {"account": session.stored(item.record.account), "price_book": session.stored(item.book.name)}
             terms |= {"prices": item.book.prices, "rules": item.book.rules}
             billed = [unit for unit, quantity in item.quantities.items() if quantity]
-            found[place] = item.record, sources.of_langchain(terms, item.record.usage, billed)
+            found[position] = item.record, sources.of_langchain(terms, item.record.usage, billed)
     refused = sources.refused(session, {one for _, some in found.values() for one in some})
-    for place, (one, some) in found.items():
+    for position, (one, some) in found.items():
         try:
             if taken := refused & some:
-                priced[place] = _price(one.model_copy(update={"usage": sources.without(one.usage, taken)}), books, now)
+                priced[position] = _price(
+                    one.model_copy(update={"usage": sources.without(one.usage, taken)}), books, now
+                )
         except InvalidValue as error:
-            priced[place] = error
+            priced[position] = error
 
 
 def _bill_once(session: Session, books: PriceBooks, priced: list[_Item | Exception], now: datetime) -> None:
@@ -150,7 +152,7 @@ def _bill_once(session: Session, books: PriceBooks, priced: list[_Item | Excepti
 
     A request whose separate reports repeat its nested counts exactly is from a program of older rules, and is read so.
     """
-    found = {place: some for place, item in enumerate(priced) if (some := _sources(session, item))}
+    found = {position: some for position, item in enumerate(priced) if (some := _sources(session, item))}
     counts: dict[sources.Source, list[Decimal]] = {}
     for some in found.values():
         for source, (quantity, _) in some.items():
@@ -158,14 +160,14 @@ def _bill_once(session: Session, books: PriceBooks, priced: list[_Item | Excepti
     totals = {source: money.total(quantities) for source, quantities in counts.items()}
     paired = {one for one in totals if one.is_separate and totals[one] == totals.get(one._replace(is_separate=False))}
     repeated = {one._replace(is_separate=False) for one in paired - sources.refused(session, paired)}
-    for place, some in found.items():
-        if (older := [some[one][1] for one in repeated & some.keys()]) and isinstance(item := priced[place], _Item):
-            priced[place] = _price(item.record, books, now, min(older))
-            found[place] = _sources(session, priced[place])
+    for position, some in found.items():
+        if (older := [some[one][1] for one in repeated & some.keys()]) and isinstance(item := priced[position], _Item):
+            priced[position] = _price(item.record, books, now, min(older))
+            found[position] = _sources(session, priced[position])
     refused = sources.refused(session, {one for some in found.values() for one in some})
-    for place, some in found.items():
+    for position, some in found.items():
         if own := refused & some.keys():
-            priced[place] = sources.refusal(min(own))
+            priced[position] = sources.refusal(min(own))
 
 
 def _sources(session: Session, item: _Item | Exception) -> dict[sources.Source, tuple[Decimal, int]]:

@@ -31,7 +31,7 @@ from seapost.internal import write_timestamp
 
 WORKSPACE: Final = "oceanway.api"
 STEP: Final = "call"
-HOLD_MIN: Final = Decimal("1e-9")
+RESERVATION_MIN: Final = Decimal("1e-9")
 ID_REUSED: Final = "id: already used with different content"
 _KEPT_CHARACTERS: Final = 91
 """Of an ID that is followed by a dot and a UUID, and still has at most 128."""
@@ -66,17 +66,21 @@ def estimated(new: Admission, version: str, prices: Mapping[str, Decimal | str])
     """A version and the hold for an estimate at its prices. A hold is never 0, so that debt refuses the call."""
     service = new.service_tier and service_tier.label(new.service_tier, "service_tier")
     cost = estimates.highest_cost(new.estimate or {}, {unit: Decimal(one) for unit, one in prices.items()}, service)
-    return version, max(cost, HOLD_MIN)
+    return version, max(cost, RESERVATION_MIN)
 
 
 def admission_arguments(
-    names: Names, new: Admission, hold: tuple[str, Decimal] | None, attempt_id: UUID | None
+    names: Names, new: Admission, reservation: tuple[str, Decimal] | None, attempt_id: UUID | None
 ) -> tuple[str, bytes, *tuple[object, ...]]:
     """The arguments of `call_admit_v2`, which start with the stored ID and the fingerprint."""
     asked = reading.canonical(new.estimate or {}) if new.reserve is None else money.text(new.reserve)
     terms = "run", new.account, new.price_book, new.price_book_version, asked
     content = fingerprint(*terms, new.tags) if new.tags else fingerprint(*terms)
-    priced = names.stored(new.price_book), *(hold or (new.price_book_version, new.reserve)), new.expires_in_seconds
+    priced = (
+        names.stored(new.price_book),
+        *(reservation or (new.price_book_version, new.reserve)),
+        new.expires_in_seconds,
+    )
     return names.stored(new.id), content, names.stored(new.account), *priced, new.tags and Jsonb(new.tags), attempt_id
 
 
@@ -85,12 +89,12 @@ def admit(session: Session, new: Admission, attempt_id: UUID | None = None) -> R
 
     A new attempt gets the ID of an earlier one that has billed nothing.
     """
-    books, hold = PriceBooks(session), None
+    books, reservation = PriceBooks(session), None
     if new.estimate:
         book = books.find(new)
-        hold = estimated(new, book.version, book.prices)
-    run_id, content, *terms = admission_arguments(session, new, hold, attempt_id)
-    amount = hold[1] if hold else new.reserve or HOLD_MIN
+        reservation = estimated(new, book.version, book.prices)
+    run_id, content, *terms = admission_arguments(session, new, reservation, attempt_id)
+    amount = reservation[1] if reservation else new.reserve or RESERVATION_MIN
     if attempt_id:
         session.call("call_yield_id_v1", run_id, session.stored(new.account), attempt_id, _yielded(session, new.id))
     if not new.own_run:

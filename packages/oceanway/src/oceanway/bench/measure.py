@@ -241,6 +241,6 @@ def _growth(bench: _Bench, settings: BenchSettings, figures: Figures, console: C
 
 def growth_of(slices: Sequence[float]) -> float:
     """The last value of a linear fit over all slices, divided by its first."""
-    places = range(len(slices))
-    slope, first = linear_regression(places, slices)
-    return (first + slope * places[-1]) / first
+    positions = range(len(slices))
+    slope, first = linear_regression(positions, slices)
+    return (first + slope * positions[-1]) / first

@@ -15,7 +15,7 @@ from oceanway.cli.exit_codes import ExitCode
 from seapost.internal import add_commands, leave, new_program, run_program, write_stderr
 
 if TYPE_CHECKING:
-    from seapost.internal import Failure
+    from seapost.internal import CommandFailure
 
 COMMANDS: Final = {
     "up": "up:up",
@@ -90,7 +90,7 @@ def run(arguments: Sequence[str]) -> ExitCode:
     return ExitCode(run_program(app, "oceanway", arguments, failure_of))
 
 
-def failure_of(error: BaseException) -> Failure:
+def failure_of(error: BaseException) -> CommandFailure:
     """Describe an exception. Only a command that fails imports what that takes."""
     from oceanway.cli import failures  # noqa: PLC0415
 

@@ -101,14 +101,14 @@ class Block:
     async def _detach_ending[ResultT](self, request: Callable[[], Awaitable[ResultT]]) -> asyncio.Task[ResultT]:
         """Its failure is logged, because it may reach no caller."""
         ending = await self._api.detach(request, has_usage=bool(self._reports))
-        ending.add_done_callback(lambda done: (error := _failure(done)) and calls.log_hold(self._call, error))
+        ending.add_done_callback(lambda done: (error := _failure(done)) and calls.log_reservation(self._call, error))
         return ending
 
     async def _release(self, admission: asyncio.Task[Run]) -> None:
         """Close a run whose block never began."""
         await asyncio.wait([admission])
         if isinstance(failure := _failure(admission), Unavailable):  # it may have been stored
-            calls.log_hold(self._call, failure)
+            calls.log_reservation(self._call, failure)
         elif failure is None and admission.result().outcome is None:
             await self._end()
 

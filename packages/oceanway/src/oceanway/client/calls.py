@@ -71,7 +71,7 @@ def ending(call: CallState) -> Generator[None]:
     try:
         yield
     except ApiError as error:
-        log_hold(call, error)
+        log_reservation(call, error)
         raise
 
 
@@ -87,7 +87,7 @@ def log_report(call: CallState) -> None:
         _LOG.error("The report of run %s %s: %s", call.id, result, call.failure)
 
 
-def log_hold(call: CallState, error: BaseException) -> None:
+def log_reservation(call: CallState, error: BaseException) -> None:
     """Log a run that was not closed. A request without an answer may have been stored or not."""
     _LOG.error("Run %s may keep its hold until it expires: %s", call.id, error)
 

@@ -183,10 +183,10 @@ class ExposureChainFound(Contract):
         require_count(self.chain_count, self.chain, "/chainCount")
         dimension, _, reached, _ = self.chain[0].step()
         for position, one in enumerate(self.chain[1:], start=1):
-            place = f"/chain/{position}"
+            pointer = f"/chain/{position}"
             stated, before, after, _ = one.step()
-            require_equal(stated, dimension, place, "dimension")
-            require(before == reached, "A step is missing", place, "revision")
+            require_equal(stated, dimension, pointer, "dimension")
+            require(before == reached, "A step is missing", pointer, "revision")
             reached = after
         return self
 

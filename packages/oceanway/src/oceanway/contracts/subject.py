@@ -46,7 +46,7 @@ class DimensionFields(AttemptFields):
     charge_dimension_key: Identifier
 
 
-class AttemptPlace(Contract):
+class AttemptIds(Contract):
     """Run, step and attempt without tenant and account."""
 
     run_id: Identifier

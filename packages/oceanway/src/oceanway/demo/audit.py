@@ -92,7 +92,7 @@ def _flow(found: Audit, sessions: Mapping[Database, psycopg.Connection[Any]]) ->
             missing = deliveries - acknowledged
             found.lost += missing - 1
             found.lose(f"{missing} deliveries of {database} have no receipt")
-        if misplaced := store.misplaced(session):
+        if misplaced := store.inconsistent(session):
             found.lose(f"{misplaced} deliveries of {database} have a missing or duplicate state row")
         for _, event_type, envelope, kind, identity, revision in store.events(session):
             revisions[database, kind, identity, revision] += 1
@@ -115,12 +115,12 @@ def _acknowledgements(found: Audit, sessions: Mapping[Database, psycopg.Connecti
     seen: set[tuple[Database, UUID, str]] = set()
     for session in sessions.values():
         for one in store.acknowledgements(session):
-            place = DATABASE_OF[DESTINATIONS[one.destination]]
-            digest, consumer = held[place].get((one.event_id, one.receipt_ref), (None, one.destination))
+            where = DATABASE_OF[DESTINATIONS[one.destination]]
+            digest, consumer = held[where].get((one.event_id, one.receipt_ref), (None, one.destination))
             if digest != bytes(one.receipt_digest):
                 found.lose(f"the receipt of {one.event_id} at {one.destination}")
-            seen.add((place, one.event_id, consumer))
-    told = {(place, event_id, name) for place, every in held.items() for (event_id, _), (_, name) in every.items()}
+            seen.add((where, one.event_id, consumer))
+    told = {(where, event_id, name) for where, every in held.items() for (event_id, _), (_, name) in every.items()}
     if told - seen:
         found.double(f"{len(told - seen)} receipts have no matching delivery")
 
@@ -208,8 +208,8 @@ def _view(found: Audit, core: psycopg.Connection[Any], fold: Fold) -> None:
             told = (one.amount, one.waived, one.revision, one.exposure_state, one.exposure)
             if dimensions.pop((run_id, attempt, charge), None) != told:
                 found.lose(f"the read model of {charge} of {attempt} does not match its events")
-    for place in dimensions:
-        found.double(f"the read model has dimension {place} without events")
+    for where in dimensions:
+        found.double(f"the read model has dimension {where} without events")
     seen, told_cases = store.seen_cases(core), fold.cases
     found.cases = len(told_cases)
     found.resolved = sum(state in ENDED for state in told_cases.values())

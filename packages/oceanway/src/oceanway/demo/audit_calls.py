@@ -34,7 +34,7 @@ def defects(
     """The kind and text of each defect. A window and its calls' own runs must cost what the calls were planned to."""
     calls = {row[0]: row[1:] for row in billing.execute(_CALLS)}
     unexplained = dict(posted)
-    owed: defaultdict[tuple[str, str], Decimal] = defaultdict(Decimal)
+    expected: defaultdict[tuple[str, str], Decimal] = defaultdict(Decimal)
     for run in planned:
         call_id, account = f"run-{run.name}", account_id(run.account)
         *found, window = calls.pop(call_id, (None,))
@@ -44,8 +44,8 @@ def defects(
         payer, own = unexplained.pop(call_id, (account, Decimal(0)))
         if payer != account:
             yield "unbalanced", f"{call_id} was charged to {payer}"
-        owed[window, account] += run.attempts[0].target(run.charges[0]) - own
-    for (window, account), amount in owed.items():
+        expected[window, account] += run.attempts[0].target(run.charges[0]) - own
+    for (window, account), amount in expected.items():
         if (charged := unexplained.pop(window, None)) != (account, amount):
             yield "unbalanced", f"{window}: the ledger has {charged}, but the calls of {account} cost {amount}"
     for window, account in billing.execute(_WINDOWS):

@@ -42,8 +42,8 @@ class SeenRun:
 
     def dimension(self, payload: dict[str, Any]) -> SeenDimension:
         """The dimension that a payload is about."""
-        place = (payload["executionAttemptId"], payload["chargeDimensionKey"])
-        return self.dimensions.setdefault(place, SeenDimension())
+        dimension_key = (payload["executionAttemptId"], payload["chargeDimensionKey"])
+        return self.dimensions.setdefault(dimension_key, SeenDimension())
 
 
 @dataclass(slots=True)

@@ -15,7 +15,7 @@ from typing import Any, Self
 
 from oceanway.demo.plan import CHARGES, PRICE_BOOK, PlannedRun, plan
 
-Place = tuple[str, str]
+DimensionKey = tuple[str, str]
 """Attempt and charge dimension."""
 
 
@@ -70,7 +70,7 @@ class Ledger:
 
     runs: tuple[PlannedRun, ...]
     deposits: dict[int, Decimal]
-    targets: dict[Place, Decimal] = field(default_factory=dict[Place, Decimal])
+    targets: dict[DimensionKey, Decimal] = field(default_factory=dict[DimensionKey, Decimal])
     commands: dict[str, str] = field(default_factory=dict[str, str])
     calls: tuple[PlannedRun, ...] = ()
 

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 _FLOW: Final = """
 select (select count(*) from seapost.event), (select count(*) from seapost.delivery),
        (select count(*) from seapost.delivery_acknowledgement), (select count(*) from seapost.delivery_quarantine)"""
-_PLACES: Final = "select count(*) from seapost.audit_places"
+_INCONSISTENT: Final = "select count(*) from seapost.audit_places"
 _ACKNOWLEDGED: Final = """
 select a.event_id, a.destination, coalesce(a.receipt_ref, a.destination || ':' || a.event_id), a.receipt_digest
 from seapost.delivery_acknowledgement as a"""
@@ -90,9 +90,9 @@ def flow(connection: Connection[Any]) -> tuple[int, int, int, int]:
     return row
 
 
-def misplaced(connection: Connection[Any]) -> int:
+def inconsistent(connection: Connection[Any]) -> int:
     """The number of inconsistent deliveries and records in one database."""
-    row = connection.execute(_PLACES).fetchone()
+    row = connection.execute(_INCONSISTENT).fetchone()
     return 0 if row is None else int(row[0])
 
 

@@ -166,8 +166,8 @@ def revise(sessions: Sessions, runs: Sequence[StagedRun]) -> None:
         for attempt in run.attempts:
             for chain in attempt.plan.chains:
                 late += [
-                    (len(chain.early) + place, statement_of(attempt, chain, said, len(chain.early) + place))
-                    for place, said in enumerate(chain.late, start=1)
+                    (len(chain.early) + position, statement_of(attempt, chain, said, len(chain.early) + position))
+                    for position, said in enumerate(chain.late, start=1)
                 ]
     _report(sessions, late)
 

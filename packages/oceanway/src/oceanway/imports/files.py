@@ -167,7 +167,11 @@ def _csv(text: str, columns: Columns, merged: Mapping[int, Mapping[int, str]]) -
         if not any(cells) or cells == header:
             continue
         if line in merged:
-            _fill(cells, {place: one for place, one in merged[line].items() if place < width}, layout.positions)
+            _fill(
+                cells,
+                {column_index: one for column_index, one in merged[line].items() if column_index < width},
+                layout.positions,
+            )
         if len(cells) < width or any(cells[width:]):
             advice = "; if it has a note beside the table, give that column a heading" if len(cells) > width else ""
             yield BadRow(line, f"has {len(cells)} cells, but the header has {width}{advice}")
@@ -178,9 +182,13 @@ def _csv(text: str, columns: Columns, merged: Mapping[int, Mapping[int, str]]) -
 
 def _fill(cells: list[str], merged: Mapping[int, str], positions: Mapping[str, int]) -> None:
     """A merged ID or quantity counts once, and a row of totals gets no time, which would make it usage."""
-    labels = (one for place, one in enumerate(cells) if place != positions.get("account"))
+    labels = (one for column_index, one in enumerate(cells) if column_index != positions.get("account"))
     fields = {"id", "time"} if any(map(values.SUBTOTALS.fullmatch, labels)) else {"id"}
-    kept = {place for name, place in positions.items() if name in fields or is_quantity(name.removeprefix(UNBILLED))}
+    kept = {
+        column_index
+        for name, column_index in positions.items()
+        if name in fields or is_quantity(name.removeprefix(UNBILLED))
+    }
     for position in merged.keys() - kept:
         cells[position] = merged[position]
 

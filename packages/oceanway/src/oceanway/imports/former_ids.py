@@ -113,8 +113,8 @@ def _match(client: Client, history: _History, formers: list[_Former], free: dict
             if one.row.id not in done and free[one.stem]:
                 done.add(one.row.id)
                 pairs.append((one, replace(one.row, id=free[one.stem].pop(), quantities=_sent(one))))
-        for place, result in _tried(client, [then for _, then in pairs]):
-            one, then = pairs[place]
+        for position, result in _tried(client, [then for _, then in pairs]):
+            one, then = pairs[position]
             is_same = history.is_same(one, result)
             if is_same is False:
                 done.remove(one.row.id)
@@ -172,6 +172,6 @@ def _taken(client: Client, ids: Iterable[str]) -> Iterator[str]:
 
 def _tried(client: Client, rows: Sequence[Row]) -> Iterator[tuple[int, RecordResult]]:
     """The position of each valid row, and its result in a dry run."""
-    numbered = (replace(row, line=place, price_version=None) for place, row in enumerate(rows))
+    numbered = (replace(row, line=position, price_version=None) for position, row in enumerate(rows))
     for batch in importer.batches(numbered, None, [], combine=True, own_run=False):
         yield from zip(batch, client.record(list(batch.values()), combine=True, dry_run=True), strict=True)

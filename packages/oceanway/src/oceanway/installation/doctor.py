@@ -15,9 +15,9 @@ from seapost.internal import (
     audit_findings,
     connect_async,
     examine,
-    hold_findings,
     packaged_manifest,
     part_dsn,
+    pause_findings,
 )
 
 KERNEL_GRANTS: Final = files("oceanway.installation").joinpath("kernel_grants.json")
@@ -32,7 +32,7 @@ async def examine_database(
     async with await connect_async(part_dsn(dsn, "doctor", program="oceanway"), autocommit=True) as connection:
         kernel = await examine(connection, manifest=_kernel_manifest(database), data=data, post_command=_POST)
         findings = [one for one in kernel.findings if not _is_login_grant(one, login_prefix)]
-        findings += await hold_findings(connection)
+        findings += await pause_findings(connection)
         found = {"seapost": replace(kernel, findings=findings + (await audit_findings(connection) if data else []))}
         for tree in trees:
             own = await examine(connection, tree=tree, data=data, post_command=_POST)

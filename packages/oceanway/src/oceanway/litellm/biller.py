@@ -83,13 +83,13 @@ class Biller:
         """Hold funds for a call, or raise `Refusal`."""
         try:
             try:
-                await self._hold(call, estimate, service_tier)
+                await self._reserve(call, estimate, service_tier)
             except InsufficientFunds:
                 # A call that has ended holds its funds until it is reported, be it by another worker.
                 for ended in self._spool.due(REPLAY_SECONDS):
                     if ended.account == call.account and ended.is_held:
                         await self._report(ended)
-                await self._hold(call, estimate, service_tier)
+                await self._reserve(call, estimate, service_tier)
         except Unavailable as error:
             _LOG.warning("OceanWay: no hold for call %s: %s", call.id, error)
             if self._settings.when_down == "refuse":
@@ -108,7 +108,7 @@ class Biller:
             _LOG.exception("OceanWay: cannot write to the spool")
             raise Refusal(503, "billing_unavailable", "billing is unavailable; try again later") from None
 
-    async def _hold(self, call: ProviderCall, estimate: Mapping[str, int], service_tier: str | None = None) -> None:
+    async def _reserve(self, call: ProviderCall, estimate: Mapping[str, int], service_tier: str | None = None) -> None:
         name = await self._book(call.price_books, call.former_books)
         await self._client.admit(
             call.account,
@@ -170,7 +170,7 @@ class Biller:
                 run = await self._client.close_run(call.id, outcome="failed")
             except NotFound:
                 with suppress(Conflict, InsufficientFunds, InvalidRequest):  # it has arrived, or is refused too
-                    await self._hold(call, {"input_tokens": 0})
+                    await self._reserve(call, {"input_tokens": 0})
                 run = await self._client.close_run(call.id, outcome="failed")
             if run.outcome == "expired":  # during an outage; the call is known to be free, so it needs no review
                 await self._record(call.model_copy(update={"usage": {"input_tokens": 0}}))
@@ -209,7 +209,7 @@ class Biller:
             try:
                 await self._send(review)
             except NotFound:  # it was served without a hold
-                await self._hold(call, {"input_tokens": 0})
+                await self._reserve(call, {"input_tokens": 0})
                 await self._send(review)
         if call.is_unanswered:
             _LOG.warning("OceanWay: call %s of %s got no answer, and is free: %s", call.id, call.account, detail)

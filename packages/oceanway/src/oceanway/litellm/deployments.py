@@ -42,8 +42,8 @@ class Deployment:
         path = _PATH.match(rest)
         plain = rest[path.end() :] if path else rest
         region = (path and path["region"]) or self.region
-        place = f"{provider if rest else 'bedrock'}/{region}"
-        regional = [region and name and f"{place}/{bare(name)}" for name in (base, self.model)]
+        location = f"{provider if rest else 'bedrock'}/{region}"
+        regional = [region and name and f"{location}/{bare(name)}" for name in (base, self.model)]
         own = [self.model, plain and f"{provider}/{plain}", rest, plain]
         return _distinct(regional[0], base, regional[1], *own, self.model_name)
 

@@ -122,11 +122,11 @@ class Billing(CustomLogger):
     async def async_pre_call_deployment_hook(self, kwargs: dict[str, Any], call_type: Any) -> dict[str, Any] | None:
         """Take the hold, at the prices of the deployment that the router has chosen."""
         request, outer, kind = _REQUEST.get(), ATTEMPT.get(), getattr(call_type, "value", "")
-        marks = requests.marks(kwargs)
-        if requests.MIRROR in marks:  # it runs in a task of its own
+        flags = requests.flags(kwargs)
+        if requests.MIRROR in flags:  # it runs in a task of its own
             ATTEMPT.set(None)
             _IS_FREE.set(True)
-        if marks or _IS_FREE.get():
+        if flags or _IS_FREE.get():
             return None
         if request is None:
             if "proxy_server_request" in kwargs and kind not in FREE:
@@ -169,7 +169,7 @@ class Billing(CustomLogger):
 
     def log_pre_api_call(self, *_arguments: Any, **options: Any) -> None:
         """Note that the provider is being called."""
-        if (attempt := ATTEMPT.get()) and not requests.marks(member(options.get("kwargs"), "litellm_params")):
+        if (attempt := ATTEMPT.get()) and not requests.flags(member(options.get("kwargs"), "litellm_params")):
             attempt.is_sent = True
 
     async def async_post_call_success_deployment_hook(self, request_data: Any, response: Any, call_type: Any) -> None:
@@ -177,7 +177,7 @@ class Billing(CustomLogger):
         request, attempt = _REQUEST.get(), ATTEMPT.get()
         if not request or not request.attempts or request_data.get("stream"):
             return
-        if not _is_billed(request, getattr(call_type, "value", "")) or requests.marks(request_data):
+        if not _is_billed(request, getattr(call_type, "value", "")) or requests.flags(request_data):
             return
         if not attempt or attempt.is_finished:  # if the context has lost its attempt, that one is still open
             request.attempts[-1].has_answered |= not _is_side_call(request, attempt, request_data)
@@ -191,7 +191,7 @@ class Billing(CustomLogger):
         self, request_data: Any, exception: Exception, call_type: Any, **_: Any
     ) -> None:
         """List the call if the provider may have worked."""
-        request, attempt = _REQUEST.get(), None if requests.marks(request_data) else ATTEMPT.get()
+        request, attempt = _REQUEST.get(), None if requests.flags(request_data) else ATTEMPT.get()
         if request and attempt and not attempt.is_finished and _is_billed(request, getattr(call_type, "value", "")):
             if not was_not_served(exception, attempt):
                 attempt.call.review = f"the call ended in {type(exception).__name__} after it was sent"

@@ -14,7 +14,7 @@ GENERATING: Final = frozenset({"acompletion", "aresponses", "anthropic_messages"
 BILLED: Final = GENERATING | {"aembedding"}
 ROUTES: Final = {"completion": "acompletion", "embeddings": "aembedding", "embedding": "aembedding"}
 MIRROR: Final = "is_silent_experiment"
-MARKS: Final = frozenset({MIRROR, "internal_call_origin"})
+FLAGS: Final = frozenset({MIRROR, "internal_call_origin"})
 """The keys in a call's metadata by which LiteLLM marks it as its own."""
 ACCOUNT_HEADER: Final = "x-oceanway-account"
 INPUT_TOKENS_DEFAULT: Final = 200_000
@@ -74,7 +74,7 @@ def refuse_overrides(request: Mapping[str, Any]) -> None:
         raise Refusal(400, "not_billable", "fastest_response: the slower calls end without a count; name one model")
     if request.get("models"):
         raise Refusal(400, "not_billable", "models: the provider would choose the model and price; name one model")
-    _refuse_marks({name: value for name, value in request.items() if name not in {*_PROMPT, "proxy_server_request"}})
+    _refuse_flags({name: value for name, value in request.items() if name not in {*_PROMPT, "proxy_server_request"}})
     extra: object = request.get("extra_body") or dict[str, object]()
     if not isinstance(extra, dict):
         raise Refusal(400, "not_billable", "extra_body: must be an object")
@@ -82,20 +82,20 @@ def refuse_overrides(request: Mapping[str, Any]) -> None:
         raise Refusal(400, "not_billable", f"extra_body.{names[0]}: affects the bill; put it at the top of the request")
 
 
-def _refuse_marks(options: object) -> None:
+def _refuse_flags(options: object) -> None:
     """At any depth, because LiteLLM merges members such as `fallbacks` into the call."""
     pending, seen = [options], set[int]()
     while pending:
         if isinstance(value := pending.pop(), dict | list) and id(cast("object", value)) not in seen:
             seen.add(id(cast("object", value)))
-            if isinstance(value, dict) and (marks := MARKS & cast("dict[str, object]", value).keys()):
-                raise Refusal(400, "not_billable", f"{min(marks)}: only the proxy can set it")
+            if isinstance(value, dict) and (flags := FLAGS & cast("dict[str, object]", value).keys()):
+                raise Refusal(400, "not_billable", f"{min(flags)}: only the proxy can set it")
             pending += cast("Any", value).values() if isinstance(value, dict) else cast("Any", value)
 
 
-def marks(call: object) -> set[str]:
+def flags(call: object) -> set[str]:
     """The marks that a call has. A request cannot bring one in."""
-    return {mark for mark in MARKS for name in ("metadata", "litellm_metadata") if member(member(call, name), mark)}
+    return {flag for flag in FLAGS for name in ("metadata", "litellm_metadata") if member(member(call, name), flag)}
 
 
 def tier(request: Mapping[str, Any], kept: Collection[str] | None = None) -> str:

@@ -20,7 +20,7 @@ from oceanway.runtime.monitoring import exported
 from oceanway.runtime.starting import wait_for_release_async
 from seapost.dispatcher import DestinationSettings, DispatcherSettings
 from seapost.errors import AddressRefused, InvalidSetting
-from seapost.internal import AddressPolicy, Destination, Dispatcher, WebhookTransport, assemble_dispatcher, metrics
+from seapost.internal import AddressPolicy, Dispatcher, OpenDestination, WebhookTransport, assemble_dispatcher, metrics
 from seapost.runtime.signals import stop_signals
 from seapost.transport import HttpTransport, TokenSigner
 
@@ -66,10 +66,10 @@ async def dispatcher(
     metrics.worker(process.workload, region=settings.monitor.region)
     names = settings.dispatched(database)
     async with AsyncExitStack() as stack:
-        destinations: list[Destination] = []
+        destinations: list[OpenDestination] = []
         for name in names:
             opener = partial(_transport, settings, signer, name)
-            destinations.append(Destination.replaceable(_destination_settings(settings, name), opener))
+            destinations.append(OpenDestination.replaceable(_destination_settings(settings, name), opener))
             stack.push_async_callback(destinations[-1].transport.aclose)
         yield await stack.enter_async_context(
             assemble_dispatcher(

@@ -83,8 +83,8 @@ def prepare(
         yield "keys", f"{len(keys)} made" if keys else "kept"
     else:
         yield "keys", "derived from trust.secret"
-    if hold := next((one.hold for one in reports.values() if one.hold), None):
-        yield "restore", hold
+    if pause := next((one.hold for one in reports.values() if one.hold), None):
+        yield "restore", pause
 
 
 def _finish_upgrade(dsns: Mapping[Database, str], databases: Mapping[Database, Installed], *, post: bool) -> str:

@@ -41,7 +41,11 @@ def open_installation(file: Path, dsn: str | None, prefix: str) -> Generator[tup
         settings = load_settings(file if file.exists() else None)
         text = file.read_text(encoding="utf-8-sig") if file.exists() else ""
         is_configured = settings.databases.core is not None
-        if dsn and is_configured and _place(named_dsn(dsn, f"{prefix}_core")) != _place(settings.dsn(Database.CORE)):
+        if (
+            dsn
+            and is_configured
+            and _address(named_dsn(dsn, f"{prefix}_core")) != _address(settings.dsn(Database.CORE))
+        ):
             raise InvalidSetting(f"--dsn: {file.name} names other databases; omit --dsn, or use another directory.")
         if BEGIN not in text and (dsn or is_configured):
             services = {owner: stack.enter_context(_listen(settings, owner)) for owner in SERVED}
@@ -102,7 +106,7 @@ def _listen(settings: Settings, owner: str) -> socket.socket:
     return listen(parts.hostname, parts.port, setting=f"addresses.{owner}")
 
 
-def _place(dsn: str) -> list[object]:
+def _address(dsn: str) -> list[object]:
     parameters = conninfo.conninfo_to_dict(dsn)
     return [parameters.get(name) for name in ("host", "port", "dbname")]
 

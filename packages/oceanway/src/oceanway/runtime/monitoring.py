@@ -43,7 +43,7 @@ def exported(
     def report(reader: HttpReader) -> None:
         pause = 0.0
         while not stop.wait(pause):
-            working = not obstacles() and not any(turn.overdue for turn in progress())
+            working = not obstacles() and not any(loop.overdue for loop in progress())
             reading.healthy(process.workload, working=working, valid_seconds=interval + REPORT_SECONDS_MAX)
             pause = RETRY_SECONDS
             with suppress(OwnerUnreadable):  # the failed scrape of that server reports its outage

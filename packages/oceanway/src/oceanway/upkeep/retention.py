@@ -24,7 +24,7 @@ from oceanway.pipeline.works.loop import Pace, WorkLoop
 from oceanway.upkeep import store_retention as store
 from seapost import internal, runtime
 from seapost.errors import ArchiveUnreadable, InvalidSetting
-from seapost.internal import get_logger, open_place
+from seapost.internal import get_logger, open_storage
 
 BATCH: Final = 50
 _CHECKED: Final = (Database.CORE, Database.EXECUTION, Database.GATEWAY, Database.METERING, Database.BILLING)
@@ -65,7 +65,7 @@ def maintenance_settings(settings: Settings, database: Database) -> runtime.Sett
         if producer is not database and database in {DATABASE_OF[DESTINATIONS[one]] for one in destinations}
     ]
     maintenance = {
-        "archive_to": _place(settings, "events", database).location,
+        "archive_to": _storage(settings, "events", database).location,
         "keep_days": policy.keep_days,
         "partition_days": policy.partition_days,
         "horizon_days": policy.keep_days and 2 * policy.keep_days,
@@ -84,7 +84,7 @@ class RunPurge:
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
-        self._places = {database: _place(settings, "runs", database) for database in Database}
+        self._storages = {database: _storage(settings, "runs", database) for database in Database}
         self._after = _START
 
     def step(self, limit: int) -> int:
@@ -135,19 +135,19 @@ class RunPurge:
 
     def _archive(self, database: Database, lines: bytes) -> bytes:
         """Write a file named after its content, read it back, and return the digest of what was read."""
-        place, name = self._places[database], f"{sha256(lines).hexdigest()}.jsonl.gz"
-        if place.size(name) is None:
-            place.write(name, gzip.compress(lines, compresslevel=6, mtime=0))
+        storage, name = self._storages[database], f"{sha256(lines).hexdigest()}.jsonl.gz"
+        if storage.size(name) is None:
+            storage.write(name, gzip.compress(lines, compresslevel=6, mtime=0))
         try:
-            stored = gzip.decompress(place.read(name))
+            stored = gzip.decompress(storage.read(name))
         except gzip.BadGzipFile, EOFError, zlib.error:
             stored = b""
         if stored != lines:
-            raise ArchiveUnreadable(f"{name} in {place.location} is damaged. Its rows were not purged; remove it.")
+            raise ArchiveUnreadable(f"{name} in {storage.location} is damaged. Its rows were not purged; remove it.")
         return sha256(stored).digest()
 
 
-def _place(settings: Settings, kind: str, database: Database):  # noqa: ANN202 - Seapost does not export the protocol
+def _storage(settings: Settings, kind: str, database: Database):  # noqa: ANN202 - Seapost does not export the protocol
     if settings.retention.archive_to is None:
         raise InvalidSetting("retention.archive_to: must be set to a directory or an s3:// URL.")
-    return open_place(settings.retention.archive_to).inside(kind).inside(database.value)
+    return open_storage(settings.retention.archive_to).inside(kind).inside(database.value)

@@ -30,7 +30,7 @@ cross join lateral (
     order by b.attempt_number desc limit 1) as b
 left join metering.eligibility_conflict_evidence as e using (eligibility_processing_conflict_evidence_ref)
 where l.lane_kind = 'eligibility_and_settlement_input' and l.active_work_ref is not null limit 100000"""
-_HELD: Final = """
+_STUCK_IN_BILLING: Final = """
 with found (reservation, reason) as (
     select r.billing_reservation_id, case when f.state = 'reconciliation_required' then 'open_case'
         when f.state = 'pending' and f.retry_count > 0 then f.retry_reason end
@@ -114,7 +114,7 @@ class Usage(NamedTuple):
     version: int
 
 
-class Held(NamedTuple):
+class StuckInBilling(NamedTuple):
     """A stuck run as billing sees it; `total` counts those beyond the limit too."""
 
     run_id: str
@@ -187,15 +187,15 @@ def blocked(metering: Connection[Any]) -> dict[str, str]:
     return dict(metering.execute(_BLOCKED).fetchall())
 
 
-def held(billing: Connection[Any], age: timedelta, runs: list[str], limit: int) -> list[Held]:
+def stuck_in_billing(billing: Connection[Any], age: timedelta, runs: list[str], limit: int) -> list[StuckInBilling]:
     """Runs that are unbilled at this age, blocked in billing, or among `runs`; oldest first."""
-    rows = billing.execute(_HELD, {"age": age, "runs": runs, "limit": limit, "retries": _RETRIES_MIN})
-    return [Held(*row) for row in rows]
+    rows = billing.execute(_STUCK_IN_BILLING, {"age": age, "runs": runs, "limit": limit, "retries": _RETRIES_MIN})
+    return [StuckInBilling(*row) for row in rows]
 
 
-def unposted(billing: Connection[Any], age: timedelta, limit: int) -> list[Held]:
+def unposted(billing: Connection[Any], age: timedelta, limit: int) -> list[StuckInBilling]:
     """Spending windows and calls that have waited this long for their run to be created or corrected."""
-    return [Held(*row) for row in billing.execute(_UNPOSTED, (age, limit))] if _has_api(billing) else []
+    return [StuckInBilling(*row) for row in billing.execute(_UNPOSTED, (age, limit))] if _has_api(billing) else []
 
 
 def window_of(billing: Connection[Any], call_id: str) -> Window | None:

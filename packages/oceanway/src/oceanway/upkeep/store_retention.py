@@ -79,7 +79,7 @@ def purge(connection: Connection[Any], database: Database, keys: list[str], dige
 
 
 def _call(connection: Connection[Any], database: Database, function: str, *arguments: object) -> list[Any]:
-    places = sql.SQL(", ").join(sql.Placeholder() * len(arguments))
-    query = sql.SQL("select * from {}({})").format(sql.Identifier(database.value, function), places)
+    placeholders = sql.SQL(", ").join(sql.Placeholder() * len(arguments))
+    query = sql.SQL("select * from {}({})").format(sql.Identifier(database.value, function), placeholders)
     with translating():
         return connection.execute(query, arguments).fetchall()

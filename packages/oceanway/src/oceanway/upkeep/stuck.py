@@ -58,7 +58,7 @@ def find_stuck(
 ) -> StuckRuns:
     """As `stuck_runs`, on open connections."""
     blocked = store.blocked(metering)
-    held = store.held(billing, stuck_after, list(blocked), limit)
+    held = store.stuck_in_billing(billing, stuck_after, list(blocked), limit)
     executed = store.executed(execution, [one.run_id for one in held])
     waiting = store.without_usage(metering, [attempt for run in executed.values() for attempt in run.attempts])
     unposted = store.unposted(billing, stuck_after, limit)

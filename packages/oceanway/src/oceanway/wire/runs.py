@@ -55,7 +55,7 @@ class Admission(Priced):
     own_run: OwnRun = False
 
     @model_validator(mode="after")
-    def _has_one_hold(self) -> Self:
+    def _has_one_reservation(self) -> Self:
         if (self.reserve is None) == (self.estimate is None):
             raise ValueError("must have either reserve or estimate")
         return self

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final, cast
 
 from orbit.access.token import digest_of, new_token
-from orbit.model.states import Action, Reach
+from orbit.model.states import Action, Visibility
 from orbit.store import administration as store
 
 if TYPE_CHECKING:
@@ -43,7 +43,7 @@ async def bootstrap(
     credential_name: str = "development",
     max_open_tasks: int | None = None,
     event_access: bool = False,
-    reach: Reach | None = None,
+    visibility: Visibility | None = None,
 ) -> Members:
     """Create missing objects and issue a development credential for these queues; other credentials are unchanged."""
     token, sha256 = _token()
@@ -58,7 +58,7 @@ async def bootstrap(
             token_sha256=sha256,
             actions=actions,
             max_open_tasks=max_open_tasks,
-            reach=reach,
+            visibility=visibility,
         )
     )
     return {**_members(body), "token": token}
@@ -73,7 +73,7 @@ async def issue_credential(
     actions: Sequence[str],
     queues: Sequence[str] | None,
     expires_in_seconds: int | None = None,
-    reach: Reach | None = None,
+    visibility: Visibility | None = None,
 ) -> Members:
     """Issue a credential, for all queues if `queues` is None.
 
@@ -90,7 +90,7 @@ async def issue_credential(
             actions=actions,
             queues=queues,
             expires_in_seconds=expires_in_seconds,
-            reach=reach,
+            visibility=visibility,
         )
     )
     return {**_members(body), "token": token}

@@ -19,13 +19,13 @@ async def prepare(database: Database, queues: Sequence[str], saved_token: str) -
     known = {one["name"] for one in await operator.list_objects(database, "queues") if one["namespace"] == NAME}
     if not known.issuperset(queues):
         made = await administration.bootstrap(
-            database, namespace=NAME, application=NAME, queues=queues, credential_name="setup", reach="all"
+            database, namespace=NAME, application=NAME, queues=queues, credential_name="setup", visibility="all"
         )
         await administration.revoke_credential(database, credential_id=str(made["credential_id"]))
     if await _is_valid(database, saved_token):
         return saved_token
     issued = await administration.issue_credential(
-        database, namespace=NAME, application=NAME, name=NAME, actions=tuple(Action), queues=None, reach="all"
+        database, namespace=NAME, application=NAME, name=NAME, actions=tuple(Action), queues=None, visibility="all"
     )
     return str(issued["token"])
 

@@ -150,7 +150,7 @@ def _confirmations(dsn: str, tasks: Tasks, tenants: list[Tenant], settings: Stre
         for queue_id, attempts in claim_attempts(dsn, tenant, per_tenant).items()
     }
     result = result_text(settings.result_bytes)
-    places = list(stocks.values())
+    queues = list(stocks.values())
 
     def work_of(tenant: Tenant, attempts: deque[str]) -> _Work:
         async def confirm() -> bool:
@@ -181,7 +181,7 @@ def _confirmations(dsn: str, tasks: Tasks, tenants: list[Tenant], settings: Stre
 
         return confirm if settings.batch == 1 else confirm_batch
 
-    return [work_of(*places[number % len(places)]) for number in range(settings.writers)]
+    return [work_of(*queues[number % len(queues)]) for number in range(settings.writers)]
 
 
 def _submissions(tasks: Tasks, tenants: list[Tenant], settings: StreamSettings) -> list[_Work]:
@@ -201,8 +201,8 @@ def _submissions(tasks: Tasks, tenants: list[Tenant], settings: StreamSettings) 
 
         return submit
 
-    places = [(tenant, queue) for tenant in tenants for queue in tenant.queue_names]
-    return [work_of(*places[number % len(places)]) for number in range(settings.writers)]
+    queues = [(tenant, queue) for tenant in tenants for queue in tenant.queue_names]
+    return [work_of(*queues[number % len(queues)]) for number in range(settings.writers)]
 
 
 async def _stream_pages(dsn: str) -> int:

@@ -12,8 +12,8 @@ from orbit.cli.exit_codes import ExitCode
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.store.migrations import MigrationRefused, for_orbit
+from seapost.internal import CommandFailure
 from seapost.internal import ExitCode as KernelExitCode
-from seapost.internal import Failure
 from seapost.internal import failure_of as kernel_failure_of
 
 _OF_KERNEL: Final[dict[KernelExitCode, ExitCode]] = {
@@ -28,23 +28,25 @@ _OF_KERNEL: Final[dict[KernelExitCode, ExitCode]] = {
 _UNREACHABLE: Final = frozenset({ErrorCode.SERVICE_BUSY, ErrorCode.SERVICE_NOT_READY})
 
 
-def failure_of(error: BaseException) -> Failure:
+def failure_of(error: BaseException) -> CommandFailure:
     """Return the exit code and message for an exception."""
     match error:
         case OrbitError():
-            return Failure(_code_of(error.code), str(error.code), " ".join(f"{error.code}: {error.detail}".split()))
+            return CommandFailure(
+                _code_of(error.code), str(error.code), " ".join(f"{error.code}: {error.detail}".split())
+            )
         case MigrationRefused():
-            return Failure(ExitCode(error.exit_code), type(error).__name__, " ".join(str(error).split()))
+            return CommandFailure(ExitCode(error.exit_code), type(error).__name__, " ".join(str(error).split()))
         case psycopg.errors.UndefinedTable() | psycopg.errors.UndefinedFunction() | psycopg.errors.InvalidSchemaName():
             text = (error.diag.message_primary or "the schema is missing").removesuffix(".")
             message = f"The schema does not match this release: {text}; run `orbit migrate up`."
-            return Failure(ExitCode.HISTORY, type(error).__name__, message)
+            return CommandFailure(ExitCode.HISTORY, type(error).__name__, message)
         case BaseExceptionGroup():
             return failure_of(error.exceptions[0])  # report only the first cause
         case _:
             kernel = kernel_failure_of(error, "orbit")
             code = _OF_KERNEL.get(KernelExitCode(kernel.code), ExitCode.FAILED)
-            return Failure(code, kernel.kind, for_orbit(kernel.message))
+            return CommandFailure(code, kernel.kind, for_orbit(kernel.message))
 
 
 def _code_of(code: ErrorCode) -> ExitCode:

@@ -12,7 +12,7 @@ from orbit.cli.exit_codes import ExitCode
 from seapost.internal import add_commands, leave, new_program, run_program
 
 if TYPE_CHECKING:
-    from seapost.internal import Failure
+    from seapost.internal import CommandFailure
 
 COMMANDS: Final = {
     "dev": "dev:dev",
@@ -69,7 +69,7 @@ def run(arguments: Sequence[str]) -> ExitCode:
     return ExitCode(run_program(program(arguments), "orbit", arguments, failure_of))
 
 
-def failure_of(error: BaseException) -> Failure:
+def failure_of(error: BaseException) -> CommandFailure:
     """Describe an exception. Only a command that fails imports what that takes."""
     from orbit.cli import failures  # noqa: PLC0415
 

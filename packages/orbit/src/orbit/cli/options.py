@@ -6,7 +6,7 @@ from typing import Annotated, Final
 
 import typer
 
-from orbit.model.states import Reach
+from orbit.model.states import Visibility
 from seapost.errors import InvalidSetting
 from seapost.internal import JsonOption, check_dsn, fallback_dsn
 
@@ -77,13 +77,13 @@ OwnResultsOfOption = Annotated[
 ]
 
 
-def reaches_of(all_results: list[str] | None, own_results: list[str] | None) -> dict[str, Reach]:
+def visibilities_of(all_results: list[str] | None, own_results: list[str] | None) -> dict[str, Visibility]:
     """The reach that the options give each application."""
-    reaches: dict[str, Reach] = dict.fromkeys(all_results or (), "all")
+    visibilities: dict[str, Visibility] = dict.fromkeys(all_results or (), "all")
     for name in own_results or ():
-        if reaches.setdefault(name, "own") != "own":
+        if visibilities.setdefault(name, "own") != "own":
             raise typer.BadParameter(f"{name} has both --all-results and --own-results")
-    return reaches
+    return visibilities
 
 
 def dsn_of(given: str | None) -> str:

@@ -29,10 +29,10 @@ def headline(result: str) -> str:
     """
     if (match := _EXCEPTION.match(result)) is None:
         return result
-    name, place, message = match.groups("")
+    name, location, message = match.groups("")
     with suppress(ValueError):
         message = json.loads(f'"{message}"')
-    return f"{name}{message and ': '}{message}{place and ' at '}{place}"
+    return f"{name}{message and ': '}{message}{location and ' at '}{location}"
 
 
 def traceback(result: str) -> object:

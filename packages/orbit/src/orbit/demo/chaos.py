@@ -46,8 +46,14 @@ def make_plan(seed: int, *, kills: int, seconds: float = FAULTS_SECONDS) -> list
     victims = [KILLED.name] * kills + [*WORKERS, SERVER] if kills else []
     rng.shuffle(victims)
     acts = schedule(rng, [(KILL, name) for name in victims], seconds * 0.05, seconds * 0.95)
-    acts += [Fault(seconds * PAUSE_AT, "pause", PAUSED.name), Fault(seconds * RESUME_AT, "resume", PAUSED.name)]
-    acts += [Fault(seconds * ROTATE_AT, "rotate", "credential"), Fault(seconds * CLEAN_AT, "clean", "journal")]
+    acts += [
+        Fault(seconds * PAUSE_AT, "pause", PAUSED.name),
+        Fault(seconds * RESUME_AT, "resume", PAUSED.name),
+    ]
+    acts += [
+        Fault(seconds * ROTATE_AT, "rotate", "credential"),
+        Fault(seconds * CLEAN_AT, "clean", "journal"),
+    ]
     return sorted(acts, key=lambda act: act.at_seconds)
 
 

@@ -86,9 +86,9 @@ def judge(platform: Platform, flights: Sequence[Flight], *, kills: int) -> Evide
     audit_deliveries(evidence, deliveries)
     for role in ROLES:
         audit_inbox(evidence, role, read_inbox(platform.inbox_file(role)), journal[role.name])
-    owed = sum(len(entries) for entries in journal.values())
-    if evidence.deliveries != owed:
-        evidence.lose(f"{evidence.deliveries} deliveries instead of {owed}", abs(evidence.deliveries - owed))
+    expected = sum(len(entries) for entries in journal.values())
+    if evidence.deliveries != expected:
+        evidence.lose(f"{evidence.deliveries} deliveries instead of {expected}", abs(evidence.deliveries - expected))
     return evidence
 
 

@@ -70,8 +70,8 @@ async def produce(office: Office, flights: Sequence[Flight], *, seconds: float) 
     line = iter(enumerate(flights))
 
     async def submit_in_turn() -> None:
-        for place, flight in line:
-            await asyncio.sleep(max(0.0, started + place * seconds / len(flights) - loop.time()))
+        for position, flight in line:
+            await asyncio.sleep(max(0.0, started + position * seconds / len(flights) - loop.time()))
             await _submit(office, flight)
 
     async with asyncio.TaskGroup() as group:

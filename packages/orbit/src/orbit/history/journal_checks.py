@@ -114,10 +114,10 @@ def _namespace_of(confirm: Confirm, journal: dict[str, ResultFact]) -> str:
 def _sweep(namespace: str, group: list[tuple[datetime, datetime, int]], verdict: Verdict) -> None:
     """In order of start time, check that each result has a higher sequence than all that ended before it began."""
     ended = sorted((end, sequence) for _, end, sequence in group)
-    place = greatest = 0
+    position = greatest = 0
     for begin, _, sequence in sorted(group):
-        while place < len(ended) and ended[place][0] < begin:
-            greatest = max(greatest, ended[place][1])
-            place += 1
+        while position < len(ended) and ended[position][0] < begin:
+            greatest = max(greatest, ended[position][1])
+            position += 1
         where = f"{namespace}/{sequence}"
         verdict.expect(sequence > greatest, H2, where, f"began after sequence {greatest} had been confirmed")

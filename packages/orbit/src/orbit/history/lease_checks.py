@@ -67,8 +67,8 @@ def _moments(operations: Sequence[Aged | Retry]) -> defaultdict[str, list[dateti
 
 def _happened(moments: list[datetime], earlier: _Handout, later: _Handout) -> bool:
     """Whether one of the timestamps lies between two leases."""
-    place = bisect_left(moments, earlier.claim.begin)
-    return place < len(moments) and moments[place] <= later.end
+    position = bisect_left(moments, earlier.claim.begin)
+    return position < len(moments) and moments[position] <= later.end
 
 
 def _check_times(

@@ -80,10 +80,10 @@ class History:
                 case _:
                     assert_never(line)
         for operation in sorted(operations.values(), key=lambda each: each.begin):
-            history._place(operation)
+            history._file(operation)
         return history
 
-    def _place(self, operation: Confirm | Create | Claim | Ack | Release | Retry | Switch | Aged) -> None:
+    def _file(self, operation: Confirm | Create | Claim | Ack | Release | Retry | Switch | Aged) -> None:
         self.open_operations += operation.end is None
         match operation:
             case Confirm():

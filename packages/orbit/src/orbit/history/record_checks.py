@@ -60,13 +60,13 @@ def _check_deliveries(history: History, verdict: Verdict) -> None:
         verdict.expect(complete, H13, name, f"epochs audited {sorted(epochs[name])}, row says {delivery.epoch}")
         _check_end(delivery, acks[name], verdict)
         if delivery.subscription in budgets:
-            owed = budgets[delivery.subscription] + added[name]
-            verdict.expect(delivery.budget == owed, H13, name, f"budget {delivery.budget}, audited {owed}")
+            expected = budgets[delivery.subscription] + added[name]
+            verdict.expect(delivery.budget == expected, H13, name, f"budget {delivery.budget}, audited {expected}")
 
 
 def _check_end(delivery: DeliveryFact, rows: int, verdict: Verdict) -> None:
-    owed = int(delivery.state is DeliveryState.ACKED)
-    verdict.expect(rows == owed, H13, delivery.delivery, f"{rows} acknowledgements audited, is {delivery.state}")
+    expected = int(delivery.state is DeliveryState.ACKED)
+    verdict.expect(rows == expected, H13, delivery.delivery, f"{rows} acknowledgements audited, is {delivery.state}")
 
 
 def _check_subscriptions(history: History, verdict: Verdict) -> None:

@@ -128,9 +128,9 @@ def _check_pauses(history: History, verdict: Verdict) -> None:
         starts = [paused for paused, _ in pauses]
         verdict.count(H12, len(pauses))
         for claim in claims[key]:
-            place = bisect_right(starts, claim.begin) - 1
-            if place >= 0 and starts[place] < claim.begin:
-                _, resumed = pauses[place]
+            position = bisect_right(starts, claim.begin) - 1
+            if position >= 0 and starts[position] < claim.begin:
+                _, resumed = pauses[position]
                 ended = claim.end or claim.begin
                 broken = resumed is None or ended < resumed
                 verdict.expect(not broken, H12, key[0], f"leased at {ended.isoformat()}, while paused")

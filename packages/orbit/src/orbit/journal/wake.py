@@ -73,13 +73,13 @@ class WakeHub:
     def listen(self, queue_id: str, subscription_id: str, application_id: str | None = None) -> Generator[Listener]:
         """Listen for the queue's results, of one application or all, and the subscription's changes."""
         listener = Listener(application_id)
-        places = ((self._of_queue, queue_id), (self._of_subscription, subscription_id))
-        for listeners, key in places:
+        indexes = ((self._of_queue, queue_id), (self._of_subscription, subscription_id))
+        for listeners, key in indexes:
             listeners.setdefault(key, set()).add(listener)
         try:
             yield listener
         finally:
-            for listeners, key in places:
+            for listeners, key in indexes:
                 listeners[key].discard(listener)
                 if not listeners[key]:
                     del listeners[key]

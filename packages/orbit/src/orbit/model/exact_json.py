@@ -166,22 +166,22 @@ def text_of(value: object) -> str:
 
 
 def _text_of(value: object, *, ensure_ascii: bool) -> str:
-    mark = secrets.token_hex(16)
+    placeholder = secrets.token_hex(16)
     numbers: list[str] = []
 
     def keep(other: object) -> str:
         if isinstance(other, RawNumber | RawJson):
             numbers.append(other.text)
-            return mark
+            return placeholder
         if not isinstance(other, Decimal):
             raise TypeError(f"{type(other).__name__} is not JSON serializable")
         if not other.is_finite():
             raise ValueError("NaN and Infinity are not JSON numbers")
         numbers.append(str(other))
-        return mark
+        return placeholder
 
     text = json.dumps(value, default=keep, ensure_ascii=ensure_ascii, allow_nan=False, separators=(",", ":"))
-    parts = text.split(f'"{mark}"')
+    parts = text.split(f'"{placeholder}"')
     return "".join(part + number for part, number in zip(parts, [*numbers, ""], strict=True))
 
 

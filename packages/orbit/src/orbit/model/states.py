@@ -92,5 +92,5 @@ class Action(StrEnum):
     EVENTS_REBIND = "events:rebind"
 
 
-Reach = Literal["own", "all"]
+Visibility = Literal["own", "all"]
 """Whose tasks and results a credential reaches: its own application's, or those of all (AUT-15)."""

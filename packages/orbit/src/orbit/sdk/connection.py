@@ -18,17 +18,17 @@ from websockets.sync.client import ClientConnection as Socket
 
 from orbit.model.limits import CAPACITY_MAX, PULL_MAX, PULL_WAIT_MS_MAX
 from orbit.sdk.addresses import Access, CertificateAuthority
-from orbit.sdk.calls import Calls, Future
 from orbit.sdk.dialing import BROKEN, broken, closing, dial, dial_async
 from orbit.sdk.errors import Unreachable
 from orbit.sdk.frames import BadFrame
+from orbit.sdk.pending import Future, PendingRequests
 from orbit.sdk.values import AckResult, Proof, ReceivedEvent
 from orbit.wire.frames import HelloOk
 from orbit.wire.nack import NACK_PROTOCOL
 
 WAIT_SECONDS_MAX: Final = PULL_WAIT_MS_MAX / 1000
 
-Request = Callable[[Calls], tuple[str | None, Future]]
+Request = Callable[[PendingRequests], tuple[str | None, Future]]
 """Builds a frame and the future of its response."""
 
 
@@ -67,7 +67,7 @@ class AsyncEventConnection:
         """Internal; use `connect`."""
         self._socket = socket
         self._timeout = timeout
-        self._calls = Calls(asyncio.get_running_loop().create_future)
+        self._pending = PendingRequests(asyncio.get_running_loop().create_future)
         self._reader = asyncio.create_task(self._read())
 
     @classmethod
@@ -91,7 +91,7 @@ class AsyncEventConnection:
         checked_capacity(capacity)
         connection = cls(await dial_async(access, timeout), timeout=timeout)
         try:
-            answer: HelloOk = await connection._ask(*connection._calls.hello(subscription_id, capacity))
+            answer: HelloOk = await connection._ask(*connection._pending.hello(subscription_id, capacity))
         except BaseException:
             await connection.close()
             raise
@@ -104,11 +104,11 @@ class AsyncEventConnection:
         Raises HistoryExpired if the position is older than the retained history.
         """
         _checked_pull(max, wait)
-        return await self._ask(*self._calls.pull(max, wait), patience=wait)
+        return await self._ask(*self._pending.pull(max, wait), extra_seconds=wait)
 
     async def ack(self, event: ReceivedEvent | Proof) -> AckResult:
         """Acknowledge a durably stored event. Raises DeliveryLeaseLost if a newer lease has replaced this one."""
-        return await self._ask(*self._calls.ack(_proof(event)))
+        return await self._ask(*self._pending.ack(_proof(event)))
 
     async def nack(self, event: ReceivedEvent | Proof) -> bool:
         """End a lease early, so that the event is redelivered after its backoff.
@@ -117,11 +117,11 @@ class AsyncEventConnection:
         """
         if self._socket.subprotocol != NACK_PROTOCOL:
             return False
-        return (await self._ask(*self._calls.nack(_proof(event)))).code is None
+        return (await self._ask(*self._pending.nack(_proof(event)))).code is None
 
     async def ping(self) -> None:
         """Send a ping and wait for the pong."""
-        await self._ask(*self._calls.ping())
+        await self._ask(*self._pending.ping())
 
     async def close(self) -> None:
         """Close the connection with code 1000. Safe to call more than once."""
@@ -136,9 +136,9 @@ class AsyncEventConnection:
     ) -> None:
         await self.close()
 
-    async def _ask(self, text: str | None, future: Future, *, patience: float = 0.0) -> Any:  # noqa: ANN401
+    async def _ask(self, text: str | None, future: Future, *, extra_seconds: float = 0.0) -> Any:  # noqa: ANN401
         answer = cast("asyncio.Future[Any]", future)
-        seconds = self._timeout + patience
+        seconds = self._timeout + extra_seconds
         try:
             async with asyncio.timeout(seconds):
                 if text is not None:
@@ -148,18 +148,18 @@ class AsyncEventConnection:
             raise _no_answer(seconds) from None
         except SocketClosed as error:
             answer.cancel()
-            raise closing(error, self._calls.problem) from error
+            raise closing(error, self._pending.problem) from error
 
     async def _read(self) -> None:
         try:
-            while self._calls.problem is None:
-                self._calls.received(await self._socket.recv())
+            while self._pending.problem is None:
+                self._pending.received(await self._socket.recv())
             await self._socket.close()
             await self._socket.recv()
         except SocketClosed as error:
-            self._calls.ended(closing(error, self._calls.problem))
+            self._pending.ended(closing(error, self._pending.problem))
         except BadFrame as error:
-            self._calls.ended(broken(error))
+            self._pending.ended(broken(error))
             await self._socket.close(BROKEN)
 
 
@@ -176,7 +176,7 @@ class EventConnection:
         """Internal; use `connect`."""
         self._socket = socket
         self._timeout = timeout
-        self._calls = Calls(concurrent.futures.Future)
+        self._pending = PendingRequests(concurrent.futures.Future)
         self._lock = threading.Lock()
         self._reader = threading.Thread(target=self._read, name="orbit-event-connection", daemon=True)
         self._reader.start()
@@ -198,7 +198,7 @@ class EventConnection:
         checked_capacity(capacity)
         connection = cls(dial(access, timeout), timeout=timeout)
         try:
-            answer: HelloOk = connection._ask(lambda calls: calls.hello(subscription_id, capacity))
+            answer: HelloOk = connection._ask(lambda pending: pending.hello(subscription_id, capacity))
         except BaseException:
             connection.close()
             raise
@@ -208,21 +208,21 @@ class EventConnection:
     def pull(self, max: int, *, wait: float = 0.0) -> list[ReceivedEvent]:  # noqa: A002 - part of the interface
         """As `AsyncEventConnection.pull`."""
         _checked_pull(max, wait)
-        return self._ask(lambda calls: calls.pull(max, wait), patience=wait)
+        return self._ask(lambda pending: pending.pull(max, wait), extra_seconds=wait)
 
     def ack(self, event: ReceivedEvent | Proof) -> AckResult:
         """As `AsyncEventConnection.ack`."""
-        return self._ask(lambda calls: calls.ack(_proof(event)))
+        return self._ask(lambda pending: pending.ack(_proof(event)))
 
     def nack(self, event: ReceivedEvent | Proof) -> bool:
         """As `AsyncEventConnection.nack`."""
         if self._socket.subprotocol != NACK_PROTOCOL:
             return False
-        return self._ask(lambda calls: calls.nack(_proof(event))).code is None
+        return self._ask(lambda pending: pending.nack(_proof(event))).code is None
 
     def ping(self) -> None:
         """Send a ping and wait for the pong."""
-        self._ask(Calls.ping)
+        self._ask(PendingRequests.ping)
 
     def close(self) -> None:
         """Close the connection with code 1000. Safe to call more than once."""
@@ -237,10 +237,10 @@ class EventConnection:
     ) -> None:
         self.close()
 
-    def _ask(self, request: Request, *, patience: float = 0.0) -> Any:  # noqa: ANN401
-        seconds = self._timeout + patience
+    def _ask(self, request: Request, *, extra_seconds: float = 0.0) -> Any:  # noqa: ANN401
+        seconds = self._timeout + extra_seconds
         with self._lock:
-            text, future = request(self._calls)
+            text, future = request(self._pending)
         answer = cast("concurrent.futures.Future[Any]", future)
         try:
             if text is not None:
@@ -249,22 +249,22 @@ class EventConnection:
         except TimeoutError:
             raise _no_answer(seconds) from None
         except SocketClosed as error:
-            raise closing(error, self._calls.problem) from error
+            raise closing(error, self._pending.problem) from error
         finally:
             answer.cancel()
 
     def _read(self) -> None:
         try:
-            while self._calls.problem is None:
+            while self._pending.problem is None:
                 text = self._socket.recv()
                 with self._lock:
-                    self._calls.received(text)
+                    self._pending.received(text)
             self._socket.close()
             self._socket.recv()
         except SocketClosed as error:
             with self._lock:
-                self._calls.ended(closing(error, self._calls.problem))
+                self._pending.ended(closing(error, self._pending.problem))
         except BadFrame as error:
             with self._lock:
-                self._calls.ended(broken(error))
+                self._pending.ended(broken(error))
             self._socket.close(BROKEN)

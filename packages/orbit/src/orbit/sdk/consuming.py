@@ -21,11 +21,11 @@ from orbit.model.codes import ErrorCode
 from orbit.model.limits import LEASE_SECONDS
 from orbit.sdk import frames
 from orbit.sdk.addresses import CLIENT_NAME
-from orbit.sdk.calls import ack_outcome, refusal_of
 from orbit.sdk.dialing import is_terminal, pause_asked_by
 from orbit.sdk.errors import DeliveryLeaseLost, HistoryExpired, OrbitSdkError, Unreachable
 from orbit.sdk.frames import AckAnswer, ErrorFrame, HelloOk, PullDone
 from orbit.sdk.outages import OutageLog
+from orbit.sdk.pending import ack_outcome, refusal_of
 from orbit.sdk.throttle import Throttle
 from orbit.sdk.values import AckResult, ConsumerStats, Proof, ReceivedEvent
 from orbit.sdk.waiting import STABLE_SECONDS, Backoff

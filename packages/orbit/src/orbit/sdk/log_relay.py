@@ -25,14 +25,14 @@ class LogRelay(logging.Filter):
             os.register_at_fork(after_in_child=self._reset)
 
     def _reset(self) -> None:
-        self._thread, self._places = ThreadPoolExecutor(1, "orbit-log"), Semaphore(RECORDS_MAX)
+        self._thread, self._slots = ThreadPoolExecutor(1, "orbit-log"), Semaphore(RECORDS_MAX)
         self._credit_seconds, self._credit_at = WAIT_SECONDS_MAX, monotonic()
 
     def submit(self, function: Callable[[], object]) -> None:
         """Call a function after the queued records, without waiting. It is dropped if it does not fit."""
-        if self._places.acquire(blocking=False):
+        if self._slots.acquire(blocking=False):
             with suppress(RuntimeError):  # the interpreter is exiting
-                self._thread.submit(copy_context().run, function).add_done_callback(lambda _: self._places.release())
+                self._thread.submit(copy_context().run, function).add_done_callback(lambda _: self._slots.release())
 
     def flush(self) -> None:
         """Wait for the queued records."""
@@ -43,7 +43,7 @@ class LogRelay(logging.Filter):
         """Queue a new record, and let it pass when it comes back. One that does not fit goes to standard error."""
         if vars(record).pop("orbit_queued", False):
             return True
-        if not self._places.acquire(blocking=False):
+        if not self._slots.acquire(blocking=False):
             logging.StreamHandler().handle(record)
             return False
         vars(record)["orbit_queued"], now = True, monotonic()
@@ -51,7 +51,7 @@ class LogRelay(logging.Filter):
             handled = self._thread.submit(copy_context().run, logging.getLogger(record.name).handle, record)
         except RuntimeError:  # the interpreter is exiting
             return True
-        handled.add_done_callback(lambda _: self._places.release())
+        handled.add_done_callback(lambda _: self._slots.release())
         credit = min(self._credit_seconds + WAIT_SHARE * (now - self._credit_at), WAIT_SECONDS_MAX)
         wait([handled], credit)
         self._credit_seconds, self._credit_at = credit - (monotonic() - now), now

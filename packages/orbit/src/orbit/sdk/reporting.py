@@ -94,7 +94,7 @@ class Reporter:
         self._client = client
         self._watch = watch
         self._outages = OutageLog(_log)
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self._waiting: list[TaskResult] = []
         self._next_batch: asyncio.Task[dict[TaskResult, Receipt | OrbitApiError]] | None = None
 
@@ -177,7 +177,7 @@ class Reporter:
 
     async def _send_waiting(self) -> dict[TaskResult, Receipt | OrbitApiError]:
         """After a failed batch each result is sent alone, which finds a bad one."""
-        async with self._turn:
+        async with self._lock:
             batch, self._waiting, self._next_batch = self._waiting, [], None
             try:
                 return dict(zip(batch, await self._client.confirm_many(batch), strict=True))

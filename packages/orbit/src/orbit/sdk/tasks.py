@@ -7,7 +7,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from orbit.model.exact_json import DEPTH_AROUND_INPUT, raw_elements, raw_members, text_of
-from orbit.model.limits import SPARE_ATTEMPTS_MAX, WORKER_CLAIM_MAX
+from orbit.model.limits import UNCOUNTED_ATTEMPTS_MAX, WORKER_CLAIM_MAX
 from orbit.sdk.addresses import segment
 from orbit.sdk.answers import RawAnswer, reading
 from orbit.sdk.batches import start_text
@@ -109,6 +109,6 @@ def outlives_stop(claim: TaskClaim) -> Call[bool]:
 
     def read(body: Any) -> bool:  # noqa: ANN401
         most = reading(Task)(body).max_attempts
-        return most > 1 and claim.number < most + SPARE_ATTEMPTS_MAX  # a stop is free, or ten earlier ones were
+        return most > 1 and claim.number < most + UNCOUNTED_ATTEMPTS_MAX  # a stop is free, or ten earlier ones were
 
     return get(f"/v1/tasks/{segment(claim.task_id)}", read)

@@ -45,7 +45,7 @@ class Backoff:
         self._bound = self._first
 
 
-def call_backoff() -> Backoff:
+def request_backoff() -> Backoff:
     """The delays of one HTTP call. Five of them last 7.75 to 15.5 seconds, which outlasts a server's restart."""
     return Backoff(draw=lambda: random.uniform(0.5, 1))
 

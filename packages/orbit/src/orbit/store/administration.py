@@ -10,7 +10,7 @@ from psycopg import AsyncConnection
 from orbit.store.calls import call
 
 if TYPE_CHECKING:
-    from orbit.model.states import Reach
+    from orbit.model.states import Visibility
 
     Connection = AsyncConnection[Any]
 
@@ -30,7 +30,7 @@ async def bootstrap(
     token_sha256: bytes,
     actions: Sequence[str],
     max_open_tasks: int | None,
-    reach: Reach | None,
+    visibility: Visibility | None,
 ) -> str:
     """Create missing objects and a new credential; return the JSON body without the token (OPS-01)."""
     arguments = (
@@ -41,7 +41,7 @@ async def bootstrap(
         token_sha256,
         list(actions),
         max_open_tasks,
-        reach,
+        visibility,
     )
     return await _body(
         connection,
@@ -60,7 +60,7 @@ async def issue_credential(
     actions: Sequence[str],
     queues: Sequence[str] | None,
     expires_in_seconds: int | None,
-    reach: Reach | None,
+    visibility: Visibility | None,
 ) -> str:
     """Issue one credential, for all queues when `queues` is None; the JSON body without the token (OPS-07)."""
     arguments = (
@@ -72,7 +72,7 @@ async def issue_credential(
         queues is None,
         list(queues or ()),
         expires_in_seconds,
-        reach,
+        visibility,
     )
     return await _body(
         connection,

@@ -6,7 +6,7 @@ from typing import Any, Final, Literal, LiteralString
 from uuid import UUID
 
 from orbit.model.errors import OrbitError
-from orbit.model.states import Reach
+from orbit.model.states import Visibility
 from orbit.store.database import Database
 from orbit.store.tasks import RERUN_REFUSALS
 
@@ -164,10 +164,12 @@ async def set_enabled(database: Database, namespace: str, application: str | Non
     return await _one(database, "select orbit.admin_set_enabled_v1(%s, %s, %s)", namespace, application, enabled)
 
 
-async def state_reach(database: Database, namespace: str | None, reaches: Mapping[str, Reach]) -> list[str]:
+async def state_visibility(
+    database: Database, namespace: str | None, visibilities: Mapping[str, Visibility]
+) -> list[str]:
     """Give each named application its reach (AUT-17). Returns the IDs of the changed credentials."""
     query = "select orbit.admin_state_reach_v1(%s, g.name, g.reach) from unnest(%s::text[], %s::text[]) g (name, reach)"
-    rows = await database.call(query, namespace, list(reaches), list(reaches.values()))
+    rows = await database.call(query, namespace, list(visibilities), list(visibilities.values()))
     return [credential_id for (credential_id,) in rows]
 
 

@@ -6,12 +6,12 @@ from typing import Any, Final
 
 from psycopg import Connection, errors, sql
 
-from orbit.model.states import Reach
+from orbit.model.states import Visibility
 from orbit.store.migrations import MigrationRefused
 from orbit.store.schema import orbit_tree
 from seapost.internal import connect, part_dsn, read_tree
 
-Answers = dict[tuple[str, str], Reach]
+Answers = dict[tuple[str, str], Visibility]
 """By the names of a namespace and an application."""
 
 _OWNER: Final = "select tableowner from pg_catalog.pg_tables where schemaname = 'orbit' and tablename = 'tasks'"
@@ -20,7 +20,7 @@ select distinct u.namespace, u.application
 from (select false, false) as missing (own_results, all_results), lateral ({}) as u order by 1, 2"""
 
 
-def ask(dsn: str, reaches: Mapping[str, Reach]) -> Answers:
+def ask(dsn: str, visibilities: Mapping[str, Visibility]) -> Answers:
     """Find each application's answer under `NAMESPACE/NAME` or `NAME`. Changes nothing, and works on any schema.
 
     Raises:
@@ -35,8 +35,8 @@ def ask(dsn: str, reaches: Mapping[str, Reach]) -> Answers:
     answers: Answers = {}
     for namespace, application in found:
         for name in (application, f"{namespace}/{application}"):
-            if name in reaches:
-                answers[namespace, application] = reaches[name]
+            if name in visibilities:
+                answers[namespace, application] = visibilities[name]
     if missing := ["/".join(one) for one in found if one not in answers]:
         raise MigrationRefused(
             f"These applications reach other applications' tasks or results: {', '.join(missing)}. Nothing was "
@@ -51,8 +51,8 @@ def store(dsn: str, answers: Answers) -> None:
     if not answers:
         return
     with _as_owner(dsn) as connection:
-        for names, reach in answers.items():
-            connection.execute("select orbit.admin_state_reach_v1(%s, %s, %s)", (*names, reach))
+        for names, visibility in answers.items():
+            connection.execute("select orbit.admin_state_reach_v1(%s, %s, %s)", (*names, visibility))
 
 
 @contextmanager

@@ -40,7 +40,7 @@ class FlushFence:
 
     def __init__(self, database: Database) -> None:
         self._database = database
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self._asked = 0
         self._covered = 0
         self.commits = 0
@@ -58,7 +58,7 @@ class FlushFence:
         """
         self._asked += 1
         mine = self._asked
-        async with self._turn:
+        async with self._lock:
             if self._covered >= mine:
                 return
             covers = self._asked

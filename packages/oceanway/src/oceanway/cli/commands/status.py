@@ -43,7 +43,7 @@ def status(
 
     settings = load_settings(config)
     output = Output(as_json=as_json)
-    records, hold = asyncio.run(_read_destinations(settings))
+    records, pause = asyncio.run(_read_destinations(settings))
     rows = [_row(database, record) for database, found in records.items() for record in found]
     stuck = stuck_runs(settings, limit)
     runs = [astuple(one) for one in stuck.runs]
@@ -59,7 +59,7 @@ def status(
             )
             for row in rows
         ],
-        "hold": hold,
+        "hold": pause,
         "stuckRuns": [dict(zip(STUCK_KEYS, run, strict=True)) for run in runs],
         "stuckRunCount": stuck.total,
         "unbookedPayments": [one.model_dump(mode="json", exclude={"reported_at"}) for one in kept],
@@ -84,8 +84,8 @@ def status(
     if expired != 0:
         count = expired or "not counted in time"
         notes.append(f"Calls that expired without usage in the last day: {count}; see `oceanway runs --state expired`")
-    output.emit(document, Table(COLUMNS, rows), *listed, *notes, *filter(None, [hold]))
-    return ExitCode.CHECK_FAILED if hold or listed or any(row[4] for row in rows) else ExitCode.DONE
+    output.emit(document, Table(COLUMNS, rows), *listed, *notes, *filter(None, [pause]))
+    return ExitCode.CHECK_FAILED if pause or listed or any(row[4] for row in rows) else ExitCode.DONE
 
 
 async def _read_destinations(settings: Settings) -> tuple[dict[Database, list[DestinationRecord]], str | None]:
@@ -94,14 +94,14 @@ async def _read_destinations(settings: Settings) -> tuple[dict[Database, list[De
     from seapost.internal import status as store  # noqa: PLC0415
 
     found: dict[Database, list[DestinationRecord]] = {}
-    hold = None
+    pause = None
     for database in Database:
         dsn = part_dsn(settings.process_dsn(process_of(Kind.AUDIT, database.value)), "status", program="oceanway")
         async with await connect_async(dsn, SessionOptions(LOOKING), autocommit=True) as connection:
             every = await store.destinations(connection)
-            hold = hold or await copies.hold(connection)
+            pause = pause or await copies.pause_notice(connection)
         found[database] = [one for one in every if one.destination in settings.dispatched(database)]
-    return found, hold
+    return found, pause
 
 
 def _row(database: Database, record: DestinationRecord) -> tuple[Any, ...]:

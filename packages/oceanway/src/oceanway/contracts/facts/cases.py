@@ -127,6 +127,8 @@ class PendingFinalizationCaseSuccessor(
 
     @model_validator(mode="after")
     def _not_first(self) -> Self:
-        place = "/reconciliationGeneration"
-        require(self.reconciliation_generation > 1, "The first case must not have a predecessor", place, "predecessor")
+        pointer = "/reconciliationGeneration"
+        require(
+            self.reconciliation_generation > 1, "The first case must not have a predecessor", pointer, "predecessor"
+        )
         return self

@@ -115,10 +115,10 @@ class EconomicFields(DimensionFields):
         expected = settlement_dimension_id(
             self.billing_reservation_id, self.run_step_id, self.execution_attempt_id, self.charge_dimension_key
         )
-        place = "/settlementEconomicIdentity/settlementDimensionId"
-        require_equal(identity.settlement_dimension_id, expected, place, "deterministic_id")
-        place = "/settlementEconomicIdentity/chargeDimensionKey"
-        require_equal(identity.charge_dimension_key, self.charge_dimension_key, place, "dimension")
+        pointer = "/settlementEconomicIdentity/settlementDimensionId"
+        require_equal(identity.settlement_dimension_id, expected, pointer, "deterministic_id")
+        pointer = "/settlementEconomicIdentity/chargeDimensionKey"
+        require_equal(identity.charge_dimension_key, self.charge_dimension_key, pointer, "dimension")
         return self
 
 

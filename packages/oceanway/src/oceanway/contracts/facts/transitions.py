@@ -142,8 +142,8 @@ class SettlementTransition(
 
     @model_validator(mode="after")
     def _one_basis(self) -> Self:
-        place = "/basis/dimensionStateRevision"
-        require_equal(self.basis.dimension_state_revision, self.from_revision, place, "revision")
+        pointer = "/basis/dimensionStateRevision"
+        require_equal(self.basis.dimension_state_revision, self.from_revision, pointer, "revision")
         require_equal(
             self.basis.settlement_dimension_id, self.dimension_id, "/basis/settlementDimensionId", "dimension"
         )

@@ -87,11 +87,11 @@ class BillingSettlementCatchUpConsumerReceipt(
         if isinstance(outcome, OutcomeAlreadyObserved):
             highest = outcome.highest_observed_settlement_input.settlement_input_state_version
             is_newer = highest > self.event_settlement_input.settlement_input_state_version
-            place = "/outcome/highestObservedSettlementInput/settlementInputStateVersion"
-            require(is_newer, "The highest observed input must be newer than the event's input", place, "range")
+            pointer = "/outcome/highestObservedSettlementInput/settlementInputStateVersion"
+            require(is_newer, "The highest observed input must be newer than the event's input", pointer, "range")
         elif isinstance(outcome.durability, DurabilityHeldForResolution):
             fence = finalization_fence_id(self.billing_reservation_id, self.run_id)
             case = finalization_case_ref(fence, outcome.durability.reconciliation_generation)
-            place = "/outcome/durability/reconciliationCaseRef"
-            require_equal(outcome.durability.reconciliation_case_ref, case, place, "deterministic_id")
+            pointer = "/outcome/durability/reconciliationCaseRef"
+            require_equal(outcome.durability.reconciliation_case_ref, case, pointer, "deterministic_id")
         return self

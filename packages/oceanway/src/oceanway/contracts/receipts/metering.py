@@ -105,7 +105,7 @@ class MeteringInputProcessorConsumerReceipt(
         """RCP-23 to RCP-30: a pending, blocked or finished work item must have the latest generation and trigger."""
         lane = self.lane
         state = lane.coordination_state
-        place = "/lane/coordinationState"
+        pointer = "/lane/coordinationState"
         if isinstance(state, EligibilityWaiting):
             _require_not_later(lane, state)
             return self
@@ -119,9 +119,9 @@ class MeteringInputProcessorConsumerReceipt(
         else:
             latest, digest = lane.latest_eligibility_work_generation, lane.eligibility_trigger_digest
             key = LaneEligibility()
-        require_equal(generation, latest, place, "generation")
+        require_equal(generation, latest, pointer, "generation")
         expected = metering_input_work_operation_id(self.source.execution_attempt_id, key, latest, digest)
-        require_equal(stated, expected, f"{place}/meteringInputWorkOperationId", "deterministic_id")
+        require_equal(stated, expected, f"{pointer}/meteringInputWorkOperationId", "deterministic_id")
         return self
 
 
@@ -140,5 +140,5 @@ def _require_not_later(lane: EligibilityLaneState | ProviderCostLaneState, state
     last = state.last_finished_work
     if isinstance(lane, EligibilityLaneState) and isinstance(last, LastFinishedWorkAvailable):
         is_known = last.work_generation <= lane.latest_eligibility_work_generation
-        place = "/lane/coordinationState/lastFinishedWork/workGeneration"
-        require(is_known, "The generation does not exist yet", place, "generation")
+        pointer = "/lane/coordinationState/lastFinishedWork/workGeneration"
+        require(is_known, "The generation does not exist yet", pointer, "generation")

@@ -63,8 +63,8 @@ class EligibilityApplied(MeteringInputWorkQuad, MeteringInputWorkAttemptFinished
 
     @model_validator(mode="after")
     def _consistent(self) -> Self:
-        place = "/settlementInputSnapshotCount"
-        require_count(self.settlement_input_snapshot_count, self.settlement_input_snapshots, place)
+        pointer = "/settlementInputSnapshotCount"
+        require_count(self.settlement_input_snapshot_count, self.settlement_input_snapshots, pointer)
         return self
 
 

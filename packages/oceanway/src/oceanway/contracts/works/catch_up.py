@@ -57,13 +57,13 @@ class BillingSettlementCatchUpWork(
 
     @model_validator(mode="after")
     def _one_operation(self) -> Self:
-        place = "/basis/settlementDimensionId"
-        require_equal(self.basis.settlement_dimension_id, self.settlement_dimension_id, place, "dimension")
+        pointer = "/basis/settlementDimensionId"
+        require_equal(self.basis.settlement_dimension_id, self.settlement_dimension_id, pointer, "dimension")
         expected = billing_catch_up_validation_operation_id(
             self.settlement_dimension_id, self.work_generation, self.basis_digest
         )
-        place = "/billingCatchUpValidationOperationId"
-        require_equal(self.billing_catch_up_validation_operation_id, expected, place, "deterministic_id")
+        pointer = "/billingCatchUpValidationOperationId"
+        require_equal(self.billing_catch_up_validation_operation_id, expected, pointer, "deterministic_id")
         return self
 
 

@@ -88,8 +88,8 @@ class BillingFinalizationWork(
         expected = billing_finalization_operation_id(
             self.billing_finalization_fence_id, self.work_generation, self.billing_finalization_trigger_snapshot_digest
         )
-        place = "/billingFinalizationOperationId"
-        require_equal(self.billing_finalization_operation_id, expected, place, "deterministic_id")
+        pointer = "/billingFinalizationOperationId"
+        require_equal(self.billing_finalization_operation_id, expected, pointer, "deterministic_id")
         return self
 
 

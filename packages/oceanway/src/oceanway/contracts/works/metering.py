@@ -32,7 +32,7 @@ from oceanway.contracts.quints import (
     SettlementInputSnapshotItem,
 )
 from oceanway.contracts.reasons import ProcessingConflictReason
-from oceanway.contracts.subject import AttemptPlace, TenantFields
+from oceanway.contracts.subject import AttemptIds, TenantFields
 from seapost.contracts import Algorithm, ContentAddressed, Digest, EventId, Identifier, Revision, Timestamp
 from seapost.internal import Count
 
@@ -133,8 +133,8 @@ class WorkSubject(Contract):
         expected = metering_input_work_operation_id(
             self.execution_attempt_id, self.lane, self.work_generation, self.lane_trigger_digest
         )
-        place = "/meteringInputWorkOperationId"
-        require_equal(self.metering_input_work_operation_id, expected, place, "deterministic_id")
+        pointer = "/meteringInputWorkOperationId"
+        require_equal(self.metering_input_work_operation_id, expected, pointer, "deterministic_id")
         return self
 
 
@@ -184,8 +184,8 @@ class FinishedApplied(Contract):
 
     @model_validator(mode="after")
     def _consistent(self) -> Self:
-        place = "/settlementInputSnapshotCount"
-        require_count(self.settlement_input_snapshot_count, self.settlement_input_snapshots, place)
+        pointer = "/settlementInputSnapshotCount"
+        require_count(self.settlement_input_snapshot_count, self.settlement_input_snapshots, pointer)
         return self
 
 
@@ -304,7 +304,7 @@ class MeteringInputWorkAttemptBlocked(
         return self
 
 
-class EvidenceSubject(AttemptPlace, MeteringInputWorkQuad, AttemptExecutionManifestQuad):
+class EvidenceSubject(AttemptIds, MeteringInputWorkQuad, AttemptExecutionManifestQuad):
     """The work item that found the conflict, and its execution attempt."""
 
     metering_input_work_operation_id: Identifier

@@ -31,7 +31,7 @@ from oceanway.contracts.reads_billing import (
 from oceanway.contracts.receipts.catch_up import BillingSettlementCatchUpConsumerReceipt
 from oceanway.pipeline.billing import store_settlement as store
 from oceanway.pipeline.billing.catch_up.consumer import build_receipt_inbox
-from oceanway.pipeline.billing.catch_up.documents import PLACE, SUBJECT
+from oceanway.pipeline.billing.catch_up.documents import DIMENSION_FIELDS, SUBJECT
 from oceanway.pipeline.billing.catch_up.watermark import QUINT
 from oceanway.pipeline.billing.store_settlement import ChainLink
 from seapost import read_decided
@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from oceanway.pipeline.reads.server import Serving
     from seapost.internal import SyncPool
 
-_IDENTITY: Final = (*SUBJECT.values(), *PLACE.values(), "settlement_economic_identity")
+_IDENTITY: Final = (*SUBJECT.values(), *DIMENSION_FIELDS.values(), "settlement_economic_identity")
 
 
 def register(serving: Serving, pool: SyncPool) -> None:
@@ -70,7 +70,8 @@ class SettlementReads:
         for link in links:
             found.setdefault(link.question, []).append(link)
         return [
-            ExposureChainAnswer(answer=_chain(one, found.get(place, []))) for place, one in enumerate(asked, start=1)
+            ExposureChainAnswer(answer=_chain(one, found.get(position, [])))
+            for position, one in enumerate(asked, start=1)
         ]
 
     def receipts(self, caller: Caller, asked: Sequence[CatchUpReceiptQuestion]) -> list[CatchUpReceiptAnswer]:

@@ -189,7 +189,7 @@ def admit(connection: Connection[Any], admissions: Sequence[Admission]) -> int:
     return int(_value(connection, query, columns))
 
 
-def hold_fences(connection: Connection[Any], reservations: Sequence[str]) -> None:
+def lock_in_order(connection: Connection[Any], reservations: Sequence[str]) -> None:
     """Lock the fences and settlement watermarks of several reservations in a fixed order."""
     _value(connection, "select billing.finalization_fence_hold_v1(%s::text[])", (list(reservations),))
 

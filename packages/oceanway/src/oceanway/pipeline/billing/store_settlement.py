@@ -139,11 +139,11 @@ class ChainLink:
     exposure: bytes | None
 
 
-def lock(connection: Connection[Any], places: Sequence[tuple[str, str]]) -> list[LockedDimension]:
+def lock(connection: Connection[Any], keys: Sequence[tuple[str, str]]) -> list[LockedDimension]:
     """Lock and read the rows of (reservation, dimension) pairs, and return them in the same order."""
     with translating(), connection.cursor(row_factory=class_row(LockedDimension)) as cursor:
         query = "select * from billing.settlement_lock_v1(%s::text[], %s::text[])"
-        return cursor.execute(query, ([one for one, _ in places], [one for _, one in places])).fetchall()
+        return cursor.execute(query, ([one for one, _ in keys], [one for _, one in keys])).fetchall()
 
 
 def advance(connection: Connection[Any], changes: Sequence[Advance]) -> None:

@@ -8,7 +8,7 @@ from oceanway.contracts.works.metering import (
     MeteringInputWorkAttemptBlocked,
     ProviderCostProcessingConflictEvidence,
 )
-from oceanway.pipeline.metering.documents import PLACE, Document, Sealed, named, part, quad, quint, seal
+from oceanway.pipeline.metering.documents import ATTEMPT_FIELDS, Document, Sealed, named, part, quad, quint, seal
 from oceanway.pipeline.metering.lanes import COST, active, attempt_fields, work_fields
 from oceanway.pipeline.metering.outcomes import Conflict, LocalConflict, OwnerConflicting, Task
 from oceanway.pipeline.metering.provider_cost import source_event
@@ -75,7 +75,7 @@ def _eligibility_evidence(task: Task, conflict: LocalConflict, now: str) -> Seal
         EligibilityProcessingConflictEvidence,
         {
             "eligibilityProcessingConflictEvidenceRef": ref,
-            **part(task.manifest, PLACE),
+            **part(task.manifest, ATTEMPT_FIELDS),
             **quad("attemptExecutionManifest", task.manifest),
             **quad("executionEligibilityFact", work["laneTrigger"]["eligibility"]),
             **work_fields(work),
@@ -107,7 +107,7 @@ def _cost_evidence(task: Task, conflict: Conflict, now: str) -> Sealed:
         {
             "providerCostProcessingConflictEvidenceRef": det("cost_conflict_evidence", task.ref, digest_of(cause)),
             **work_fields(task.work),
-            **part(task.manifest, PLACE),
+            **part(task.manifest, ATTEMPT_FIELDS),
             **part(task.work["lane"], ("gatewayDeploymentId", "sourceEvidenceDimensionKey")),
             **quad("attemptExecutionManifest", task.manifest),
             **quad("attemptRouteBinding", payload),

@@ -40,8 +40,8 @@ class MeteringInbox(DecidingInbox):
         payload: Any = item.event
         attempt = payload.execution_attempt_id
         if isinstance(payload, GatewayEvidenceAvailabilityCurrentChanged):
-            place = (payload.provider_evidence_kind, payload.gateway_deployment_id, payload.evidence_dimension_key)
-            return (attempt, *place, payload.current_availability_state_version, item.received.event_id.int)
+            source_key = (payload.provider_evidence_kind, payload.gateway_deployment_id, payload.evidence_dimension_key)
+            return (attempt, *source_key, payload.current_availability_state_version, item.received.event_id.int)
         return (attempt, lanes.ELIGIBILITY_SOURCE, "", "", 1, item.received.event_id.int)
 
     @override

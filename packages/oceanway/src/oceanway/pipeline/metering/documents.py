@@ -21,7 +21,7 @@ QUAD: tuple[str, ...] = ("Ref", "SchemaVersion", "DigestAlgorithmVersion", "Dige
 QUINT: tuple[str, ...] = (*QUAD, "StateVersion")
 TENANT: tuple[str, ...] = ("tenantKind", "tenantId", "workspaceId", "projectId")
 RUN: tuple[str, ...] = (*TENANT, "billingAccountId", "billingReservationId", "runId")
-PLACE: tuple[str, ...] = ("runId", "runStepId", "executionAttemptId")
+ATTEMPT_FIELDS: tuple[str, ...] = ("runId", "runStepId", "executionAttemptId")
 ATTEMPT: tuple[str, ...] = (*RUN, "runStepId", "executionAttemptId")
 
 

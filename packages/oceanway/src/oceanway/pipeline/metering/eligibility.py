@@ -84,7 +84,7 @@ def decide_from_fact(
     names = ("gatewayDeploymentId", *(f"attemptRouteBinding{name}" for name in QUAD))
     if part(disposition, names) != part(binding, names):
         return LocalConflict("eligibility_basis", "manifest_differs", fact)
-    is_reported = all(place in task.envelopes for place in needed(task))
+    is_reported = all(source_key in task.envelopes for source_key in needed(task))
     if disposition["result"]["state"] == "failed" and not (charge_failed and is_reported):
         return _basis(task, [], "attempt_failed", {})
     if not is_reported:
@@ -102,8 +102,8 @@ def needed(task: Task) -> list[tuple[str, str, str]]:
 def decide_from_usage(task: Task, bodies: Sequence[Document]) -> LocalConflict | OwnerConflicting | Waiting | Basis:
     """Decide a successful attempt from the bodies of its usage sources."""
     states: list[str] = []
-    for place, body in zip(needed(task), bodies, strict=True):
-        problem = _check_body(task.envelopes[place]["payload"], body)
+    for source_key, body in zip(needed(task), bodies, strict=True):
+        problem = _check_body(task.envelopes[source_key]["payload"], body)
         if problem is not None:
             return problem
         states.append(body["availabilitySnapshot"]["availability"]["state"])
@@ -111,8 +111,8 @@ def decide_from_usage(task: Task, bodies: Sequence[Document]) -> LocalConflict |
         return Waiting("gateway_usage")
     reason = next((_ABSENT[state] for state in _ABSENT if state in states), None)
     usage = {
-        place[2]: (body["evidence"]["value"], body["evidence"]["unit"])
-        for place, body in zip(needed(task), bodies, strict=True)
+        source_key[2]: (body["evidence"]["value"], body["evidence"]["unit"])
+        for source_key, body in zip(needed(task), bodies, strict=True)
         if reason is None
     }
     return _basis(task, bodies, reason, usage)
@@ -140,7 +140,7 @@ def _check_body(payload: Document, body: Document) -> LocalConflict | OwnerConfl
 
 
 def _basis(task: Task, bodies: Sequence[Document], reason: str | None, usage: Mapping[str, tuple[str, str]]) -> Basis:
-    payloads = [task.envelopes[place]["payload"] for place in needed(task)] if bodies else []
+    payloads = [task.envelopes[source_key]["payload"] for source_key in needed(task)] if bodies else []
     document: Document = {
         **quad("executionEligibilityFact", task.work["laneTrigger"]["eligibility"]),
         **quad("attemptExecutionManifest", task.manifest),
@@ -148,8 +148,14 @@ def _basis(task: Task, bodies: Sequence[Document], reason: str | None, usage: Ma
     }
     digest = digest_of(document)
     decision = {"state": "billable"} if reason is None else {"state": "not_billable", "reasonCode": reason}
-    places = needed(task) if bodies else []
-    return Basis(document, digest, decision, usage, [_validation(task.envelopes[place], digest) for place in places])
+    source_keys = needed(task) if bodies else []
+    return Basis(
+        document,
+        digest,
+        decision,
+        usage,
+        [_validation(task.envelopes[source_key], digest) for source_key in source_keys],
+    )
 
 
 def _usage_item(payload: Document, body: Document) -> Document:

@@ -42,7 +42,7 @@ class EligibilityEvaluator:
         return [found[at] for at in range(len(tasks))]
 
     def _usage(self, tasks: Sequence[Task]) -> list[Any]:
-        wanted = [[task.envelopes[place] for place in eligibility.needed(task)] for task in tasks]
+        wanted = [[task.envelopes[source_key] for source_key in eligibility.needed(task)] for task in tasks]
         events = [event for several in wanted for event in several]
         answers = iter(
             _ask(lambda: self._owners.source_events(events, ("eligibility_basis", "eligibility_basis")), len(events))

@@ -73,8 +73,10 @@ class LaneRound(Round):
         for item, (watermarks, row, work) in zip(known, rows, strict=True):
             envelope = read(item.envelope)
             source = lanes.source_of(envelope)
-            place = (envelope["payload"]["executionAttemptId"], *map(str, lanes.lane_of(source).values()))
-            lane = found.setdefault(place, Lane([lanes.watermark_of(mark) for mark in watermarks], row, work))
+            lane_key = (envelope["payload"]["executionAttemptId"], *map(str, lanes.lane_of(source).values()))
+            lane = found.setdefault(
+                lane_key, Lane([lanes.watermark_of(watermark) for watermark in watermarks], row, work)
+            )
             self._inputs[item.received.event_id] = Input(envelope, item.envelope, source, lane)
 
     def input(self, event_id: UUID) -> Input:
@@ -87,7 +89,10 @@ class LaneRound(Round):
         state = encode(made.state)
         self._advances.append(store.Advanced(event.data, made.work.data, state, superseded, made.expected_revision))
         lane, revision = event.lane, made.expected_revision + 1
-        lane.watermarks = [*(mark for mark in lane.watermarks if mark.place != event.source.place), event.source]
+        lane.watermarks = [
+            *(watermark for watermark in lane.watermarks if watermark.key != event.source.key),
+            event.source,
+        ]
         lane.row = row = {
             "fence_revision": revision,
             "latest_work_generation": revision,

@@ -47,7 +47,7 @@ class Source:
     event_id: str
 
     @property
-    def place(self) -> tuple[str, str, str]:
+    def key(self) -> tuple[str, str, str]:
         """The key of this source within its attempt."""
         return self.kind, self.gateway_deployment_id, self.dimension_key
 
@@ -112,7 +112,7 @@ def observe(source: Source, watermarks: Sequence[Source]) -> Outcome:
     Raises:
         OwnerConflict: the watermark has the same version from another event or with another digest.
     """
-    known = next((mark for mark in watermarks if mark.place == source.place), None)
+    known = next((watermark for watermark in watermarks if watermark.key == source.key), None)
     if known is None or known.state_version < source.state_version:
         return "advanced"
     if known.state_version == source.state_version and known != source:
@@ -131,7 +131,7 @@ def trigger_of(lane: Mapping[str, Any], sources: Sequence[Source]) -> Document:
             "sourceEventId": cost.event_id,
         }
     eligibility = next((one for one in sources if one.kind == ELIGIBILITY_SOURCE), None)
-    usage = sorted((one for one in sources if one.kind == USAGE_SOURCE), key=lambda one: one.place)
+    usage = sorted((one for one in sources if one.kind == USAGE_SOURCE), key=lambda one: one.key)
     return {
         "eligibility": {"state": "none"}
         if eligibility is None
@@ -163,19 +163,19 @@ def advance(
 ) -> Advance:
     """Build the next generation of a lane for this event."""
     generation = 1 if lane is None else lane["latest_work_generation"] + 1
-    sources = [*(mark for mark in watermarks if mark.place != source.place), source]
-    place, attempt = lane_of(source), manifest["executionAttemptId"]
-    trigger = trigger_of(place, sources)
+    sources = [*(watermark for watermark in watermarks if watermark.key != source.key), source]
+    lane_fields, attempt = lane_of(source), manifest["executionAttemptId"]
+    trigger = trigger_of(lane_fields, sources)
     digest = digest_of(trigger)
     work = seal(
         MeteringInputWork,
         {
             **part(manifest, TENANT),
-            "meteringInputWorkRef": det("metering_work", attempt, place, generation),
-            "meteringInputWorkOperationId": det("metering_input_work", attempt, place, generation, digest),
+            "meteringInputWorkRef": det("metering_work", attempt, lane_fields, generation),
+            "meteringInputWorkOperationId": det("metering_input_work", attempt, lane_fields, generation, digest),
             "executionAttemptId": attempt,
             "workGeneration": generation,
-            "lane": place,
+            "lane": lane_fields,
             "laneTrigger": trigger,
             "laneTriggerDigestAlgorithmVersion": ALGORITHM,
             "laneTriggerDigest": digest,

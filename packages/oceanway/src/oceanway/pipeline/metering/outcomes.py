@@ -39,8 +39,8 @@ def task_of(claim: Claim) -> Task:
         envelope = read(data)
         payload = envelope["payload"]
         kind = payload.get("providerEvidenceKind", "execution_eligibility")
-        place = (kind, payload.get("gatewayDeploymentId", ""), payload.get("evidenceDimensionKey", ""))
-        envelopes[place] = envelope
+        source_key = (kind, payload.get("gatewayDeploymentId", ""), payload.get("evidenceDimensionKey", ""))
+        envelopes[source_key] = envelope
     pointers = {row["snapshot"]["chargeDimensionKey"]: row for row in claim.pointers}
     return Task(read(claim.work), read(claim.manifest), envelopes, pointers, claim.attempt_number, claim.fencing_token)
 

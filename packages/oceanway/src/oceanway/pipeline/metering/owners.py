@@ -126,11 +126,11 @@ class Owners:
         """Return a validation receipt for each request, in order, with one call for each of the two purposes."""
         found: dict[int, Sealed | Refused] = {}
         for is_route in (False, True):
-            places = [at for at, one in enumerate(validations) if (one.purpose == ROUTE) is is_route]
-            if not places:
+            positions = [at for at, one in enumerate(validations) if (one.purpose == ROUTE) is is_route]
+            if not positions:
                 continue
-            asked = [validations[at] for at in places]
-            for at, answer in zip(places, self._validated(asked, is_route=is_route), strict=True):
+            asked = [validations[at] for at in positions]
+            for at, answer in zip(positions, self._validated(asked, is_route=is_route), strict=True):
                 found[at] = _receipt(validations[at], answer)
         return [found[at] for at in range(len(validations))]
 

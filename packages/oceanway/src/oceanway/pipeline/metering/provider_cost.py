@@ -17,7 +17,7 @@ from oceanway.pipeline.metering.outcomes import LocalConflict, Processed, Task, 
 AVAILABILITY: Final = "metering_availability_validation"
 ROUTE: Final = "metering_route_validation"
 
-_PLACE: Final = ("executionAttemptId", "gatewayDeploymentId", "sourceEvidenceDimensionKey")
+_KEY_FIELDS: Final = ("executionAttemptId", "gatewayDeploymentId", "sourceEvidenceDimensionKey")
 _WITHOUT_FACT: Final = {
     "pending": "waiting_for_evidence",
     "not_reported": "no_cost_evidence",
@@ -69,7 +69,7 @@ def _candidate(task: Task, body: Document, availability: Document, event: Docume
     if binding["currency"] != evidence["currency"]:
         return LocalConflict("provider_cost_normalization", "currency_differs", evidence)
     fields = {
-        **part(task.work["lane"], _PLACE),
+        **part(task.work["lane"], _KEY_FIELDS),
         "executionAttemptId": task.work["executionAttemptId"],
         "amount": evidence["value"],
         "currency": evidence["currency"],
@@ -98,10 +98,10 @@ def _validation(purpose: str, event: Document, subject: Document, digest: str, v
 def process(task: Task, candidate: Candidate, receipts: Sequence[Sealed], now: str) -> Processed:
     """Build the cost fact and its processing fact from the two receipts."""
     evidence = candidate.fields["gatewayEvidenceRef"]
-    place = [candidate.fields[name] for name in _PLACE]
+    key = [candidate.fields[name] for name in _KEY_FIELDS]
     fact = seal(
         ProviderCostFact,
-        {**candidate.fields, "providerCostFactRef": det("provider_cost_fact", *place, evidence), "factedAt": now},
+        {**candidate.fields, "providerCostFactRef": det("provider_cost_fact", *key, evidence), "factedAt": now},
     )
     availability, route = receipts
     outcome = {
@@ -122,7 +122,7 @@ def processing_of(task: Task, outcome: Mapping[str, Any], now: str) -> Sealed:
         "providerCostAvailabilityProcessingRef": det("provider_cost_processing", task.ref),
         **quad("meteringInputWork", work),
         **part(work, ("meteringInputWorkOperationId", "workGeneration", "executionAttemptId")),
-        **part(work["lane"], _PLACE),
+        **part(work["lane"], _KEY_FIELDS),
         **quad("costAvailability", trigger),
         "costAvailabilityStateVersion": trigger["costAvailabilityStateVersion"],
         "outcome": dict(outcome),

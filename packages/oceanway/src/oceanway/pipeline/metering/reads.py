@@ -90,14 +90,14 @@ def _validations(
         with durable_read(pool) as connection:
             standing = store_reads.current(connection, dimensions)
             found = [_refusal(one, *row) for one, row in zip(asked, standing, strict=True)]
-            places = [at for at, one in enumerate(found) if one is None]
-            made = [_receipt(operation.purpose, asked[at]) for at in places]
+            positions = [at for at, one in enumerate(found) if one is None]
+            made = [_receipt(operation.purpose, asked[at]) for at in positions]
             issued = store_reads.issue(
-                connection, dimensions=[dimensions[at] for at in places], documents=[one.data for one in made]
+                connection, dimensions=[dimensions[at] for at in positions], documents=[one.data for one in made]
             )
-            moved = [at for at, receipt in zip(places, issued, strict=True) if receipt is None]
+            moved = [at for at, receipt in zip(positions, issued, strict=True) if receipt is None]
             again = dict(zip(moved, store_reads.current(connection, [dimensions[at] for at in moved]), strict=True))
-        for at, receipt in zip(places, issued, strict=True):
+        for at, receipt in zip(positions, issued, strict=True):
             if receipt is not None:
                 found[at] = {"result": "current", "receipt": read(receipt)}
             else:  # the input changed between the two statements

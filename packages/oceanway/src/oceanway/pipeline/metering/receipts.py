@@ -54,10 +54,12 @@ def receipt_of(
 
 def frozen_lane(source: Source, row: Mapping[str, Any]) -> Document:
     """Convert a lane's row to the form that a receipt records."""
-    place = lane_of(source)
-    prefix, work = ("providerCost", "ProviderCostWork") if place["kind"] == COST else ("eligibility", "EligibilityWork")
+    lane_fields = lane_of(source)
+    prefix, work = (
+        ("providerCost", "ProviderCostWork") if lane_fields["kind"] == COST else ("eligibility", "EligibilityWork")
+    )
     return {
-        **place,
+        **lane_fields,
         f"{prefix}FenceRevision": row["fence_revision"],
         f"latest{work}Generation": row["latest_work_generation"],
         f"{prefix}TriggerDigestAlgorithmVersion": row["trigger_algorithm"],

@@ -115,8 +115,13 @@ class Handlers:
     ) -> None:
         """Record a run's finalization, which starts the causal chain of its transitions (CASE-31)."""
         for one in event.dimensions:
-            place = (event.billing_reservation_id, one.run_step_id, one.execution_attempt_id, one.charge_dimension_key)
-            if one.settlement_dimension_id != settlement_dimension_id(*place):
+            dimension_key = (
+                event.billing_reservation_id,
+                one.run_step_id,
+                one.execution_attempt_id,
+                one.charge_dimension_key,
+            )
+            if one.settlement_dimension_id != settlement_dimension_id(*dimension_key):
                 raise refuse("the dimension ID does not match the one derived from its key fields")
         with refusing():
             store.finalization_committed(transaction, version=self._version, envelope=context.envelope)

@@ -15,7 +15,7 @@ from pydantic import Field, ValidationError
 from oceanway.contracts.base import Contract
 from oceanway.contracts.reads import ReadOperation
 from seapost.errors import ContractError
-from seapost.internal import TOKEN_LENGTH_MAX, Bindings, Limits, parse, refusal, write_plain
+from seapost.internal import TOKEN_LENGTH_MAX, Bindings, DocumentLimits, parse, refusal, write_plain
 from seapost.transport import TokenSigner
 
 PROTOCOL: Final = "oceanway.read.v1"
@@ -110,5 +110,5 @@ def decode_response[A: Contract, R: Contract](operation: ReadOperation[A, R], bo
     return [operation.answer.decode(answer) for answer in response.answers]
 
 
-def _limits(bytes_max: int, string_max: int) -> Limits:
-    return Limits(bytes_max=bytes_max, depth_max=4, items_max=4 * ITEMS_MAX, string_max=string_max)
+def _limits(bytes_max: int, string_max: int) -> DocumentLimits:
+    return DocumentLimits(bytes_max=bytes_max, depth_max=4, items_max=4 * ITEMS_MAX, string_max=string_max)

@@ -63,10 +63,10 @@ def labels(usage: Mapping[str, Any]) -> dict[str, Any]:
 def _streamed(events: Sequence[object]) -> list[object]:
     """The output items that OpenAI's stream finished, each once."""
     done: dict[object, object] = {}
-    for place, event in enumerate(events):
+    for position, event in enumerate(events):
         if member(event, "type") == "response.output_item.done":
             item = member(event, "item")
-            done[member(event, "output_index"), member(item, "id") or place] = item
+            done[member(event, "output_index"), member(item, "id") or position] = item
     return list(done.values())
 
 

@@ -36,7 +36,7 @@ def usage_of(reported: object) -> object:
     """
     is_stream = isinstance(reported, list | tuple)
     events = [frameworks.as_response(one) for one in cast("Sequence[object]", reported if is_stream else [reported])]
-    usages = {place: found for place, event in enumerate(events) if (found := _find(event))}
+    usages = {position: found for position, event in enumerate(events) if (found := _find(event))}
     result = batches.result_of(events[0]) if events else None
     if result and len(events) > 1:
         raise InvalidValue("usage", whole.SEVERAL)

@@ -64,11 +64,11 @@ def _require_one_beginning(chunks: Sequence[object]) -> None:
         for one in items(chunk, "choices"):
             choices.setdefault(member(one, "index") or 0, []).append((member(chunk, "id"), member(one, "delta")))
     for deltas in choices.values():
-        outputs = [place for place, (_, delta) in enumerate(deltas) if _has_output(delta)]
-        is_repeated = all(member(deltas[place][1], "role") for place in outputs)
-        for place in range(outputs[0] + 1, outputs[-1] + 1) if outputs else ():
-            name, delta = deltas[place]
-            if not member(delta, "role") or (name and name == deltas[place - 1][0]):
+        outputs = [position for position, (_, delta) in enumerate(deltas) if _has_output(delta)]
+        is_repeated = all(member(deltas[position][1], "role") for position in outputs)
+        for position in range(outputs[0] + 1, outputs[-1] + 1) if outputs else ():
+            name, delta = deltas[position]
+            if not member(delta, "role") or (name and name == deltas[position - 1][0]):
                 continue
             if is_repeated:
                 is_again = not _has_output(delta) and outputs[0] > 0
@@ -124,7 +124,7 @@ def _require_gemini(events: Sequence[object], last: int) -> None:
         is_continued = any(member(one, "model_turn", "modelTurn") for one in live[last + 1 :])
         if is_continued or sum(one is not None for one in usages) > 1:  # each turn has its own counts
             raise InvalidValue("usage", SEVERAL)
-    end = next((place for place, event in enumerate(events) if _is_finished(event)), None)
+    end = next((position for position, event in enumerate(events) if _is_finished(event)), None)
     if end is None and usages[last] is not None and items(events[last], "candidates"):
         raise InvalidValue("usage", _CUT.format("the event with a finish reason"))
     prompts = {member(one, "prompt_token_count", "promptTokenCount") for one in usages[end:]}

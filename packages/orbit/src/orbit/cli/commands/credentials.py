@@ -18,11 +18,11 @@ from orbit.cli.options import (
     NamespaceOption,
     OwnResultsOfOption,
     SomeNamespaceOption,
-    reaches_of,
+    visibilities_of,
 )
 from orbit.cli.reporting import report_list
 from orbit.model.limits import OPEN_TASKS_MAX
-from orbit.model.states import Reach
+from orbit.model.states import Visibility
 from orbit.store import operator
 from seapost.internal import Output
 
@@ -64,7 +64,7 @@ def bootstrap(
     shown only once. On a queue that several applications share, give --own-results or --all-results.
     """
     del as_json
-    reach = _reach(own_results=own_results, all_results=all_results)
+    visibility = _visibility(own_results=own_results, all_results=all_results)
     return _show_once(
         asyncio.run(
             changed(
@@ -77,7 +77,7 @@ def bootstrap(
                     credential_name=credential_name,
                     max_open_tasks=max_open_tasks,
                     event_access=event_access,
-                    reach=reach,
+                    visibility=visibility,
                 ),
             )
         )
@@ -115,7 +115,7 @@ def issue(
     submits and works, needs --own-results or --all-results. Output is always JSON. The token is shown only once.
     """
     del as_json
-    reach = _reach(own_results=own_results, all_results=all_results)
+    visibility = _visibility(own_results=own_results, all_results=all_results)
     if all_queues is bool(queue):
         raise typer.BadParameter("exactly one of --queue and --all-queues is required")
     return _show_once(
@@ -130,7 +130,7 @@ def issue(
                     actions=action,
                     queues=None if all_queues else queue,
                     expires_in_seconds=expires_in,
-                    reach=reach,
+                    visibility=visibility,
                 ),
             )
         )
@@ -150,9 +150,9 @@ def state_reach(
     --all-results applies to credentials that subscribe, or both submit and work. --own-results applies to all except
     those that only work. It is permanent, and withdraws other applications' results that wait for their subscriptions.
     """
-    if not (reaches := reaches_of(all_results, own_results)):
+    if not (visibilities := visibilities_of(all_results, own_results)):
         raise typer.BadParameter("--all-results or --own-results is required")
-    found = asyncio.run(changed(dsn, lambda database: operator.state_reach(database, namespace, reaches)))
+    found = asyncio.run(changed(dsn, lambda database: operator.state_visibility(database, namespace, visibilities)))
     Output(as_json=as_json).emit({"credentials": found}, f"{len(found)} credentials changed")
     return ExitCode.DONE
 
@@ -211,7 +211,7 @@ def revoke(credential: CredentialArgument, dsn: DsnOption = None, as_json: JsonO
     return ExitCode.DONE
 
 
-def _reach(*, own_results: bool, all_results: bool) -> Reach | None:
+def _visibility(*, own_results: bool, all_results: bool) -> Visibility | None:
     if own_results and all_results:
         raise typer.BadParameter("--own-results and --all-results exclude each other")
     return "own" if own_results else "all" if all_results else None

@@ -6,7 +6,7 @@ from typing import Annotated
 import typer
 
 from orbit.cli.exit_codes import ExitCode
-from orbit.cli.options import AllResultsOfOption, DsnOption, JsonOption, OwnResultsOfOption, dsn_of, reaches_of
+from orbit.cli.options import AllResultsOfOption, DsnOption, JsonOption, OwnResultsOfOption, dsn_of, visibilities_of
 from orbit.store import migrations, unstated
 from orbit.store.migrations import MigrationState, MigrationStatus, Resolution
 from orbit.store.schema import orbit_tree
@@ -43,7 +43,7 @@ def up(
     """
     output = Output(as_json=as_json)
     address = dsn_of(dsn)
-    answers = unstated.ask(address, reaches_of(all_results, own_results))
+    answers = unstated.ask(address, visibilities_of(all_results, own_results))
     with output.progress("migrating"):
         report = migrations.up(address, allow_active_writers=allow_active_writers, roles=roles, post=post)
         unstated.store(address, answers)

@@ -11,7 +11,7 @@ from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.server.http.answering import ok, problem_members
 from orbit.server.http.body import read_body
-from orbit.server.http.calls import read_caller
+from orbit.server.http.parsing import read_caller
 from orbit.store.answer import Answer
 from orbit.store.tasks import Confirmation, Rerun, Submission
 from orbit.tasks.service import Tasks

@@ -8,10 +8,10 @@ from orbit.access.token import TokenDigest
 from orbit.model.errors import OrbitError
 from orbit.model.states import DeliveryState, SubscriptionStatus
 from orbit.server.http.answering import answered, ok, path_id
-from orbit.server.http.calls import read_caller, read_keyed_call
 from orbit.server.http.cursors import CursorScope, read_sequence_key, read_time_key
 from orbit.server.http.headers import bearer
 from orbit.server.http.operations import SUBSCRIPTIONS
+from orbit.server.http.parsing import parse_keyed_request, read_caller
 from orbit.server.http.query import Query, read_choices, read_cursor, read_limit, read_name, read_query
 from orbit.store.subscriptions import StatusChange
 from orbit.subscriptions.service import Page, Subscriptions
@@ -30,10 +30,10 @@ class SubscriptionEndpoints:
 
     async def create(self, request: Request) -> Response:
         """Create a subscription."""
-        call = await read_keyed_call(request, bodies.SubscriptionCreate)
-        body = call.body
+        parsed = await parse_keyed_request(request, bodies.SubscriptionCreate)
+        body = parsed.body
         answer = await self._subscriptions.create(
-            call.token,
+            parsed.token,
             name=body.name,
             queue=body.queue,
             types=body.types,
@@ -41,7 +41,7 @@ class SubscriptionEndpoints:
             max_pending=body.max_pending,
             max_attempts=body.max_attempts,
             exist_ok=bool(body.exist_ok),
-            **call.identity,
+            **parsed.identity,
         )
         return answered(answer, SUBSCRIPTIONS, "subscription_id")
 
@@ -70,41 +70,47 @@ class SubscriptionEndpoints:
 
     async def pause(self, request: Request) -> Response:
         """Pause a subscription."""
-        call = await read_keyed_call(request, bodies.SubscriptionChange)
+        parsed = await parse_keyed_request(request, bodies.SubscriptionChange)
         answer = await self._subscriptions.pause(
-            call.token,
+            parsed.token,
             subscription_id=path_id(request, "subscription_id"),
-            expected_revision=call.body.expected_revision,
-            reason=call.body.reason,
-            **call.identity,
+            expected_revision=parsed.body.expected_revision,
+            reason=parsed.body.reason,
+            **parsed.identity,
         )
         return answered(answer)
 
     async def resume(self, request: Request) -> Response:
         """Resume a subscription."""
-        call = await read_keyed_call(request, bodies.SubscriptionChange)
+        parsed = await parse_keyed_request(request, bodies.SubscriptionChange)
         answer = await self._subscriptions.resume(
-            call.token,
+            parsed.token,
             subscription_id=path_id(request, "subscription_id"),
-            expected_revision=call.body.expected_revision,
-            reason=call.body.reason,
-            **call.identity,
+            expected_revision=parsed.body.expected_revision,
+            reason=parsed.body.reason,
+            **parsed.identity,
         )
         return answered(answer)
 
     async def close(self, request: Request) -> Response:
         """Close a subscription permanently (P6-09)."""
-        call = await read_keyed_call(request, administration.SubscriptionClose)
-        body = call.body
-        change = StatusChange(path_id(request, "subscription_id"), body.expected_revision, body.reason, **call.identity)
-        return answered(await self._subscriptions.close(call.token, change, discard=bool(body.discard)))
+        parsed = await parse_keyed_request(request, administration.SubscriptionClose)
+        body = parsed.body
+        change = StatusChange(
+            path_id(request, "subscription_id"), body.expected_revision, body.reason, **parsed.identity
+        )
+        return answered(await self._subscriptions.close(parsed.token, change, discard=bool(body.discard)))
 
     async def rebind(self, request: Request) -> Response:
         """Give a subscription to another credential (P6-07)."""
-        call = await read_keyed_call(request, administration.SubscriptionRebind)
-        body = call.body
-        change = StatusChange(path_id(request, "subscription_id"), body.expected_revision, body.reason, **call.identity)
-        return answered(await self._subscriptions.rebind(call.token, change, new_credential_id=body.new_credential_id))
+        parsed = await parse_keyed_request(request, administration.SubscriptionRebind)
+        body = parsed.body
+        change = StatusChange(
+            path_id(request, "subscription_id"), body.expected_revision, body.reason, **parsed.identity
+        )
+        return answered(
+            await self._subscriptions.rebind(parsed.token, change, new_credential_id=body.new_credential_id)
+        )
 
     async def list_deliveries(self, request: Request) -> Response:
         """List deliveries by sequence."""
@@ -130,15 +136,15 @@ class SubscriptionEndpoints:
 
     async def retry(self, request: Request) -> Response:
         """Add to the budget of a delivery."""
-        call = await read_keyed_call(request, bodies.DeliveryRetry)
+        parsed = await parse_keyed_request(request, bodies.DeliveryRetry)
         answer = await self._subscriptions.retry(
-            call.token,
+            parsed.token,
             subscription_id=path_id(request, "subscription_id"),
             delivery_id=path_id(request, "delivery_id"),
-            expected_revision=call.body.expected_revision,
-            reason=call.body.reason,
-            additional_attempts=call.body.additional_attempts,
-            **call.identity,
+            expected_revision=parsed.body.expected_revision,
+            reason=parsed.body.reason,
+            additional_attempts=parsed.body.additional_attempts,
+            **parsed.identity,
         )
         return answered(answer)
 

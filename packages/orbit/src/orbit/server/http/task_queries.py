@@ -9,9 +9,9 @@ from fastapi import Request, Response
 from orbit.model.errors import OrbitError
 from orbit.model.states import TaskState
 from orbit.server.http.answering import ok, path_id
-from orbit.server.http.calls import read_caller
 from orbit.server.http.cursors import CursorScope, read_time_key
 from orbit.server.http.headers import bearer
+from orbit.server.http.parsing import read_caller
 from orbit.server.http.query import read_choices, read_cursor, read_limit, read_name, read_query
 from orbit.server.http.subscriptions import page_response
 from orbit.store import task_queries as store

@@ -8,7 +8,7 @@ from orbit.access.token import secret_digest
 from orbit.model.codes import ErrorCode
 from orbit.model.errors import OrbitError
 from orbit.server.http.answering import IS_IDLE, answered, ok, path_id
-from orbit.server.http.calls import read_call, read_caller, read_keyed_call
+from orbit.server.http.parsing import parse_keyed_request, parse_request, read_caller
 from orbit.store.tasks import Rerun
 from orbit.tasks.service import Tasks
 from orbit.wire import bodies
@@ -25,23 +25,23 @@ class TaskEndpoints:
 
     async def submit(self, request: Request) -> Response:
         """Submit a task."""
-        call = await read_keyed_call(request, bodies.TaskSubmit)
+        parsed = await parse_keyed_request(request, bodies.TaskSubmit)
         submit = partial(
             self._tasks.submit,
-            call.token,
-            queue=call.body.queue,
-            input_json=call.body.input,
-            effect_policy=call.body.effect_policy,
-            max_attempts=call.body.max_attempts,
-            start_at=call.body.start_time,
-            **call.identity,
+            parsed.token,
+            queue=parsed.body.queue,
+            input_json=parsed.body.input,
+            effect_policy=parsed.body.effect_policy,
+            max_attempts=parsed.body.max_attempts,
+            start_at=parsed.body.start_time,
+            **parsed.identity,
         )
         try:
             answer = await submit()
         except OrbitError as error:
             if error.code is not ErrorCode.IDEMPOTENCY_CONFLICT:
                 raise
-            answer = await submit(request_sha256=call.given.equivalent_fingerprint)
+            answer = await submit(request_sha256=parsed.given.equivalent_fingerprint)
         return answered(answer, TASKS, "task_id")
 
     async def get(self, request: Request) -> Response:
@@ -51,66 +51,68 @@ class TaskEndpoints:
 
     async def cancel(self, request: Request) -> Response:
         """Cancel a task."""
-        call = await read_keyed_call(request, bodies.TaskCancel)
+        parsed = await parse_keyed_request(request, bodies.TaskCancel)
         answer = await self._tasks.cancel(
-            call.token,
+            parsed.token,
             task_id=path_id(request, "task_id"),
-            expected_revision=call.body.expected_revision,
-            reason=call.body.reason,
-            **call.identity,
+            expected_revision=parsed.body.expected_revision,
+            reason=parsed.body.reason,
+            **parsed.identity,
         )
         return answered(answer)
 
     async def resolve(self, request: Request) -> Response:
         """Give a task in review its authoritative result."""
-        call = await read_keyed_call(request, bodies.TaskResolve)
+        parsed = await parse_keyed_request(request, bodies.TaskResolve)
         answer = await self._tasks.resolve(
-            call.token,
+            parsed.token,
             task_id=path_id(request, "task_id"),
-            expected_revision=call.body.expected_revision,
-            outcome=call.body.outcome,
-            result_json=call.body.result,
-            result_given="result" in call.body.model_fields_set,
-            reason=call.body.reason,
-            **call.identity,
+            expected_revision=parsed.body.expected_revision,
+            outcome=parsed.body.outcome,
+            result_json=parsed.body.result,
+            result_given="result" in parsed.body.model_fields_set,
+            reason=parsed.body.reason,
+            **parsed.identity,
         )
         return answered(answer)
 
     async def rerun(self, request: Request) -> Response:
         """Queue a task again."""
-        call = await read_keyed_call(request, bodies.TaskRerun)
-        order = Rerun(path_id(request, "task_id"), call.body.expected_revision, call.body.reason, **call.identity)
-        return answered(await self._tasks.rerun(call.token, order))
+        parsed = await parse_keyed_request(request, bodies.TaskRerun)
+        order = Rerun(path_id(request, "task_id"), parsed.body.expected_revision, parsed.body.reason, **parsed.identity)
+        return answered(await self._tasks.rerun(parsed.token, order))
 
     async def claim(self, request: Request) -> Response:
         """Claim tasks for a worker."""
-        call = await read_call(request, bodies.WorkerClaim)
-        body = call.body
-        claimed = await self._tasks.claim(call.token, queue=body.queue, worker_id=body.worker_id, maximum=body.max or 1)
+        parsed = await parse_request(request, bodies.WorkerClaim)
+        body = parsed.body
+        claimed = await self._tasks.claim(
+            parsed.token, queue=body.queue, worker_id=body.worker_id, maximum=body.max or 1
+        )
         request.scope[IS_IDLE] = claimed.startswith('{"items":[]')
         return ok(claimed)
 
     async def heartbeat(self, request: Request) -> Response:
         """Renew an attempt's lease."""
-        call = await read_call(request, bodies.AttemptHeartbeat)
+        parsed = await parse_request(request, bodies.AttemptHeartbeat)
         expires_at = await self._tasks.heartbeat(
-            call.token,
+            parsed.token,
             attempt_id=path_id(request, "attempt_id"),
-            secret_sha256=secret_digest(call.body.lease_secret),
-            progress_json=call.body.progress,
+            secret_sha256=secret_digest(parsed.body.lease_secret),
+            progress_json=parsed.body.progress,
         )
         return ok(f'{{"lease_expires_at":"{time_text(expires_at)}"}}')
 
     async def confirm(self, request: Request) -> Response:
         """Confirm the result of an attempt."""
-        call = await read_call(request, bodies.AttemptConfirm)
+        parsed = await parse_request(request, bodies.AttemptConfirm)
         answer = await self._tasks.confirm(
-            call.token,
+            parsed.token,
             attempt_id=path_id(request, "attempt_id"),
-            secret_sha256=secret_digest(call.body.lease_secret),
-            outcome=call.body.outcome,
-            effect=call.body.effect or "none",
-            retryable=bool(call.body.retryable),
-            result_json=call.body.result,
+            secret_sha256=secret_digest(parsed.body.lease_secret),
+            outcome=parsed.body.outcome,
+            effect=parsed.body.effect or "none",
+            retryable=bool(parsed.body.retryable),
+            result_json=parsed.body.result,
         )
         return answered(answer)

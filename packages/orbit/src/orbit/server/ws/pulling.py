@@ -97,7 +97,7 @@ class Puller:
                 acks=acks,
             )
 
-        async with connection.turn:
+        async with connection.lock:
             claim = await self._settler.settle_and_claim(lease)
             self._bounds.claimed(claim)
         return claim, [proof for proof, _ in secrets]

@@ -130,9 +130,9 @@ def _request_id(members: dict[str, Any]) -> str | None:
 def _first_reason(error: ValidationError) -> str:
     """Describe the first error by field and rule, never by value, which may be a secret."""
     first = error.errors(include_url=False, include_input=False, include_context=False)[0]
-    place = ".".join(str(step) for step in first["loc"])
+    location = ".".join(str(step) for step in first["loc"])
     # An unknown field name is client text and is not echoed. `type` is the violated rule; `loc` starts with the frame
     # type.
     if first["type"] == "extra_forbidden":
         return "the frame has an unknown field"
-    return f"{place}: {first['type'].replace('_', ' ')}" if place else first["type"].replace("_", " ")
+    return f"{location}: {first['type'].replace('_', ' ')}" if location else first["type"].replace("_", " ")

@@ -165,7 +165,7 @@ class Session:
             with self._denied.watching(lambda: (self._token.sha256, connection.subscription_id), suspected.set):
                 await suspected.wait()
             try:
-                async with connection.turn:
+                async with connection.lock:
                     await self._subscriptions.hello(self._token, subscription_id=connection.subscription_id)
             except OrbitError as error:
                 if error.code not in {ErrorCode.SERVICE_BUSY, ErrorCode.SERVICE_NOT_READY}:

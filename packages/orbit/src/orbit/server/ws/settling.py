@@ -65,7 +65,7 @@ class Settler:
     async def _settle(self) -> None:
         await asyncio.sleep(0)  # a pull that arrived with the ACKs takes the lock first
         while self._waiting:
-            async with self._connection.turn:
+            async with self._connection.lock:
                 while self._waiting:
                     await self._settle_next()
 

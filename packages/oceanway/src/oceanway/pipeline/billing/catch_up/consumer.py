@@ -33,7 +33,7 @@ from oceanway.contracts.receipts.catch_up import (
 )
 from oceanway.contracts.receipts.registry import RECEIPTS
 from oceanway.pipeline.billing.catch_up.documents import (
-    PLACE,
+    DIMENSION_FIELDS,
     SUBJECT,
     optional,
     reopening_work,
@@ -188,7 +188,7 @@ def _catch_up(
     assert before is not None  # noqa: S101 - the lock call returns it for every finalized reservation
     generation: int = before["latestWorkGeneration"] + 1
     work = reopening_work(
-        {name: getattr(event, name) for name in (*SUBJECT.values(), *PLACE.values())},
+        {name: getattr(event, name) for name in (*SUBJECT.values(), *DIMENSION_FIELDS.values())},
         generation=generation,
         evaluated=optional(before["lastEvaluatedInput"]),
         target=_quint(event),
@@ -218,7 +218,7 @@ def _receipt(
 ) -> BillingSettlementCatchUpConsumerReceipt:
     return BillingSettlementCatchUpConsumerReceipt.assemble(
         **context.common,
-        **{name: getattr(event, name) for name in (*SUBJECT.values(), *PLACE.values())},
+        **{name: getattr(event, name) for name in (*SUBJECT.values(), *DIMENSION_FIELDS.values())},
         settlement_economic_identity=event.settlement_economic_identity,
         event_settlement_input=_quint(event),
         outcome=outcome,

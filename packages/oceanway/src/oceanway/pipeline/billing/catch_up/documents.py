@@ -42,7 +42,7 @@ SUBJECT: Final = {
 }
 """The fields that identify a reservation: wire name to Python name."""
 
-PLACE: Final = {
+DIMENSION_FIELDS: Final = {
     "runStepId": "run_step_id",
     "executionAttemptId": "execution_attempt_id",
     "chargeDimensionKey": "charge_dimension_key",
@@ -86,17 +86,17 @@ def opening_works(subject: Json, dimensions: Sequence[OpenedDimension], *, creat
     opening = Opening([], [])
     owner = {python: subject.get(wire) for wire, python in SUBJECT.items()}
     for one in dimensions:
-        place = {name: getattr(one, name) for name in PLACE.values()}
+        dimension = {name: getattr(one, name) for name in DIMENSION_FIELDS.values()}
         target = quint_of_item(one.input)
         evaluated = Absent() if one.amount is None else present(target)
         work = _work(
-            {**owner, **place}, generation=1, evaluated=evaluated, target=target, revision=0, created_at=created_at
+            {**owner, **dimension}, generation=1, evaluated=evaluated, target=target, revision=0, created_at=created_at
         )
         opening.works.append(work.canonical())
         opening.dimension_states.append(
             {
                 "settlementDimensionId": work.settlement_dimension_id,
-                **{wire: place[python] for wire, python in PLACE.items()},
+                **{wire: dimension[python] for wire, python in DIMENSION_FIELDS.items()},
                 "settledAmount": text(one.amount or Decimal(0)),
                 "lastEvaluatedInput": evaluated.to_json(),
             }
@@ -133,7 +133,7 @@ def successor_work(
         state_revision: the dimension's revision after the evaluation.
     """
     target = work.basis.target_input
-    identity = {name: getattr(work, name) for name in (*SUBJECT.values(), *PLACE.values())}
+    identity = {name: getattr(work, name) for name in (*SUBJECT.values(), *DIMENSION_FIELDS.values())}
     return _work(
         identity,
         generation=work.work_generation + 1,

@@ -41,7 +41,7 @@ from oceanway.contracts.works.catch_up import (
     CauseSettlementInputOwnerConflict,
 )
 from oceanway.pipeline.billing.catch_up.documents import (
-    PLACE,
+    DIMENSION_FIELDS,
     SUBJECT,
     Attempt,
     caught_up_finish,
@@ -60,7 +60,7 @@ from oceanway.pipeline.works.loop import Later
 if TYPE_CHECKING:
     from oceanway.pipeline.reads.client import Reader
 
-_IDENTITY: Final = (*SUBJECT.values(), *PLACE.values())
+_IDENTITY: Final = (*SUBJECT.values(), *DIMENSION_FIELDS.values())
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,21 +26,21 @@ class InputRound(Round):
     def __init__(self, transaction: Connection[Any], items: Sequence[Arrived]) -> None:
         self._transaction = transaction
         events = [cast("SettlementInputCurrentChanged", item.event) for item in items]
-        places = [(event.billing_reservation_id, event.dimension_id) for event in events]
-        self._locked = dict(zip(places, store.lock(transaction, places), strict=True))
+        keys = [(event.billing_reservation_id, event.dimension_id) for event in events]
+        self._locked = dict(zip(keys, store.lock(transaction, keys), strict=True))
         self._fences: dict[str, FenceState] = {}
         self._changes: dict[str, Advance] = {}
 
     def locked(self, event: SettlementInputCurrentChanged) -> LockedDimension:
         """Return the event's locked rows, read again if an earlier event changed the same dimension."""
-        place = reservation, dimension = event.billing_reservation_id, event.dimension_id
+        key = reservation, dimension = event.billing_reservation_id, event.dimension_id
         if dimension in self._changes:
             self._write()
-            [found] = store.lock(self._transaction, [place])
-            self._locked[place] = found
+            [found] = store.lock(self._transaction, [key])
+            self._locked[key] = found
             if found.fence is not None:
                 self._fences[reservation] = FenceState.of(found.fence)
-        return self._locked[place]
+        return self._locked[key]
 
     def fence(self, event: SettlementInputCurrentChanged) -> FenceState:
         """Return the finalization fence of the event's reservation, after the earlier events."""

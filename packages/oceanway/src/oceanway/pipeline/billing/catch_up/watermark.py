@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 from oceanway.contracts.quints import SettlementInputQuint
-from oceanway.pipeline.billing.catch_up.documents import PLACE, SUBJECT
+from oceanway.pipeline.billing.catch_up.documents import DIMENSION_FIELDS, SUBJECT
 from seapost.model import ErrorCode
 
 if TYPE_CHECKING:
@@ -140,7 +140,10 @@ def _identity_conflict(
     if fence is not None and any(getattr(event, name) != fence["subject"].get(wire) for wire, name in SUBJECT.items()):
         return Conflict(ErrorCode.IDENTITY_CONFLICT, "The reservation belongs to another tenant, account or run")
     if watermark is not None:
-        names = {**PLACE, **{wire: SUBJECT[wire] for wire in ("billingAccountId", "billingReservationId", "runId")}}
+        names = {
+            **DIMENSION_FIELDS,
+            **{wire: SUBJECT[wire] for wire in ("billingAccountId", "billingReservationId", "runId")},
+        }
         if any(getattr(event, python) != watermark[wire] for wire, python in names.items()):
             return Conflict(ErrorCode.IDENTITY_CONFLICT, "The dimension's identity does not match its earlier inputs")
         if event.settlement_economic_identity.to_json() != watermark["settlementEconomicIdentity"]:

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from oceanway.contracts.facts.settlement import SettlementInputSnapshot
     from oceanway.pipeline.billing.finalization.claimed import ClaimedWork
 
-Place = tuple[str, str, str]
+DimensionIds = tuple[str, str, str]
 """Run step, attempt and charge dimension: the sort key of a reservation's dimensions."""
 
 Prices = Mapping[PriceKey, Decimal]
@@ -57,13 +57,13 @@ class Undecidable(Exception):
         super().__init__(reason)
 
 
-def required_places(work: ClaimedWork, attempts: RunAttemptSetManifest) -> list[Place]:
+def required_dimensions(work: ClaimedWork, attempts: RunAttemptSetManifest) -> list[DimensionIds]:
     """Every dimension that must have a settlement input, sorted.
 
     Raises:
         Undecidable: an attempt belongs to a step that was not admitted.
     """
-    found: list[Place] = []
+    found: list[DimensionIds] = []
     for attempt in attempts.attempts:
         keys = work.steps.get(attempt.run_step_id)
         if keys is None:
@@ -72,7 +72,7 @@ def required_places(work: ClaimedWork, attempts: RunAttemptSetManifest) -> list[
     return sorted(found)
 
 
-def watermarks(work: ClaimedWork) -> dict[Place, Mapping[str, Any]]:
+def watermarks(work: ClaimedWork) -> dict[DimensionIds, Mapping[str, Any]]:
     """The settlement inputs that the trigger records, by dimension."""
     return {
         (item["runStepId"], item["executionAttemptId"], item["chargeDimensionKey"]): item
@@ -80,7 +80,7 @@ def watermarks(work: ClaimedWork) -> dict[Place, Mapping[str, Any]]:
     }
 
 
-def missing_keys(required: Iterable[Place], there: Mapping[Place, object]) -> list[DimensionKey]:
+def missing_keys(required: Iterable[DimensionIds], there: Mapping[DimensionIds, object]) -> list[DimensionKey]:
     """The dimensions without a settlement input, sorted."""
     return [
         DimensionKey(run_step_id=step, execution_attempt_id=attempt, charge_dimension_key=key)

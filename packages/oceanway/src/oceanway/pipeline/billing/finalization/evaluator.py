@@ -41,7 +41,7 @@ from oceanway.contracts.works.finalization import (
 from oceanway.pipeline.billing.catch_up.documents import OpenedDimension, Opening, opening_works
 from oceanway.pipeline.billing.finalization.claimed import ClaimedWork
 from oceanway.pipeline.billing.finalization.decision import (
-    Place,
+    DimensionIds,
     Undecidable,
     case_identity,
     case_requested_event,
@@ -52,7 +52,7 @@ from oceanway.pipeline.billing.finalization.decision import (
     is_refused,
     missing_keys,
     price_key,
-    required_places,
+    required_dimensions,
     watermarks,
 )
 from oceanway.pipeline.billing.finalization.schedule import dimension, watermark_item
@@ -140,7 +140,7 @@ class Evaluator:
     def _decide_closed(self, works: Sequence[ClaimedWork], now: str) -> list[Ending]:
         endings: list[Ending] = []
         conflicts: list[tuple[ClaimedWork, Conflict]] = []
-        complete: list[tuple[ClaimedWork, list[Place]]] = []
+        complete: list[tuple[ClaimedWork, list[DimensionIds]]] = []
         answers = self._reader.call(READ_RUN_EXECUTION_FINALIZATION_FOR_BILLING, list(map(_run_question, works)))
         for work, one in zip(works, answers, strict=True):
             match one.answer:
@@ -157,17 +157,21 @@ class Evaluator:
 
     def _settle(
         self,
-        works: Sequence[tuple[ClaimedWork, list[Place]]],
+        works: Sequence[tuple[ClaimedWork, list[DimensionIds]]],
         conflicts: list[tuple[ClaimedWork, Conflict]],
         now: str,
     ) -> list[Ending]:
         """Read the settlement inputs of complete work items and finalize them. Appends to `conflicts`."""
-        questions = [_input_question(work, watermarks(work)[place]) for work, places in works for place in places]
+        questions = [
+            _input_question(work, watermarks(work)[dimension_ids])
+            for work, dimensions in works
+            for dimension_ids in dimensions
+        ]
         answers = iter(self._reader.call(READ_SETTLEMENT_INPUT_FOR_BILLING, questions))
         endings: list[Ending] = []
         inputs: list[tuple[ClaimedWork, list[SettlementInputSnapshot]]] = []
-        for work, places in works:
-            snapshots = _snapshots(work, places, [next(answers).answer for _ in places])
+        for work, dimensions in works:
+            snapshots = _snapshots(work, dimensions, [next(answers).answer for _ in dimensions])
             match snapshots:
                 case list():
                     inputs.append((work, snapshots))
@@ -209,19 +213,19 @@ def _run_question(work: ClaimedWork) -> RunFinalizationQuestion:
     )
 
 
-def _input_question(work: ClaimedWork, mark: Mapping[str, Any]) -> SettlementInputQuestion:
-    place = (mark["runStepId"], mark["executionAttemptId"], mark["chargeDimensionKey"])
+def _input_question(work: ClaimedWork, watermark: Mapping[str, Any]) -> SettlementInputQuestion:
+    dimension_ids = (watermark["runStepId"], watermark["executionAttemptId"], watermark["chargeDimensionKey"])
     return SettlementInputQuestion(
         **work.subject_fields(),
-        run_step_id=place[0],
-        execution_attempt_id=place[1],
-        charge_dimension_key=place[2],
-        settlement_dimension_id=settlement_dimension_id(work.subject["billingReservationId"], *place),
-        settlement_input_snapshot_ref=mark["ref"],
-        settlement_input_snapshot_schema_version=mark["schemaVersion"],
-        settlement_input_snapshot_digest_algorithm_version=mark["digestAlgorithmVersion"],
-        settlement_input_snapshot_digest=mark["digest"],
-        settlement_input_state_version=mark["stateVersion"],
+        run_step_id=dimension_ids[0],
+        execution_attempt_id=dimension_ids[1],
+        charge_dimension_key=dimension_ids[2],
+        settlement_dimension_id=settlement_dimension_id(work.subject["billingReservationId"], *dimension_ids),
+        settlement_input_snapshot_ref=watermark["ref"],
+        settlement_input_snapshot_schema_version=watermark["schemaVersion"],
+        settlement_input_snapshot_digest_algorithm_version=watermark["digestAlgorithmVersion"],
+        settlement_input_snapshot_digest=watermark["digest"],
+        settlement_input_state_version=watermark["stateVersion"],
         operation_id=work.operation_id,
     )
 
@@ -229,7 +233,7 @@ def _input_question(work: ClaimedWork, mark: Mapping[str, Any]) -> SettlementInp
 def _require_inputs(
     work: ClaimedWork,
     found: RunFinalizationFound,
-    complete: list[tuple[ClaimedWork, list[Place]]],
+    complete: list[tuple[ClaimedWork, list[DimensionIds]]],
     now: str,
 ) -> list[Ending]:
     """Append a work item to `complete` if it has all its inputs; otherwise return its outcome."""
@@ -244,7 +248,7 @@ def _require_inputs(
     ):
         return [Later(work, "closure_differs")]
     try:
-        required = required_places(work, attempts)
+        required = required_dimensions(work, attempts)
     except Undecidable as error:
         return [Later(work, error.reason)]
     missing = missing_keys(required, watermarks(work))
@@ -255,7 +259,7 @@ def _require_inputs(
 
 
 def _snapshots(
-    work: ClaimedWork, places: Sequence[Place], answers: Sequence[Any]
+    work: ClaimedWork, dimensions: Sequence[DimensionIds], answers: Sequence[Any]
 ) -> list[SettlementInputSnapshot] | Later[ClaimedWork] | Conflict:
     """Return a work item's settlement inputs, or the first reason why one is unusable."""
     for one in answers:
@@ -264,14 +268,14 @@ def _snapshots(
             return ReasonSettlementConflict(**quad_fields("settlement_input_conflict_fact", quad))
     if any(one.result != "found" for one in answers):
         return Later(work, "settlement_input_not_found")
-    marks = watermarks(work)
+    by_dimension = watermarks(work)
     snapshots: list[SettlementInputSnapshot] = [one.snapshot for one in answers]
-    for place, snapshot in zip(places, snapshots, strict=True):
+    for dimension_ids, snapshot in zip(dimensions, snapshots, strict=True):
         version = snapshot.settlement_input_state_version
         stated = (snapshot.billing_reservation_id, dimension(snapshot), snapshot.quad(), version)
-        mark = watermark_item(marks[place])
-        asked = Quad(mark.ref, mark.schema_version, mark.digest_algorithm_version, mark.digest)
-        if stated != (work.subject["billingReservationId"], place, asked, mark.state_version):
+        watermark = watermark_item(by_dimension[dimension_ids])
+        asked = Quad(watermark.ref, watermark.schema_version, watermark.digest_algorithm_version, watermark.digest)
+        if stated != (work.subject["billingReservationId"], dimension_ids, asked, watermark.state_version):
             return Later(work, "settlement_input_differs")
     return snapshots
 
@@ -304,13 +308,13 @@ def _finalize(
         _log.error("usage_refused", reason="currency_differs", run=fact.run_id, currency=work.currency)
     opened = [
         OpenedDimension(
-            run_step_id=place[0],
-            execution_attempt_id=place[1],
-            charge_dimension_key=place[2],
-            input=watermark_item(mark),
-            amount=costs.get(place),
+            run_step_id=dimension_ids[0],
+            execution_attempt_id=dimension_ids[1],
+            charge_dimension_key=dimension_ids[2],
+            input=watermark_item(watermark),
+            amount=costs.get(dimension_ids),
         )
-        for place, mark in watermarks(work).items()
+        for dimension_ids, watermark in watermarks(work).items()
     ]
     return Finalized(
         work=work,

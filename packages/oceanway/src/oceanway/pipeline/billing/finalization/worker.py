@@ -92,7 +92,7 @@ class FinalizationRunner(LeaseWorker[ClaimedWork, Outcome]):
         ordered = sorted(outcomes, key=_lock_order)
         with self._pool.connection() as connection:
             if len(ordered) > 1:
-                store.hold_fences(connection, [one.work.subject["billingReservationId"] for one in ordered])
+                store.lock_in_order(connection, [one.work.subject["billingReservationId"] for one in ordered])
             write_endings(connection, ordered)
 
     def write_failed(self, outcome: Outcome, error: Exception) -> Later[ClaimedWork] | None:

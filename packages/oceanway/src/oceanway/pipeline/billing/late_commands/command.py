@@ -33,7 +33,7 @@ from oceanway.contracts.facts.transitions import (
 )
 from oceanway.contracts.identity import Quad, det, quad_fields, quad_of
 from oceanway.pipeline.billing import store_settlement as store
-from oceanway.pipeline.billing.catch_up.documents import PLACE, SUBJECT
+from oceanway.pipeline.billing.catch_up.documents import DIMENSION_FIELDS, SUBJECT
 from oceanway.pipeline.billing.grants import read_grant, verify_grant
 from oceanway.pipeline.billing.store_settlement import CommandState
 from oceanway.pipeline.billing.transitions.documents import Dimension, exposure_fact, shared_fields
@@ -129,7 +129,7 @@ def dimension_of(state: CommandState) -> Dimension:
     """Return a case's dimension. Raises `NotFound`."""
     if state.dimension is None or state.subject is None or state.economic_identity is None:
         raise NotFound("The case does not exist in billing.")
-    identity = {python: state.subject.get(wire) for wire, python in (*SUBJECT.items(), *PLACE.items())}
+    identity = {python: state.subject.get(wire) for wire, python in (*SUBJECT.items(), *DIMENSION_FIELDS.items())}
     economic = SettlementEconomicIdentity.decode(dict(state.economic_identity))
     return Dimension.of(state.dimension, identity, economic)
 

@@ -33,7 +33,7 @@ from oceanway.contracts.identity import ALGORITHM, Quad, det, quad_fields
 from oceanway.contracts.money import difference
 from oceanway.contracts.quints import Absent, SettlementInputQuint
 from oceanway.contracts.works.catch_up import CatchUpBasis
-from oceanway.pipeline.billing.catch_up.documents import PLACE, SUBJECT, optional
+from oceanway.pipeline.billing.catch_up.documents import DIMENSION_FIELDS, SUBJECT, optional
 from oceanway.pipeline.billing.ledger import text
 from oceanway.pipeline.billing.transitions.evaluate import Change, Money
 from seapost import new_event_id
@@ -67,7 +67,7 @@ class Dimension:
     @classmethod
     def of(cls, document: Json, identity: Mapping[str, Any], economic: SettlementEconomicIdentity) -> Dimension:
         """Parse the state that SQL returns. `identity` holds at least the fields from tenant to dimension key."""
-        names = (*SUBJECT.values(), *PLACE.values())
+        names = (*SUBJECT.values(), *DIMENSION_FIELDS.values())
         is_open = document["exposureState"] == "open"
         return cls(
             identity={**{name: identity[name] for name in names}, "settlement_economic_identity": economic},
@@ -123,7 +123,7 @@ def validation_for(dimension: Dimension, target: SettlementInputQuint) -> Valida
     digest = basis.basis_digest()
     operation = settlement_transition_operation_id(
         logical,
-        *(dimension.identity[name] for name in ("billing_reservation_id", *PLACE.values())),
+        *(dimension.identity[name] for name in ("billing_reservation_id", *DIMENSION_FIELDS.values())),
         from_revision=dimension.revision,
         basis_digest=digest,
     )
@@ -249,7 +249,13 @@ def _envelopes(transition: SettlementTransition, exposure: LateSettlementExposur
 
 def shared_fields(step: Any, exposure: Quad, causation_event_id: str) -> dict[str, Any]:  # noqa: ANN401 - either fact
     """Return the fields that a case's event copies from its step: economic identity, revisions and cause (CASE-28)."""
-    names = (*SUBJECT.values(), *PLACE.values(), "settlement_economic_identity", "from_revision", "to_revision")
+    names = (
+        *SUBJECT.values(),
+        *DIMENSION_FIELDS.values(),
+        "settlement_economic_identity",
+        "from_revision",
+        "to_revision",
+    )
     return {
         **{name: getattr(step, name) for name in names},
         **quad_fields("late_settlement_exposure", exposure),

@@ -33,12 +33,12 @@ ROLLED_BACK: Final = "0ff"
 Effects and earlier releases do not write it. It is hexadecimal, so the label stays the same.
 """
 
-_MARKED: Final = rf"-{ROLLED_BACK}[0-9a-f]{{16}}$"
+_FLAGGED: Final = rf"-{ROLLED_BACK}[0-9a-f]{{16}}$"
 IN_DOUBT: Final = (
     r"^dependency_unavailable [0-9a-f]{32}$|"  # a consumer of 0.1.0
     rf" ({NO_RESULTS}|results_lost|inbox_unavailable$|\w+{SENT}-)|-HandlerTimedOut|"
-    rf" handler-(?!\w+{_MARKED})|"
-    rf"(?<!deferred) (disconnected|http-50[234](?!{_MARKED})|database-(?!\w+{_MARKED}))"
+    rf" handler-(?!\w+{_FLAGGED})|"
+    rf"(?<!deferred) (disconnected|http-50[234](?!{_FLAGGED})|database-(?!\w+{_FLAGGED}))"
 )
 """Matches "CODE REFERENCE" of a retry without a `Failure` that may have taken effect, in Python and in PostgreSQL.
 

@@ -14,7 +14,7 @@ from seapost.store.status import DeliveryRecord
 Connection = AsyncConnection[Any]
 
 
-class CallState(NamedTuple):
+class JobState(NamedTuple):
     """A row of `task_states_v1`."""
 
     destination: str
@@ -51,10 +51,10 @@ class Retirement(NamedTuple):
     is_by_worker: bool
 
 
-async def states(connection: Connection, event_ids: list[UUID]) -> dict[UUID, CallState]:
+async def states(connection: Connection, event_ids: list[UUID]) -> dict[UUID, JobState]:
     """The states of those events that are stored calls."""
     query = "select event_id, destination, state from seapost.task_states_v1(%s::uuid[])"
-    return {row[0]: CallState(*row[1:]) for row in await call_async(connection, query, (event_ids,))}
+    return {row[0]: JobState(*row[1:]) for row in await call_async(connection, query, (event_ids,))}
 
 
 async def inspect(connection: Connection, event_id: UUID) -> Facts:
@@ -99,7 +99,7 @@ async def cancel(connection: Connection, event_id: UUID, destination: str, *, ac
     return (await call_async(connection, query, (event_id, destination, actor)))[0][0]
 
 
-async def places(connection: Connection, event_ids: list[UUID]) -> dict[UUID, str]:
+async def checkpoints(connection: Connection, event_ids: list[UUID]) -> dict[UUID, str]:
     """The unmasked JSON of each call's last committed place, if it has one."""
     query = "select event_id, place from seapost.task_progress where event_id = any (%s::uuid[])"
     return {row[0]: row[1] for row in await call_async(connection, query, (event_ids,))}

@@ -25,7 +25,7 @@ class Identity(TypedDict):
 
 
 @dataclass(frozen=True, slots=True)
-class HttpCall[BodyT: RequestBody]:
+class ParsedRequest[BodyT: RequestBody]:
     """A call without an idempotency key."""
 
     token: TokenDigest
@@ -33,7 +33,7 @@ class HttpCall[BodyT: RequestBody]:
 
 
 @dataclass(frozen=True, slots=True)
-class KeyedCall[BodyT: RequestBody]:
+class KeyedRequest[BodyT: RequestBody]:
     """A call with an idempotency key."""
 
     token: TokenDigest
@@ -42,20 +42,20 @@ class KeyedCall[BodyT: RequestBody]:
     given: Given[BodyT]
 
 
-async def read_call[BodyT: RequestBody](request: Request, model: type[BodyT]) -> HttpCall[BodyT]:
+async def parse_request[BodyT: RequestBody](request: Request, model: type[BodyT]) -> ParsedRequest[BodyT]:
     """Read a call with a body."""
     read_query(request, ())
     given = read_request(model, await read_body(request, bytes_max=model.bytes_max))
-    return HttpCall(bearer(request), given.body)
+    return ParsedRequest(bearer(request), given.body)
 
 
-async def read_keyed_call[BodyT: RequestBody](request: Request, model: type[BodyT]) -> KeyedCall[BodyT]:
+async def parse_keyed_request[BodyT: RequestBody](request: Request, model: type[BodyT]) -> KeyedRequest[BodyT]:
     """Read a call with a body and an idempotency key."""
     read_query(request, ())
     given = read_request(model, await read_body(request, bytes_max=model.bytes_max))
     token = bearer(request)
     key = idempotency_key(request)
-    return KeyedCall(token, given.body, {"idempotency_key": key, "request_sha256": given.fingerprint}, given)
+    return KeyedRequest(token, given.body, {"idempotency_key": key, "request_sha256": given.fingerprint}, given)
 
 
 def read_caller(request: Request) -> TokenDigest:

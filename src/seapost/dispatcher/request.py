@@ -17,7 +17,7 @@ from typing import Final
 from uuid import UUID
 
 from seapost.dispatcher import policy, runs
-from seapost.dispatcher.batch import Batch, Cancelled
+from seapost.dispatcher.batch import CancelReason, ClaimedBatch
 from seapost.dispatcher.context import Context
 from seapost.dispatcher.link import TransportLink
 from seapost.dispatcher.runs import want_of
@@ -25,13 +25,13 @@ from seapost.dispatcher.supplies import SUPPLIES, with_unrouted
 from seapost.model.causes import SKIPPED, cause_of, is_given_back, is_skipped
 from seapost.model.delivery import Claim
 from seapost.model.failure import Blame, Failure, Want
-from seapost.model.marks import NO_RESULTS, SENT, STALLED
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
+from seapost.model.reference_labels import NO_RESULTS, SENT, STALLED
 from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport.base import InvalidAnswers
 from seapost.transport.causes import is_exhaustion
-from seapost.transport.deadline import RUN_SECONDS_MAX, PatientTimer
+from seapost.transport.deadline import RUN_SECONDS_MAX, LoopTimer
 from seapost.transport.progress import Progress
 
 CANCEL_SECONDS_MAX: Final = 1.0
@@ -43,7 +43,7 @@ _LOG: Final = get_logger("seapost.dispatcher")
 Outcomes = list[tuple[Claim, Outcome]]
 
 
-class ConsumerCall:
+class ConsumerRequest:
     """Delivers the claims that a batch still holds.
 
     Args:
@@ -60,7 +60,7 @@ class ConsumerCall:
         self,
         context: Context,
         link: TransportLink,
-        batch: Batch,
+        batch: ClaimedBatch,
         store: Callable[[Outcomes], Awaitable[None]] | None = None,
         on_report: Callable[[Sequence[UUID], Sequence[UUID]], None] = lambda _started, _unanswered: None,
         *,
@@ -80,15 +80,15 @@ class ConsumerCall:
     async def run(self) -> Outcomes:
         """Make the call, and return the outcomes that were not passed to `store`."""
         batch, is_stopping = self.batch, self._context.stopping.requested.is_set()
-        if not self.is_repeat and (is_stopping or not batch.may_call(self.started_at)):
+        if not self.is_repeat and (is_stopping or not batch.may_send(self.started_at)):
             # Release the batch. If another dispatcher already holds it, the fencing token rejects the release (F14).
             self.outcomes = [(claim, policy.RELEASED) for claim in self.claims]
         elif claims := self._sendable():
             task = await self._watch(claims)
-            if batch.cancelled is not Cancelled.LEASE_LOST:
+            if batch.cancelled is not CancelReason.LEASE_LOST:
                 pairs = list(zip(claims, self._read(task, claims), strict=True))
                 self.outcomes += pairs
-                if batch.cancelled is not Cancelled.STOPPED:
+                if batch.cancelled is not CancelReason.STOPPED:
                     self.answers = [pair for pair in pairs if not is_skipped(pair[1])]
         settled = batch.settled
         return self._ready + [pair for pair in self.outcomes if not (settled and pair[0].fence.event_id in settled)]
@@ -99,7 +99,7 @@ class ConsumerCall:
         cut_runs: set[UUID] = set()
         for claim in self.claims:
             event_id = claim.fence.event_id
-            is_cut = cut_runs and (claim.run in cut_runs or claim.member.is_in_line)
+            is_cut = cut_runs and (claim.run in cut_runs or claim.member.is_serial)
             refusal = SKIPPED if is_cut else self._refuse(claim)
             if claim.run is not None:
                 self._known[event_id] = SKIPPED
@@ -120,10 +120,10 @@ class ConsumerCall:
     async def _watch(self, claims: list[Claim]) -> asyncio.Task[None]:
         """Send in a task of its own, because a transport may ignore cancellation, and store outcomes meanwhile."""
         batch = self.batch
-        batch.call = task = asyncio.create_task(self._send(claims))
-        self._link.calls.add(task)
+        batch.request = task = asyncio.create_task(self._send(claims))
+        self._link.requests.add(task)
         task.add_done_callback(self._ended)
-        timer = PatientTimer(self._settings.call_seconds_max, lambda: batch.cancel(Cancelled.TIMED_OUT))
+        timer = LoopTimer(self._settings.request_seconds_max, lambda: batch.cancel(CancelReason.TIMED_OUT))
         try:
             while not (task.done() or batch.cancelled):
                 if self._ready and self._store is not None:
@@ -142,14 +142,14 @@ class ConsumerCall:
         return task
 
     def _ended(self, task: asyncio.Task[None]) -> None:
-        self._link.calls.discard(task)
+        self._link.requests.discard(task)
         self.batch.changed.set()
         if not task.cancelled():
             task.exception()
 
     async def _send(self, claims: list[Claim]) -> None:
         """Send rounds until every run has ended, the call turns slow or the consumer is in trouble."""
-        if claims[0].member.is_in_line:
+        if claims[0].member.is_serial:
             given, claims = claims, await with_unrouted(self._context, claims)
             self._known.update((one.fence.event_id, SKIPPED) for one in given[len(claims) :])
         timeout, rest = self._settings.timeout_seconds, claims
@@ -243,7 +243,7 @@ class ConsumerCall:
         error = None if not task.done() or task.cancelled() else task.exception()
         if task.done() and not task.cancelled() and error is None:
             return [self._known[claim.fence.event_id] for claim in claims]
-        if error is None and self.batch.cancelled is Cancelled.STOPPED:
+        if error is None and self.batch.cancelled is CancelReason.STOPPED:
             self._context.stopping.abandoned += sum(one.fence.event_id not in self.batch.settled for one in claims)
             return [policy.ABANDONED] * len(claims)
         code = ErrorCode.TIMEOUT if error is None else ErrorCode.DEPENDENCY_UNAVAILABLE

@@ -23,7 +23,7 @@ class Future(Protocol):
     def set_exception(self, exception: BaseException, /) -> None: ...  # noqa: D102
 
 
-class Calls:
+class PendingRequests:
     """Tracks the pending requests of a connection.
 
     Args:

@@ -9,15 +9,15 @@ from zlib import crc32
 
 from seapost.django._celery.discovery import App
 
-RELAY_LANES: Final = 64
+RELAY_SHARDS: Final = 64
 _PRIORITIES: Final = 10
 
 
-def lane_of(app: App, options: Mapping[str, Any]) -> int:
+def shard_of(app: App, options: Mapping[str, Any]) -> int:
     """The lane of a routed task. Lane 0 is left to the tasks that were stored before there were lanes."""
     name, listed, priority = _name(options), _listed(app), options.get("priority")
-    place = listed.index(name) if name in listed else crc32(ascii(name).encode())
-    return 1 + (place * _PRIORITIES + (priority if isinstance(priority, int) else 0)) % (RELAY_LANES - 1)
+    position = listed.index(name) if name in listed else crc32(ascii(name).encode())
+    return 1 + (position * _PRIORITIES + (priority if isinstance(priority, int) else 0)) % (RELAY_SHARDS - 1)
 
 
 @lru_cache(maxsize=8)

@@ -21,7 +21,7 @@ class FileTaken(FileExistsError):
     """An archive file exists with other content, and was left as it is."""
 
 
-class Place(Protocol):
+class Storage(Protocol):
     """A directory whose files are written atomically."""
 
     @property
@@ -29,7 +29,7 @@ class Place(Protocol):
         """Its address, without credentials."""
         ...
 
-    def inside(self, name: str) -> Place:
+    def inside(self, name: str) -> Storage:
         """The subdirectory with this name."""
         ...
 
@@ -58,7 +58,7 @@ class Place(Protocol):
         ...
 
 
-class Folder(Place):
+class Folder(Storage):
     """An archive location in the local file system."""
 
     def __init__(self, path: Path) -> None:
@@ -113,7 +113,7 @@ class Folder(Place):
             _flush(folder)
 
 
-class Bucket(Place):
+class Bucket(Storage):
     """An archive location in an object store. Credentials come from the provider's standard environment variables.
 
     Args:
@@ -178,7 +178,7 @@ class Bucket(Place):
         return f"{self._prefix}/{name}" if self._prefix else name
 
 
-def open_place(address: str) -> Place:
+def open_storage(address: str) -> Storage:
     """Open a path, a `file://` URL, or an object store URL such as `s3://bucket/prefix`.
 
     Raises:
@@ -206,13 +206,15 @@ def open_place(address: str) -> Place:
         return Bucket(from_url(bucket), bucket, parts.path.strip("/"))
 
 
-def _missing(place: Place, name: str) -> ArchiveUnreadable:
-    return ArchiveUnreadable(f"There is no {name} in {place.location}.")
+def _missing(storage: Storage, name: str) -> ArchiveUnreadable:
+    return ArchiveUnreadable(f"There is no {name} in {storage.location}.")
 
 
-def _require_same(place: Place, name: str, data: bytes) -> None:
-    if place.read(name) != data:
-        raise FileTaken(f"{name} in {place.location} exists with other content, and archive files are never replaced.")
+def _require_same(storage: Storage, name: str, data: bytes) -> None:
+    if storage.read(name) != data:
+        raise FileTaken(
+            f"{name} in {storage.location} exists with other content, and archive files are never replaced."
+        )
 
 
 def _create(path: Path, data: bytes) -> None:
