@@ -30,7 +30,8 @@ from seapost.runtime.settings import known_fields
 from seapost.runtime.settings.layers import MANY, SettingField
 from seapost.server.problems import TITLES
 from seapost.telemetry import catalog
-from seapost.telemetry.catalog import LogEvent, Metric
+from seapost.telemetry.catalog import Metric
+from seapost.telemetry.log_events import LogEvent
 
 Parsed = Any
 """A command or parameter of typer's parser, whose classes are private."""

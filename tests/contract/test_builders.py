@@ -3,7 +3,7 @@
 import json
 
 from seapost.contracts.delivery_set import DeliverySetDefinition
-from seapost.contracts.envelope import read_envelope
+from seapost.contracts.envelope_reader import read_envelope
 from tests.kit import builders
 
 

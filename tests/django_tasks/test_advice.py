@@ -26,7 +26,7 @@ TEXT = "see: seapost status, or `seapost migrate --app APP`"
 OTHER_PLACES = """
 import asyncio
 from seapost.django import project
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.telemetry.sink import SINK
 from jobs.tasks import first

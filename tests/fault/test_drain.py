@@ -7,7 +7,7 @@ from time import monotonic
 
 import pytest
 
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from tests.kit.crash import Blow, Point, Trap
 from tests.kit.handlers import WAITING_ROOM
 from tests.kit.proxy import Proxy

@@ -2,7 +2,7 @@
 
 import pytest
 
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from tests.kit.backends import backends
 from tests.kit.builders import SHIPPED
 from tests.kit.proxy import Proxy

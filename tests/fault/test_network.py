@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from tests.kit.backends import backends
 from tests.kit.builders import BILLING, SHIPPED
 from tests.kit.crash import Blow, Point, Trap

@@ -4,7 +4,7 @@ from datetime import datetime
 
 import pytest
 
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from tests.kit.builders import SHIPPED
 from tests.kit.crash import Blow, Point, Trap
 from tests.kit.handlers import WAITING_ROOM

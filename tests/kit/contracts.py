@@ -13,7 +13,8 @@ from seapost.contracts.delivery_set import (
     derive,
 )
 from seapost.contracts.digest import ALGORITHM
-from seapost.contracts.envelope import Aggregate, PreparedEvent, Tenant, build_envelope_of, read_envelope
+from seapost.contracts.envelope import Aggregate, PreparedEvent, Tenant, build_envelope_of
+from seapost.contracts.envelope_reader import read_envelope
 from seapost.contracts.events import Event
 from seapost.contracts.examination import JSONValue
 from seapost.contracts.fields import Algorithm, Digest, Identifier, Timestamp

@@ -15,7 +15,7 @@ from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from pydantic import AfterValidator, AliasChoices, AliasPath, BeforeValidator, Field, PlainSerializer
 
-from seapost.contracts.envelope import open_envelope
+from seapost.contracts.envelope_reader import open_envelope
 from seapost.contracts.events import Event, EventPart
 from seapost.model.errors import ContractError
 from seapost.outbox.append import prepare

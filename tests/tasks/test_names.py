@@ -20,7 +20,7 @@ from seapost.runtime.operator import deliveries
 from seapost.tasks.calls import job_of, queue_event
 from seapost.tasks.queue import parts_of
 from seapost.telemetry import logging
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.testing import run_until_idle, run_until_idle_async
 from tests.db.retention.test_deletion import DAY, run_pass
 from tests.kit.clock import Clock

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 import seapost
-from seapost.inbox.effects import runner
+from seapost.inbox.effects import recorder
 from seapost.runtime import Worker
 from tests.kit.eventually import eventually_async
 
@@ -29,7 +29,7 @@ def backlog(database, function, count):
 
 async def test_a_backlog_shares_commits_and_a_lone_task_does_not_wait(database, column, monkeypatch):
     """The interval never passes here, so only an empty queue causes a write."""
-    monkeypatch.setattr(runner, "RECORD_EVERY_SECONDS", 3_600)
+    monkeypatch.setattr(recorder, "RECORD_EVERY_SECONDS", 3_600)
 
     async def work():
         await asyncio.sleep(0.003)  # longer than a commit, so that no two receipts meet by chance
@@ -45,7 +45,7 @@ async def test_a_backlog_shares_commits_and_a_lone_task_does_not_wait(database, 
 
 async def test_a_receipt_does_not_wait_for_a_long_call(database, column, monkeypatch):
     """The interval never passes, and the long call never ends before the last receipt."""
-    monkeypatch.setattr(runner, "RECORD_EVERY_SECONDS", 3_600)
+    monkeypatch.setattr(recorder, "RECORD_EVERY_SECONDS", 3_600)
     jobs, started, may_end = seapost.Queue(), asyncio.Event(), asyncio.Event()
     quick = jobs.task(name="quick")(lambda: None)
 

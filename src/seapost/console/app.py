@@ -25,7 +25,7 @@ from seapost.console.sessions import SESSION_SECONDS
 from seapost.console.visit import Answer, Visit
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.serving.submissions import Answers, once
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 View = Callable[[Visit], Awaitable[Response]]

@@ -16,7 +16,7 @@ from seapost.store import schedules
 from seapost.store.calls import call_async
 from seapost.store.inspection import PROJECTION_BACKLOG, UNUSED_FEATURES
 from seapost.store.status import COUNT_CEILING
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 _log = get_logger("seapost.console")

@@ -5,7 +5,7 @@ completely; `canonical.read_plain` validates the payload. If all three parts are
 has no other parse.
 
 Nothing is rejected here. Any other text (an identifier outside printable ASCII, an escape, a fraction, a revision of
-sixteen digits, an error) falls back to `envelope.read_exactly`; a property test checks that the two agree.
+sixteen digits, an error) falls back to `envelope_reader.read_exactly`; a property test checks that the two agree.
 """
 
 import re

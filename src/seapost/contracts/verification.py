@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from seapost.contracts.ack import ack_bytes, decode_ack
 from seapost.contracts.digest import ALGORITHM
-from seapost.contracts.envelope import read_envelope
+from seapost.contracts.envelope_reader import read_envelope
 from seapost.contracts.receipt_text import ConsumerReceiptTexts, LocalReceipt, consumer_receipt_texts, is_event_id
 from seapost.contracts.receipts import ConsumerReceipt, ProjectionAppliedReceipt, ProjectionReceipt, Receipt
 from seapost.model.errors import ContractError, SeapostError

@@ -28,8 +28,8 @@ from seapost.dispatcher.stopping import Stopping
 from seapost.model.errors import InvalidSetting, UnsupportedDatabase
 from seapost.store import delivery_set
 from seapost.store import dispatcher as sleep_store
-from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.gauges import Gauges
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.telemetry.metrics import PROCESS, Metrics
 from seapost.transport.deadline import IS_STOPPING

@@ -15,7 +15,7 @@ from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.loop import DestinationLoop
 from seapost.dispatcher.wake import POLL_JITTER
 from seapost.store import dispatcher as store
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 POLLS_PER_CLAIM: Final = 10

@@ -21,7 +21,7 @@ from seapost.model.latest_receipt import LatestReceipt
 from seapost.model.outcome import ErrorCode, Retryable
 from seapost.model.reference_labels import SENT, STALLED
 from seapost.store import reconcile as store
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport.causes import is_exhaustion
 from seapost.transport.lookup import UNANSWERED, Presence, ReceiptLookup

@@ -16,7 +16,7 @@ from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.session import backoff_seconds
 from seapost.dispatcher.settings import ResolvedSettings
 from seapost.store import delivery
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 PAUSE_JITTER: Final = 0.2

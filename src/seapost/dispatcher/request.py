@@ -27,7 +27,7 @@ from seapost.model.delivery import Claim
 from seapost.model.failure import Blame, Failure, Want
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.model.reference_labels import NO_RESULTS, SENT, STALLED
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport.base import InvalidAnswers
 from seapost.transport.causes import is_exhaustion

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from seapost.contracts.envelope import read_envelope
+from seapost.contracts.envelope_reader import read_envelope
 from seapost.dispatcher.context import Context
 from seapost.model.delivery import Claim, UnroutedRevision
 from seapost.model.delivery_set import ProjectionTarget

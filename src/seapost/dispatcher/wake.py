@@ -18,7 +18,7 @@ from typing import Final
 
 from seapost.database.listener import ChannelListener
 from seapost.dispatcher.stopping import Stopping, wait_for
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 POLL_JITTER: Final = 0.1

@@ -21,7 +21,7 @@ from seapost.dispatcher.settings import ResolvedSettings
 from seapost.model.delivery import SettleRefusal
 from seapost.model.errors import InvalidArgument
 from seapost.store.delivery import QuarantineRequest, RetryRequest, Settlement
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 STALE: Final = "stale"

@@ -11,7 +11,7 @@ from typing import Any, Final, Protocol
 from seapost.inbox.effects.permits import Permits
 from seapost.inbox.link import Link
 from seapost.model.jobs import CLEAN_UPS, Occasion
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 CONCURRENCY: Final = 16

@@ -93,7 +93,7 @@ def compare_on_driver(database: Hashable, connection: Any, placeholder: str = "%
 
 def log_difference(difference: RouteDifference) -> None:
     """Log a difference with its remedy."""
-    from seapost.telemetry.catalog import LogEvent  # noqa: PLC0415 - a producer does not otherwise load the log
+    from seapost.telemetry.log_events import LogEvent  # noqa: PLC0415 - a producer does not otherwise load the log
     from seapost.telemetry.logging import get_logger  # noqa: PLC0415
 
     get_logger(__name__).warning(

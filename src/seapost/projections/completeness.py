@@ -28,8 +28,8 @@ from seapost.projections.problems import problems_of
 from seapost.projections.semantic_check import CheckResult
 from seapost.store import completeness as store
 from seapost.telemetry import metrics
-from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.error_details import location_of
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 if TYPE_CHECKING:

@@ -7,7 +7,8 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING
 from uuid import UUID
 
-from seapost.contracts.envelope import Envelope, open_envelope, to_envelope
+from seapost.contracts.envelope import Envelope
+from seapost.contracts.envelope_reader import open_envelope, to_envelope
 from seapost.contracts.envelope_text import EnvelopeText
 from seapost.contracts.events import Event
 from seapost.inbox.deciding.inbox import Arrived, Deciding, LazyArrived

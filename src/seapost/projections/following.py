@@ -23,7 +23,7 @@ from seapost.projections.batch_reader import OnPoison, Poisoned
 from seapost.projections.feed import BACKOFF_SECONDS_MAX, FULL_PASS_SECONDS, IDLE_SECONDS, Feed
 from seapost.projections.projection import Projection, ProjectionInbox
 from seapost.store import projection_feed as store
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 LEASE: Final = timedelta(seconds=10)

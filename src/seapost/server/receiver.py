@@ -39,9 +39,9 @@ from seapost.server.probe import READY_SECONDS_MAX, Probe
 from seapost.server.problems import Refusal, problem, problem_of_status
 from seapost.server.reporting import Send, answer_with_reports
 from seapost.telemetry import metrics
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
-from seapost.transport import token, wire
+from seapost.transport import token, wire, wire_responses
 from seapost.transport.capacity import Capacity, Slot
 from seapost.transport.deadline import ANSWER_SECONDS_MIN, Deadline
 from seapost.transport.headers import (
@@ -218,7 +218,7 @@ class _Receiver:
         outcomes = await receiving.receive(
             replace(request, timeout_seconds=seconds, on_progress=on_progress, has_tenant_limit=is_limited)
         )
-        return wire.encode_response(request, outcomes, text_bytes_max=capacity)
+        return wire_responses.encode_response(request, outcomes, text_bytes_max=capacity)
 
     async def _read(self, _slot: Slot, claims: TokenClaims | None, body: bytes) -> bytes:
         try:

@@ -17,7 +17,7 @@ from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
 
-from seapost.contracts.envelope import open_envelope
+from seapost.contracts.envelope_reader import open_envelope
 from seapost.contracts.identifiers import read_timestamp
 from seapost.model.delivery import Claim
 from seapost.model.errors import SeapostError

@@ -22,7 +22,7 @@ from seapost.store import streams as store
 from seapost.store.streams import Purpose
 from seapost.streams.messages import Entry, MessageWriter
 from seapost.streams.session import Runner
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport.base import BaseTransport
 from seapost.transport.brokers.interface import Broker, BrokerUnavailable, Confirmed, Message, Unconfirmed

@@ -8,7 +8,7 @@ from typing import Final
 
 from seapost.dispatcher.session import Connection, Pool, backoff_seconds, hang_up, session
 from seapost.model.errors import SeapostError
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.brokers.interface import BrokerUnavailable
 

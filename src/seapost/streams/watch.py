@@ -8,7 +8,7 @@ from typing import Final
 from seapost.model.streams import State, SubscriptionStatus
 from seapost.store import streams as store
 from seapost.streams.session import Runner
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 LOOK_SECONDS: Final = 10.0

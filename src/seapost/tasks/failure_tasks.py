@@ -4,7 +4,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from inspect import Parameter
 
-from seapost.contracts.envelope import Envelope, read_envelope
+from seapost.contracts.envelope import Envelope
+from seapost.contracts.envelope_reader import read_envelope
 from seapost.contracts.events import Event
 from seapost.model.errors import InvalidSetting
 from seapost.model.task_names import priority_of

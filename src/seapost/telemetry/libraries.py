@@ -10,7 +10,7 @@ import sys
 import time
 from typing import Final, override
 
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger, message_of, shows_messages
 from seapost.telemetry.sink import SINK
 

@@ -11,9 +11,9 @@ from typing import Any, Final, NamedTuple, Self, override
 
 from seapost.model.jobs import TO_WORKER, in_worker
 from seapost.telemetry import sentry, tracing
-from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.error_details import application_traceback, showing_details, shows_details
 from seapost.telemetry.forwarding import print_once
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import OUTPUT, get_logger, message_of
 from seapost.telemetry.relay import RELAY
 

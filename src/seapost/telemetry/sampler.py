@@ -6,8 +6,9 @@ from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar
 from typing import Final, Self
 
-from seapost.telemetry.catalog import REFRESHED, LogEvent
+from seapost.telemetry.catalog import REFRESHED
 from seapost.telemetry.gauges import Gauges, Reading
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.telemetry.metrics import PROCESS, Metrics
 

@@ -7,7 +7,8 @@ from typing import Any, Final
 
 import psycopg
 
-from seapost.contracts.envelope import Envelope, read_envelope
+from seapost.contracts.envelope import Envelope
+from seapost.contracts.envelope_reader import read_envelope
 from seapost.contracts.events import Event
 from seapost.outbox.append import Key, key_text
 from seapost.store import appended as store

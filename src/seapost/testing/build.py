@@ -10,7 +10,8 @@ from uuid import UUID
 
 from pydantic import BaseModel
 
-from seapost.contracts.envelope import SINGLE_TENANT, Correlation, Tenant, build_envelope, new_event_id, read_envelope
+from seapost.contracts.envelope import SINGLE_TENANT, Correlation, Tenant, build_envelope, new_event_id
+from seapost.contracts.envelope_reader import read_envelope
 from seapost.contracts.events import Event
 from seapost.inbox.handlers.metadata import Received
 from seapost.model.errors import ContractError

@@ -8,7 +8,8 @@ from uuid import UUID
 from seapost.contracts.ack import ack_bytes
 from seapost.contracts.canonical import encode
 from seapost.contracts.digest import ALGORITHM
-from seapost.contracts.envelope import Envelope, read_envelope
+from seapost.contracts.envelope import Envelope
+from seapost.contracts.envelope_reader import read_envelope
 from seapost.contracts.events import Event
 from seapost.contracts.receipt_registry import ENDPOINT_RECEIPT, PUBLISH_RECEIPT, WEBHOOK_RECEIPT
 from seapost.inbox.endpoints.lookup import EndpointLookup

@@ -27,7 +27,7 @@ from seapost.model.extras import require_extras
 from seapost.model.failure import Blame, Failure
 from seapost.model.outcome import ErrorCode, Outcome, Retryable
 from seapost.model.reference_labels import ROLLED_BACK, SENT, STALLED
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport import progress_wire, token
 from seapost.transport.address import PUBLIC_ONLY, AddressPolicy
@@ -53,7 +53,8 @@ from seapost.transport.request_limit import RequestLimit
 from seapost.transport.retry_after import parse_retry_after
 from seapost.transport.statuses import NO_RECEIPT, Meaning, may_hide_work, meaning_of
 from seapost.transport.token import TokenSigner
-from seapost.transport.wire import MEDIA_TYPE, PATH, decode_response, encode_request
+from seapost.transport.wire import MEDIA_TYPE, PATH, encode_request
+from seapost.transport.wire_responses import decode_response
 
 if TYPE_CHECKING:
     import httpx

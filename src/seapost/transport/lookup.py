@@ -12,7 +12,7 @@ from seapost.database.cancellation import shielded
 from seapost.model.failure import Blame, Failure
 from seapost.model.latest_receipt import LatestReceipt
 from seapost.model.outcome import ErrorCode, Retryable
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 
 Presence = bool | Retryable | None

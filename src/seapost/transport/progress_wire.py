@@ -13,7 +13,7 @@ import orjson
 from seapost.model.errors import ContractError
 from seapost.transport.progress import OnProgress, Progress
 from seapost.transport.protocol import DeliveryRequest
-from seapost.transport.wire import decode_response, encode_response
+from seapost.transport.wire_responses import decode_response, encode_response
 
 MEDIA_TYPE: Final = "application/vnd.seapost.progress"
 FINISHED_MAX: Final = 100

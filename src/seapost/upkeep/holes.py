@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from psycopg import Connection
 
-from seapost.contracts.envelope import read_envelope
+from seapost.contracts.envelope_reader import read_envelope
 from seapost.model.delivery import UnroutedRevision
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import ArchiveUnreadable

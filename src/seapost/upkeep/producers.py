@@ -25,7 +25,7 @@ from uuid import UUID
 
 import psycopg
 
-from seapost.contracts.envelope import open_envelope
+from seapost.contracts.envelope_reader import open_envelope
 from seapost.contracts.identifiers import write_timestamp
 from seapost.model.errors import ArchiveUnreadable, NotReady, SeapostError
 from seapost.projections.problems import producer_problems

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from psycopg import _cursor_base, generators
 
-from seapost.contracts import envelope, receipt_text, verification
+from seapost.contracts import envelope_reader, receipt_text, verification
 from seapost.contracts.events import Event
 from seapost.database.exchange import Exchange
 from seapost.database.pool import open_pool
@@ -91,7 +91,7 @@ async def test_a_delivery_costs_what_is_written_down(
         counting.count(Exchange, "_run", "round trips")
         for module in (request, examine, receipt_text, verification):
             counting.count(module, "sha256", "digests")
-        counting.count(envelope, "read_exactly", "envelopes read exactly")
+        counting.count(envelope_reader, "read_exactly", "envelopes read exactly")
         counting.count(verification, "verify_by_contract", "receipts read by contract")
         counting.count(Placed, "_decode_value", "payloads read")
         assert await drain(context, claimer, receiving) == Settled(acknowledged=EVENTS)

@@ -10,7 +10,7 @@ from uuid import uuid5
 import pytest
 
 from seapost import Inbox, Reject
-from seapost.inbox.effects import runner
+from seapost.inbox.effects import recorder
 from seapost.model.causes import cause_of, is_in_doubt
 from seapost.model.errors import InvalidSetting
 from tests.kit.consumer import NAME, Ordered, claim, consumer, request_of
@@ -118,7 +118,7 @@ async def test_an_effect_that_outlives_its_call_is_not_repeated(mailer):
 
 async def test_a_failed_receipt_is_written_later_without_a_second_call(mailer, database, monkeypatch):
     """The event is not acknowledged until then, and other content under its id is a conflict."""
-    monkeypatch.setattr(runner, "RECORD_AGAIN_SECONDS", 0.05)
+    monkeypatch.setattr(recorder, "RECORD_AGAIN_SECONDS", 0.05)
     async with mailer() as mail:
         admin, one = database.connect(autocommit=True), claim()
         admin.execute("alter table seapost.inbox_receipt add constraint broken check (false)")

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from seapost.contracts.envelope import open_envelope
+from seapost.contracts.envelope_reader import open_envelope
 from seapost.model.errors import ContractError
 from tests.kit import builders
 from tests.kit.builders import Document, envelope_document

@@ -7,7 +7,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 import seapost
-from seapost.contracts.envelope import read_envelope
+from seapost.contracts.envelope_reader import read_envelope
 from seapost.model.errors import EventConflict
 from seapost.telemetry.tracing import handling
 from tests.kit.builders import BILLING, PLACED

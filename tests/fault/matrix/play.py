@@ -10,7 +10,7 @@ from typing import Final
 
 from psycopg import OperationalError
 
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from tests.fault.matrix import oracle
 from tests.fault.matrix.fault import Fault
 from tests.fault.matrix.oracle import Verdict

@@ -9,16 +9,9 @@ import pytest
 
 from seapost.contracts.canonical import encode, parse
 from seapost.contracts.digest import sha256_hex
-from seapost.contracts.envelope import (
-    SINGLE_TENANT,
-    Aggregate,
-    Correlation,
-    Tenant,
-    build_envelope,
-    build_envelope_of,
-    read_envelope,
-)
+from seapost.contracts.envelope import SINGLE_TENANT, Aggregate, Correlation, Tenant, build_envelope, build_envelope_of
 from seapost.contracts.envelope_contract import CanonicalEventEnvelope
+from seapost.contracts.envelope_reader import read_envelope
 from seapost.model.errors import CanonicalError, ContractError
 from tests.kit.contracts import EVENT_ID, MOMENT, TENANT, OrderPlaced, prepared
 

@@ -8,7 +8,8 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from seapost.contracts.canonical import encode
-from seapost.contracts.envelope import Envelope, open_envelope, read_envelope, read_exactly, to_envelope
+from seapost.contracts.envelope import Envelope
+from seapost.contracts.envelope_reader import open_envelope, read_envelope, read_exactly, to_envelope
 from seapost.contracts.envelope_text import scan_envelope
 from seapost.model.errors import ContractError
 from tests.kit.contracts import EVENT_ID, prepared

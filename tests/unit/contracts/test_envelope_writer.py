@@ -10,7 +10,8 @@ import pytest
 from pydantic import JsonValue
 
 from seapost import Event, Tenant, prepare
-from seapost.contracts.envelope import SINGLE_TENANT, Correlation, read_exactly
+from seapost.contracts.envelope import SINGLE_TENANT, Correlation
+from seapost.contracts.envelope_reader import read_exactly
 from seapost.contracts.envelope_writer import write_from_template
 from seapost.model.errors import ContractError, LimitExceeded
 

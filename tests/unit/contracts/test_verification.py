@@ -10,7 +10,8 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from seapost.contracts.canonical import encode
-from seapost.contracts.envelope import Envelope, read_envelope
+from seapost.contracts.envelope import Envelope
+from seapost.contracts.envelope_reader import read_envelope
 from seapost.contracts.receipt_registry import DEFAULT_RECEIPTS, ReceiptRegistry
 from seapost.contracts.receipts import ConsumerReceipt, Receipt
 from seapost.contracts.verification import LocalVerifier, VerifiedReceipt, verify_acknowledgement, verify_by_contract

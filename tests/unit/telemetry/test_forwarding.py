@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from seapost.telemetry import logging, relay
-from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.error_details import showing_details
+from seapost.telemetry.log_events import LogEvent
 from tests.kit.commands import finished
 
 SENTRY = """

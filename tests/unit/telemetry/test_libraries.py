@@ -8,8 +8,8 @@ from collections.abc import Iterator
 import pytest
 
 from seapost.telemetry import logging
-from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.libraries import LIBRARIES, adopt_library_logs
+from seapost.telemetry.log_events import LogEvent
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from seapost.telemetry import logging
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 
 _log = logging.get_logger("seapost.test")
 

@@ -18,7 +18,7 @@ from seapost.model.outcome import (
     Outcome,
     Retryable,
 )
-from seapost.transport import wire
+from seapost.transport import wire, wire_responses
 from seapost.transport.protocol import DeliveryRequest, IncomingDelivery
 from tests.kit.consumer import claim, request_of
 
@@ -76,8 +76,8 @@ def test_request_survives_the_way(request: DeliveryRequest) -> None:
 def test_response_survives_the_way(request: DeliveryRequest, data: st.DataObject) -> None:
     """Every list of outcomes is read back as it was, in order."""
     outcomes = [data.draw(OUTCOMES) for _ in request.deliveries]
-    body = wire.encode_response(request, outcomes)
-    assert wire.decode_response(body, request, body_bytes_max=len(body)) == outcomes
+    body = wire_responses.encode_response(request, outcomes)
+    assert wire_responses.decode_response(body, request, body_bytes_max=len(body)) == outcomes
 
 
 @given(st.binary(max_size=200) | st.text(max_size=200).map(lambda text: text.encode(errors="surrogatepass")))
@@ -87,7 +87,7 @@ def test_reading_only_raises_contract_errors(body: bytes) -> None:
     with pytest.raises(ContractError):
         wire.decode_request(body, body_bytes_max=10_000)
     with pytest.raises(ContractError):
-        wire.decode_response(body, request, body_bytes_max=10_000)
+        wire_responses.decode_response(body, request, body_bytes_max=10_000)
 
 
 def test_size_is_limited_before_reading() -> None:
@@ -127,13 +127,13 @@ def test_the_verdict_does_not_depend_on_whitespace(direction):
         try:
             if direction == "request":
                 return wire.decode_request(body, body_bytes_max=2**20)
-            return wire.decode_response(body, request, body_bytes_max=2**20)
+            return wire_responses.decode_response(body, request, body_bytes_max=2**20)
         except ContractError as error:
             return error.rule, error.pointer
 
     body = wire.encode_request(request)
     if direction == "response":
-        body = wire.encode_response(request, [Acknowledged(b"{}", b"[]")] * 2)
+        body = wire_responses.encode_response(request, [Acknowledged(b"{}", b"[]")] * 2)
     for document in variants(json.loads(body)):
         compact = json.dumps(document, sort_keys=True, separators=(",", ":")).encode()
         assert verdict(compact) == verdict(json.dumps(document, sort_keys=True, indent=1).encode())

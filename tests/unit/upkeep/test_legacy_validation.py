@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from seapost.contracts.envelope import read_envelope
+from seapost.contracts.envelope_reader import read_envelope
 from seapost.model.errors import InvalidSetting
 from seapost.upkeep.bootstrap.backfill import without_conflicts
 from seapost.upkeep.bootstrap.legacy import LegacyFields, LegacyOutbox

@@ -38,7 +38,7 @@ from oceanway.pipeline.billing.finalization.worker import FinalizationRunner
 from oceanway.pipeline.works.loop import Backoff
 from packages.oceanway.tests.kit.billing_settlement_facts import NOW, Run, Told
 from packages.oceanway.tests.kit.billing_settlement_peers import Peers
-from seapost.contracts.envelope import read_envelope
+from seapost.contracts.envelope_reader import read_envelope
 from seapost.database.pool import SyncPool, open_pool, open_sync_pool
 from seapost.inbox.deciding.inbox import Arrived, Deciding, DecidingInbox
 from seapost.inbox.handlers.metadata import Received

@@ -23,7 +23,7 @@ from oceanway.pipeline.billing.catch_up.documents import (
 from oceanway.pipeline.billing.catch_up.watermark import Advanced, AlreadyObserved, Conflict, Unbound, decide, examine
 from oceanway.pipeline.billing.transitions.documents import Dimension, validation_for
 from packages.oceanway.tests.kit.billing_settlement_facts import NOW, STEP, Run, Told
-from seapost.contracts.envelope import read_envelope
+from seapost.contracts.envelope_reader import read_envelope
 from seapost.inbox.handlers.metadata import Received
 from seapost.model.errors import ContractError, DigestMismatch
 

@@ -27,7 +27,8 @@ from oceanway.contracts.receipts.registry import RECEIPTS
 from oceanway.contracts.subject import TenantFields
 from packages.oceanway.tests.kit.documents import EVENT_ID, valid
 from packages.oceanway.tests.kit.lanes import cost_lane, eligibility_lane
-from seapost.contracts.envelope import Envelope, Tenant, read_envelope
+from seapost.contracts.envelope import Envelope, Tenant
+from seapost.contracts.envelope_reader import read_envelope
 from seapost.model.errors import ContractError
 
 CoordinatorReceipt = coordinator.BillingFinalizationCoordinatorConsumerReceipt

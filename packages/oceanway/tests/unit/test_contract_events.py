@@ -14,7 +14,8 @@ from oceanway.contracts.identity import det
 from oceanway.contracts.release import application
 from oceanway.contracts.subject import TenantFields
 from packages.oceanway.tests.kit.documents import EVENT_ID, valid
-from seapost.contracts.envelope import Tenant, read_envelope
+from seapost.contracts.envelope import Tenant
+from seapost.contracts.envelope_reader import read_envelope
 from seapost.model.errors import ContractError, UnknownContract
 
 TENANT = Tenant("organization", "tenant_id-1", "workspace_id-1", "project_id-1")

@@ -14,7 +14,7 @@ from seapost.runtime.jobs.masking import shown_payload
 from seapost.runtime.jobs.report import describe_job, job_states
 from seapost.runtime.jobs.search import find_events, unsearched_note
 from seapost.runtime.operator.present import other_name, unknown_destinations, unmatched_types
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 _log = get_logger("seapost.console")

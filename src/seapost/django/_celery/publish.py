@@ -24,7 +24,7 @@ from kombu.transport import virtual
 from seapost.django._celery.discovery import App
 from seapost.django._queues.outages import PAUSE_SECONDS_MAX
 from seapost.model.errors import Retry
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 TIMEOUT_SECONDS: Final = 10

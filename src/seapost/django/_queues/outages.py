@@ -9,8 +9,8 @@ from typing import Final
 from django.db import Error, InterfaceError, InternalError, OperationalError, connections
 
 from seapost.adapters._django.routing import project_alias
-from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.forwarding import is_in_loop
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 PAUSE_SECONDS_MAX: Final = 1.0

@@ -24,7 +24,7 @@ from seapost.runtime.jobs.display import JobDisplay, job_text, shortened
 from seapost.runtime.jobs.masking import MASK, shown_payload
 from seapost.runtime.jobs.report import JobReport, describe_job, job_states
 from seapost.store.status import AttemptRecord, EventRecord
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from time import monotonic
 from typing import Any, Final
 
 from seapost.model.jobs import JOB_ONLY
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 LOOK_SECONDS: Final = 1.0

@@ -33,8 +33,8 @@ from seapost.model.task_names import TYPE_PREFIXES, task_fields
 from seapost.store import owners
 from seapost.store.owners import Failed
 from seapost.telemetry import sentry
-from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.error_details import location_of_thread
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.deadline import RUNNING, margin_seconds
 

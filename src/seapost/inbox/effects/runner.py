@@ -1,30 +1,25 @@
 """Runs effects and `prepare` functions: look for a receipt, then call the function without a connection.
 
-An effect's receipt is written when it returns, however late that is. Effects that finish together, or while
-others wait, share the transaction that writes their receipts. The result of `prepare` goes to the scheduler instead.
+When an effect returns, its receipt goes to the `Recorder`. The result of `prepare` goes to the scheduler instead.
 """
 
 import asyncio
 from collections import deque
 from collections.abc import Collection, Coroutine, Sequence
-from contextlib import suppress
-from datetime import datetime
 from functools import partial
-from itertools import islice
-from sys import getsizeof
 from threading import get_ident
 from time import monotonic
-from typing import Any, Final, cast
+from typing import Any, cast
 from uuid import UUID
 
 from seapost.database.pool import AsyncPool
 from seapost.inbox.effects.caller import Caller
 from seapost.inbox.effects.ownership import Ownership
+from seapost.inbox.effects.recorder import RECORD_AGAIN_SECONDS, UNWRITTEN_BYTES_MAX, Recorder
 from seapost.inbox.effects.sharing import Sharing
 from seapost.inbox.failures import Cancelled, HandlerTimedOut, has_lost_database, may_restart
 from seapost.inbox.handlers.selecting import timeout_of
 from seapost.inbox.inbox import Inbox
-from seapost.inbox.link import one_statement
 from seapost.inbox.processes.children import Children
 from seapost.inbox.scheduling.answers import DEFERRED, INTERRUPTED, Answers, uncounted
 from seapost.inbox.scheduling.backlog import EventState, OpenRequest, Pending
@@ -37,16 +32,8 @@ from seapost.inbox.transactions.transaction import call_outside, new_receipt, sp
 from seapost.model.durations import Durations
 from seapost.model.reference_labels import NO_RESULTS
 from seapost.model.single_start import SingleStart
-from seapost.store import handler_transaction as store
-from seapost.store.inbox import KnownReceipt, NewReceipt, ReceiptWithValue
 from seapost.telemetry import metrics, sentry, tracing
 from seapost.transport.deadline import BUSY
-
-RECORD_AGAIN_SECONDS: Final = 1.0
-RECORD_EVERY_SECONDS: Final = 0.01
-"""While events wait for a function, its receipts are written at this interval. A commit costs several quick calls."""
-UNWRITTEN_BYTES_MAX: Final = 8 * 2**20
-"""No call starts while kept values of this size wait for the database, and no statement has many more."""
 
 
 class Effects:
@@ -64,15 +51,12 @@ class Effects:
             for handler in inbox.handlers.values()
             if (limits := (handler.prepare or handler).effect) is not None
         }
-        self._performed: dict[Pending, NewReceipt] = {}
-        self._unwritten_bytes = 0  # of the values in those receipts
+        self._recorder = Recorder(inbox, pool, self._answers, self.queues, self._pump_all)
         self._sharing: Sharing | None = getattr(inbox, "sharing", None)  # only a `TaskQueue` has these
         self._durations: Durations | None = getattr(inbox, "durations", None)
         self._children: Children | None = None
         self._unended: set[FunctionRun] = set()  # also after their timeout
         self._admitting: set[asyncio.Task[None]] = set()
-        self._recorder: asyncio.Task[None] | None = None
-        self._record_now = asyncio.Event()
         self._probe: asyncio.Task[None] | None = None
         self._is_closed = self._is_traced = False
         scheduler.on_progress = self._pump_all
@@ -80,7 +64,9 @@ class Effects:
     @property
     def is_busy(self) -> bool:
         """Whether a function is running, or its receipt is being written."""
-        return bool(self._performed or self._ownership.overdue) or any(one.taken for one in self.queues.values())
+        return bool(self._recorder.unwritten or self._ownership.overdue) or any(
+            one.taken for one in self.queues.values()
+        )
 
     def ready(self) -> None:
         """Raise while no effect could run."""
@@ -121,7 +107,9 @@ class Effects:
                 ended, run = queue.running.popitem()
                 self._workers.abandon(ended, run.event.item.event_id)
                 self._ended(queue, run, ended)
-        tasks = [task for task in (*self._admitting, self._recorder, self._probe) if task is not None and task.cancel()]
+        tasks = [
+            task for task in (*self._admitting, self._recorder.task, self._probe) if task is not None and task.cancel()
+        ]
         await asyncio.gather(self._workers.aclose(), *tasks, return_exceptions=True)
 
     async def _admit(self, events: Sequence[Pending]) -> None:
@@ -130,7 +118,7 @@ class Effects:
             part = events[start : start + EVENTS_MAX]
             try:
                 async with asyncio.timeout(part[0].request.seconds_left):
-                    known, _ = await self._transact(part, ())
+                    known, _ = await self._recorder.transact(part, ())
                 for event in part:
                     queue, single = self.queues[event.item.handler.event], event.single_start
                     if known and event.item.event_id in known:
@@ -171,15 +159,15 @@ class Effects:
             else:
                 self._start(queue, event, now)
         if not self._unended:  # no later receipt could share the commit, and under a frozen clock no timer ends
-            self._record_now.set()
+            self._recorder.write_now.set()
 
     def _capacity(self) -> int:
         """How many events the next call may start. Large values hold calls back, and under `Sharing` slow receipts."""
-        if self._unwritten_bytes >= UNWRITTEN_BYTES_MAX:
+        if self._recorder.unwritten_bytes >= UNWRITTEN_BYTES_MAX:
             return 0
         if self._sharing is None:
             return 1
-        unrecorded = len(self._performed) + sum(len(run.shared) or 1 for run in self._unended)
+        unrecorded = len(self._recorder.unwritten) + sum(len(run.shared) or 1 for run in self._unended)
         return max(0, min(self._sharing.size_max, self._sharing.unrecorded_max - unrecorded))
 
     def _share(self, queue: FunctionQueue, first: Pending, now: float) -> list[Pending]:
@@ -316,7 +304,7 @@ class Effects:
         """A function has lost a database. If that is ours, the waiting ones would only fail too, so none starts."""
         while self._probe:
             try:
-                await self._transact([event], ())
+                await self._recorder.transact([event], ())
                 self._probe = None
             except Exception as error:  # noqa: BLE001 - whatever the database raises
                 self._answers.unavailable(error)
@@ -332,63 +320,12 @@ class Effects:
             self._scheduler.prepared(event)
             return
         try:
-            self._performed[event] = receipt = new_receipt(self._inbox, event.item, result)
-            self._unwritten_bytes += _value_bytes(receipt)
+            self._recorder.add(event, new_receipt(self._inbox, event.item, result))
             if event.single_start:
                 self.queues[event.item.handler.event].reserved.add(event)
-                self._record_now.set()
+                self._recorder.write_now.set()
         except Exception as error:  # noqa: BLE001 - a custom receipt writer may raise
             event.answer(self._answers.unavailable(error, label=NO_RESULTS))
         if self._sharing or not self.queues[event.item.handler.event].waiting:  # shared calls wait for receipts
-            self._record_now.set()
-        if self._recorder is None or self._recorder.done():
-            self._recorder = asyncio.create_task(self._write_receipts())
-
-    async def _write_receipts(self) -> None:
-        """Keep trying while the database fails. The deliveries stay with this process, so no effect is repeated."""
-        while events := self._next_receipts():
-            if len(events) == len(self._performed):
-                self._record_now.clear()
-            try:
-                known, committed_at = await self._transact(events, [self._performed[event] for event in events])
-            except Exception as error:  # noqa: BLE001 - see above
-                self._answers.unavailable(error, label=NO_RESULTS)
-                await asyncio.sleep(RECORD_AGAIN_SECONDS)
-                continue
-            metrics.received(self._inbox.name, "applied", number=len(events) - len(known))
-            for event in events:
-                self._unwritten_bytes -= _value_bytes(self._performed.pop(event))
-                self.queues[event.item.handler.event].reserved.discard(event)
-                try:
-                    if known and event.item.event_id in known:
-                        event.answer(self._answers.known(event.item, known[event.item.event_id]))
-                    else:
-                        event.answer(self._answers.applied(event.item, committed_at))
-                except Exception as error:  # noqa: BLE001 - a custom receipt writer may raise
-                    event.answer(self._answers.unavailable(error, label=NO_RESULTS))
-            self._pump_all()
-            with suppress(TimeoutError):
-                async with asyncio.timeout(RECORD_EVERY_SECONDS):
-                    await self._record_now.wait()
-
-    def _next_receipts(self) -> list[Pending]:
-        """The events whose receipts fit one statement."""
-        events, size = list[Pending](), 0
-        for event, receipt in islice(self._performed.items(), EVENTS_MAX):
-            events.append(event)
-            if (size := size + _value_bytes(receipt)) >= UNWRITTEN_BYTES_MAX:
-                break
-        return events
-
-    async def _transact(
-        self, events: Sequence[Pending], receipts: Sequence[NewReceipt]
-    ) -> tuple[dict[UUID, KnownReceipt], datetime]:
-        """Read the receipts of these events, and write those of `receipts` that are missing."""
-        key, digests = self._inbox.key, [(event.item.event_id, event.item.delivery.digest) for event in events]
-        async with one_statement(self._pool) as connection:
-            return await store.meet_and_record(connection, consumer=key, events=digests, receipts=receipts)
-
-
-def _value_bytes(receipt: NewReceipt) -> int:
-    """The memory that the receipt's value takes."""
-    return getsizeof(receipt.value) if isinstance(receipt, ReceiptWithValue) else 0
+            self._recorder.write_now.set()
+        self._recorder.start()

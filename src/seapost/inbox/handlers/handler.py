@@ -9,7 +9,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, Protocol, cast
 
-from seapost.contracts.envelope import Tenant, open_envelope
+from seapost.contracts.envelope import Tenant
+from seapost.contracts.envelope_reader import open_envelope
 from seapost.contracts.events import Event
 from seapost.contracts.handling import HANDLED_TENANT
 from seapost.inbox.handlers.batches import BatchMetadata

@@ -18,7 +18,7 @@ from seapost.model.errors import ContractError
 from seapost.model.failure import Blame, Failure
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.store import delivery_set
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.protocol import DeliveryRequest
 

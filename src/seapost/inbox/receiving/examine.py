@@ -24,7 +24,8 @@ from typing import Final
 from uuid import UUID
 
 from seapost.contracts.digest import ALGORITHM
-from seapost.contracts.envelope import Envelope, open_envelope, read_envelope, to_envelope
+from seapost.contracts.envelope import Envelope
+from seapost.contracts.envelope_reader import open_envelope, read_envelope, to_envelope
 from seapost.contracts.envelope_text import EnvelopeText
 from seapost.contracts.events import Event
 from seapost.inbox.effects.caller import Caller

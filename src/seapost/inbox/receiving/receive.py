@@ -35,7 +35,7 @@ from seapost.model.errors import InvalidSetting, SeapostError
 from seapost.model.failure import Blame, Failure, Want
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
 from seapost.model.reference_labels import DEFINITION_REQUESTED
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.deadline import BUSY, IS_STOPPING, UNFINISHED
 from seapost.transport.occupancy import Occupancy

@@ -8,7 +8,7 @@ from typing import Final
 from seapost.inbox.inbox import Inbox
 from seapost.inbox.scheduling.running import RunningTransaction
 from seapost.model.health import HANDLERS_IDLE
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 SAMPLES: Final = 40

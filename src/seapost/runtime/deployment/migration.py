@@ -13,7 +13,7 @@ from seapost.database.urls import Dsn
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.databases import direct_dsn_of, dsn_of
 from seapost.runtime.settings import Settings, resolve_settings
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 _log = get_logger("seapost.runtime.migration")

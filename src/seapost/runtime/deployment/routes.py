@@ -23,7 +23,7 @@ from seapost.runtime.settings import Settings, load_settings, resolve_settings
 from seapost.store import projection_changes, projection_routes
 from seapost.store.route_differences import missed
 from seapost.tasks.queue import Queue, application_of
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.telemetry.version import release
 

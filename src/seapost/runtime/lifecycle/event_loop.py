@@ -13,7 +13,7 @@ from time import thread_time
 from typing import Any, Final
 
 from seapost.model.errors import InvalidSetting
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.relay import RELAY
 from seapost.telemetry.sink import SINK
 

@@ -21,7 +21,7 @@ from seapost.runtime.operator.celery_retries import retries_among, successors
 from seapost.runtime.operator.client import Operator
 from seapost.runtime.operator.deliveries import SELECTION_MAX, cursor_before
 from seapost.store import redelivery as store
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 ACTIONS: Final = {"retry": ("retrying", "quarantined"), "retire": STATES}

@@ -22,7 +22,7 @@ from seapost.runtime.processes.job import DispatchArguments, Started, StopReport
 from seapost.runtime.serving.monitor import monitoring
 from seapost.runtime.serving.sockets import base_url
 from seapost.runtime.signals import STOP_SIGNALS, URGENT_ORDERS
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 POLL_SECONDS: Final = 0.05

@@ -33,8 +33,8 @@ from seapost.runtime.workers.waiting import despite_outage
 from seapost.server import receiver
 from seapost.server.problems import problem
 from seapost.telemetry import logging, metrics
-from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.error_details import showing_details
+from seapost.telemetry.log_events import LogEvent
 from seapost.transport.headers import NOT_STARTED
 from seapost.transport.token import TokenVerifier
 

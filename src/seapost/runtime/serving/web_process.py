@@ -10,7 +10,7 @@ from typing import Final
 from seapost.dispatcher.liveness import LoopStatus
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.serving.sockets import base_url
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 RETRY_SECONDS: Final = 0.5

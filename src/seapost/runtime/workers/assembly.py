@@ -43,7 +43,7 @@ from seapost.runtime.workers.streaming import publisher_opener
 from seapost.runtime.workers.task_queues import with_declared
 from seapost.tasks.calls import name_of
 from seapost.tasks.inbox import TaskQueue
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.telemetry.relay import RELAY
 from seapost.transport.lookup import local_lookup

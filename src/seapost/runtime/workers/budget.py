@@ -15,7 +15,7 @@ from seapost.inbox.inbox import Inbox
 from seapost.model.errors import InvalidSetting
 from seapost.runtime.settings import DatabaseSettings, Settings
 from seapost.tasks.inbox import TaskQueue
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 INBOX_POOL_SIZE_MIN: Final = 2

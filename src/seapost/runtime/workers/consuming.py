@@ -37,8 +37,8 @@ from seapost.runtime.workers.transports import Endpoint, factories_of
 from seapost.runtime.workers.waiting import PROBE_SECONDS, despite_outage
 from seapost.server.probe import Probe
 from seapost.telemetry import logging, metrics
-from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.error_details import showing_details
+from seapost.telemetry.log_events import LogEvent
 from seapost.transport.deadline import UNFINISHED
 from seapost.transport.protocol import DeliveryRequest, Listener
 

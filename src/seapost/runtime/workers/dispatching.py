@@ -42,8 +42,8 @@ from seapost.runtime.workers.route_watch import Code, route_watch
 from seapost.runtime.workers.schedules import running_schedules
 from seapost.runtime.workers.streaming import start_intake
 from seapost.telemetry import logging, metrics
-from seapost.telemetry.catalog import LogEvent
 from seapost.telemetry.error_details import showing_details
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.relay import RELAY
 
 

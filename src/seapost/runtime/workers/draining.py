@@ -7,7 +7,7 @@ from time import monotonic
 from typing import Final
 
 from seapost.inbox.receiving.receive import Receiving
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 POLL_SECONDS: Final = 0.02

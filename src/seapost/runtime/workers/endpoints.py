@@ -22,7 +22,7 @@ from seapost.model.errors import InvalidSetting
 from seapost.outbox.application import Application
 from seapost.runtime.databases import dsn_of
 from seapost.runtime.settings import AddressSettings, DestinationEntry, Settings
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 if TYPE_CHECKING:

@@ -18,7 +18,7 @@ from seapost.runtime.databases import direct_dsn_of
 from seapost.runtime.lifecycle.identity import actor_name
 from seapost.runtime.settings import DatabaseSettings, MaintenanceSettings, Settings, resolve_settings
 from seapost.store import deletion
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.upkeep.archive.storage import open_storage
 from seapost.upkeep.maintenance import Maintenance, MaintenanceReport, Policy

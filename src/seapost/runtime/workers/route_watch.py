@@ -17,7 +17,7 @@ from seapost.outbox.application import Application
 from seapost.outbox.route_check import EVERY_SECONDS, log_difference
 from seapost.store import delivery_set, route_differences, schedules
 from seapost.store.destination import ordered_destinations
-from seapost.telemetry import catalog
+from seapost.telemetry import catalog, log_events
 from seapost.telemetry.gauges import Gauges
 from seapost.telemetry.logging import get_logger
 from seapost.telemetry.sampler import READ_SECONDS_MAX, Sampler
@@ -84,10 +84,10 @@ class _Watch:
         late = {name for name, one in found.items() if one.is_late and (one.application, one.name) not in own}
         failing = {name for name, one in found.items() if one.is_failing}
         for name in late - self.late:
-            _log.warning(catalog.LogEvent.TICK_LATE, schedule=name, advice=found[name].advice)
+            _log.warning(log_events.LogEvent.TICK_LATE, schedule=name, advice=found[name].advice)
         for name in failing - self.failing:
             advice = "A new tick has retired a failed one. `seapost delivery list --state retired` has the errors."
-            _log.error(catalog.LogEvent.TASK_FAILING, schedule=name, advice=advice)
+            _log.error(log_events.LogEvent.TASK_FAILING, schedule=name, advice=advice)
         self.late, self.failing = late, failing
 
     async def _differences(self, connection: Connection) -> set[RouteDifference]:

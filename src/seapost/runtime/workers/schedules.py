@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 from seapost.dispatcher.session import Pool, session
 from seapost.model.errors import BackPressure, ContractError, EventNotRoutable, InvalidSetting, NoActiveDeliverySet
 from seapost.store import schedules as store
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.telemetry.sampler import CANCEL_SECONDS, READ_SECONDS_MAX
 

@@ -11,7 +11,7 @@ import psycopg
 from seapost.model.errors import SchemaMissing, SeapostError
 from seapost.runtime.settings import DatabaseSettings
 from seapost.runtime.workers.assembly import wait_for_database
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger, message_of
 
 ROUND_SECONDS: Final = 30.0

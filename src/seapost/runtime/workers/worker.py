@@ -30,7 +30,7 @@ from seapost.runtime.workers import dispatching
 from seapost.runtime.workers.waiting import despite_outage, in_background
 from seapost.tasks.inbox import TaskQueue
 from seapost.tasks.queue import Queue
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 if TYPE_CHECKING:

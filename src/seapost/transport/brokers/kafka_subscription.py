@@ -13,7 +13,7 @@ from typing import Any, Final
 import confluent_kafka
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.brokers.interface import KEY, FetchedMessage, Message, SubscriptionBacklog
 from seapost.transport.brokers.kafka_calls import (

@@ -5,21 +5,18 @@ A queue holds only what is published after it is bound. Messages are `mandatory`
 
 import asyncio
 import re
-import ssl
 import time
 from collections.abc import AsyncGenerator, Generator, Mapping, Sequence
-from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
-from dataclasses import dataclass, field
+from contextlib import aclosing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
 import aio_pika
 from aio_pika import exceptions
-from aio_pika.abc import AbstractChannel, AbstractConnection, AbstractExchange, AbstractIncomingMessage, AbstractQueue
+from aio_pika.abc import AbstractChannel, AbstractIncomingMessage, AbstractQueue
 from yarl import URL
 
-from seapost.database.cancellation import shielded
 from seapost.model.errors import InvalidSetting
 from seapost.transport.brokers.interface import (
     CONTENT_TYPE,
@@ -34,12 +31,10 @@ from seapost.transport.brokers.interface import (
 )
 from seapost.transport.brokers.publishing import publish_by_key
 from seapost.transport.brokers.rabbitmq_check import try_exchange, try_publishing, try_queue
+from seapost.transport.brokers.rabbitmq_link import CALL_SECONDS, Address, Link, describe
 from seapost.transport.brokers.settings import BrokerSettings
-from seapost.transport.causes import network_cause
 from seapost.transport.tls import tls_context
 
-CALL_SECONDS: Final = 10.0
-CLOSE_SECONDS: Final = 1.0
 HEARTBEAT_SECONDS: Final = 10
 VERIFY_SECONDS: Final = 2.0
 """How often an idle subscription checks that its queue is still bound."""
@@ -62,7 +57,7 @@ def create(stream: str, url: str, settings: BrokerSettings, ca_file: Path | None
         if any(one.scheme != "amqps" for one in urls):
             raise InvalidSetting("url: must use amqps:// for every server if any of them or a setting needs TLS.")
         context = tls_context(ca_file, "amqp", certificate, key)
-    return RabbitBroker(_Address(f"seapost.{stream}", urls, context))
+    return RabbitBroker(Address(f"seapost.{stream}", urls, context))
 
 
 def _server(text: str, settings: BrokerSettings) -> URL:
@@ -81,104 +76,13 @@ def _server(text: str, settings: BrokerSettings) -> URL:
     return url.with_query(heartbeat=HEARTBEAT_SECONDS)
 
 
-@dataclass(frozen=True, slots=True)
-class _Address:
-    exchange: str
-    urls: list[URL] = field(repr=False)
-    context: ssl.SSLContext | None
-
-
-class _Link:
-    """A connection with one channel, which is replaced as a whole after any failure."""
-
-    def __init__(self, address: _Address) -> None:
-        self._address = address
-        self._lock = asyncio.Lock()
-        self._connection: asyncio.Task[AbstractConnection] | None = None
-        self._closing: set[asyncio.Task[None]] = set()
-        self._channel: AbstractChannel | None = None
-        self._exchange: AbstractExchange | None = None
-
-    async def channel(self) -> AbstractChannel:
-        async with self._lock:
-            if self._channel is None or self._channel.is_closed:
-                await self.aclose()
-                url = self._address.urls[0]
-                self._address.urls.append(self._address.urls.pop(0))  # the next attempt goes to the next server
-                # A task of its own: the client keeps a connection open if it is cancelled just as the login ends.
-                self._connection = asyncio.create_task(aio_pika.connect(url, ssl_context=self._address.context))
-                connection = await shielded(self._connection)
-                self._channel = await connection.channel(publisher_confirms=True, on_return_raises=True)
-            return self._channel
-
-    async def exchange(self, *, declare: bool = False) -> AbstractExchange:
-        channel = await self.channel()
-        if self._exchange is None or declare:
-            name, kind = self._address.exchange, aio_pika.ExchangeType.FANOUT
-            self._exchange = await channel.declare_exchange(name, kind, durable=True)
-        return self._exchange
-
-    async def reach(self) -> AbstractChannel:
-        """The channel, after trying each server if there is none."""
-        for _ in self._address.urls[1:]:
-            with suppress(OSError):
-                async with asyncio.timeout(CALL_SECONDS / len(self._address.urls)):
-                    return await self.channel()
-        return await self.channel()
-
-    async def connection(self) -> AbstractConnection:
-        await self.reach()
-        assert self._connection is not None  # noqa: S101 - it has a channel
-        return await self._connection
-
-    async def is_blocked(self) -> bool:
-        """Whether the server has sent `connection.blocked`, after which the client is not ready."""
-        if self._channel is None or self._connection is None or not (link := self._connection.result().transport):
-            return False
-        try:
-            async with asyncio.timeout(0):
-                await link.ready()
-        except TimeoutError:
-            return not link.connection.is_closed
-        return False
-
-    @asynccontextmanager
-    async def calling(self, seconds: float = 0) -> AsyncGenerator[None]:
-        """Limit the time, and turn a failure into `BrokerUnavailable`."""
-        try:
-            async with asyncio.timeout(seconds + CALL_SECONDS):
-                yield
-        except (Exception, asyncio.CancelledError) as error:
-            if (task := asyncio.current_task()) and task.cancelling():
-                raise
-            await self.aclose()  # the client also cancels calls, when their connection is lost
-            raise BrokerUnavailable(_describe(error)) from None
-
-    async def aclose(self) -> None:
-        connection, self._connection, self._channel, self._exchange = self._connection, None, None, None
-        if connection is not None:
-            self._closing.add(closing := asyncio.create_task(_close(connection)))
-            closing.add_done_callback(self._closing.discard)
-        if self._closing:
-            await asyncio.wait(self._closing)
-
-
-async def _close(connection: asyncio.Task[AbstractConnection]) -> None:
-    """Let a login in progress end, briefly, and disconnect."""
-    with suppress(Exception):
-        async with asyncio.timeout(CLOSE_SECONDS):
-            opened = await connection
-        async with asyncio.timeout(CLOSE_SECONDS):
-            await asyncio.gather(opened.close(), return_exceptions=True)
-
-
 class RabbitBroker:
     """Publishes on one connection, and gives each subscription another."""
 
     keeps_history = False
 
-    def __init__(self, address: _Address) -> None:
-        self._address, self._link = address, _Link(address)
+    def __init__(self, address: Address) -> None:
+        self._address, self._link = address, Link(address)
         self._bytes_max, self._limit_until = 0, 0.0
         self._sending = WeakValueDictionary[str, asyncio.Lock]()
 
@@ -196,7 +100,7 @@ class RabbitBroker:
     async def subscribe(self, name: str, start: Start) -> Subscription:
         """Declare the queue and bind it. There is no history, so the start only decides whether it is marked."""
         queue = f"{self._address.exchange}:{name}"
-        subscription = _Subscription(_Link(self._address), queue, is_flagged=start != "beginning")
+        subscription = _Subscription(Link(self._address), queue, is_flagged=start != "beginning")
         try:
             await subscription.lag()
         except asyncio.CancelledError:
@@ -206,7 +110,7 @@ class RabbitBroker:
 
     async def recall(self, name: str) -> bool:
         """Whether the queue exists, and the exchange of the same name that tells it from one made in advance."""
-        link, queue = _Link(self._address), f"{self._address.exchange}:{name}"
+        link, queue = Link(self._address), f"{self._address.exchange}:{name}"
         async with aclosing(link), link.calling():
             with suppress(exceptions.ChannelNotFoundEntity):
                 channel = await link.reach()
@@ -217,7 +121,7 @@ class RabbitBroker:
 
     async def check(self, subscriber: str | None = None) -> str:
         """Log in, try the role's calls, and describe the exchange and the queue."""
-        link, name = _Link(self._address), self._address.exchange
+        link, name = Link(self._address), self._address.exchange
         async with aclosing(link), link.calling():
             connection = await link.connection()
             found = f"the exchange {name} {'exists' if await try_exchange(connection, name) else 'does not exist yet'}"
@@ -227,7 +131,7 @@ class RabbitBroker:
                 async with asyncio.timeout(CALL_SECONDS / 2):
                     await try_publishing(connection, name)
                 return f"RabbitMQ; {found}"
-            reason = _ALARM if await link.is_blocked() else _describe(TimeoutError())
+            reason = _ALARM if await link.is_blocked() else describe(TimeoutError())
         raise BrokerUnavailable(reason)
 
     async def close(self) -> None:
@@ -263,7 +167,7 @@ class RabbitBroker:
             if isinstance(error, exceptions.DeliveryError):
                 return Unconfirmed("full", "a subscriber's queue refused the message", is_sent=True)  # others have it
             failures.append(error)
-            return Unconfirmed("unavailable", _describe(error or TimeoutError()), is_sent=True)
+            return Unconfirmed("unavailable", describe(error or TimeoutError()), is_sent=True)
 
         results = await publish_by_key(messages, send, explain, seconds - (time.monotonic() - began))
         return await self._after_failure(results) if failures else results
@@ -277,7 +181,7 @@ class RabbitBroker:
 
 
 class _Subscription:
-    def __init__(self, link: _Link, name: str, *, is_flagged: bool) -> None:
+    def __init__(self, link: Link, name: str, *, is_flagged: bool) -> None:
         self._link, self._name, self._is_flagged = link, name, is_flagged
         self._arrived: asyncio.Queue[AbstractIncomingMessage] = asyncio.Queue()
         self._held: dict[FetchedMessage, AbstractIncomingMessage] = {}
@@ -385,12 +289,3 @@ def _received(raw: AbstractIncomingMessage) -> FetchedMessage:
     return FetchedMessage(
         Message.of(raw.body, headers | ({CONTENT_TYPE: raw.content_type} if raw.content_type else {})), ""
     )
-
-
-def _describe(error: BaseException) -> str:
-    """Only the server's own replies are quoted, since the client's messages can hold a URL or a payload."""
-    if reply := re.search(r"\b(ACCESS_REFUSED|NOT_ALLOWED|NOT_FOUND|PRECONDITION_FAILED) - [^\"\n]{1,200}", str(error)):
-        return reply[0]
-    if isinstance(error, TimeoutError):
-        return "the server did not answer in time"
-    return network_cause(error.__cause__ or error.__context__ or error) or f"connection lost ({type(error).__name__})"

@@ -13,7 +13,7 @@ from nats.aio.client import Client
 from nats.aio.msg import Msg
 
 from seapost.model.errors import InvalidToken
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.transport.nats.address import Address
 from seapost.transport.nats.connection import Connection
 from seapost.transport.nats.messages import (

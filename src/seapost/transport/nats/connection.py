@@ -14,7 +14,7 @@ from nats.js.errors import APIError, NoStreamResponseError
 from seapost.model.failure import Blame, Failure
 from seapost.model.outcome import ErrorCode, Retryable
 from seapost.model.reference_labels import SENT
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger, new_reference
 from seapost.transport.brokers.interface import BrokerUnavailable
 from seapost.transport.causes import network_cause

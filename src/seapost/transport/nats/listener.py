@@ -10,7 +10,7 @@ from typing import Final
 from nats.aio.msg import Msg
 
 from seapost.model.outcome import Retryable
-from seapost.telemetry.catalog import LogEvent
+from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 from seapost.transport.capacity import Capacity, Slot
 from seapost.transport.deadline import ANSWER_SECONDS_MIN, MARGIN_SECONDS_MAX
@@ -35,7 +35,8 @@ from seapost.transport.progress import SLOW_SECONDS, Progress
 from seapost.transport.progress_wire import encode_progress
 from seapost.transport.protocol import Receiver
 from seapost.transport.tasks import cancel
-from seapost.transport.wire import decode_request, encode_response
+from seapost.transport.wire import decode_request
+from seapost.transport.wire_responses import encode_response
 
 _log = get_logger("seapost.transport.nats")
 

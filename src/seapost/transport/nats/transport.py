@@ -28,7 +28,8 @@ from seapost.transport.progress import OnProgress
 from seapost.transport.progress_wire import decode_progress
 from seapost.transport.protocol import DeliveryRequest, pack
 from seapost.transport.tasks import cancel
-from seapost.transport.wire import decode_response, encode_request
+from seapost.transport.wire import encode_request
+from seapost.transport.wire_responses import decode_response
 
 OFFER_SECONDS_MAX: Final = 15.0
 ENVELOPE_BYTES_MAX: Final = 600_000

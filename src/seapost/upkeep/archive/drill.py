@@ -28,7 +28,7 @@ from seapost.contracts.archive import (
     RestoreDrillEvidence,
     SourceDigest,
 )
-from seapost.contracts.envelope import open_envelope
+from seapost.contracts.envelope_reader import open_envelope
 from seapost.contracts.identifiers import write_timestamp
 from seapost.database.embedded import EmbeddedServer
 from seapost.database.installer import migrate

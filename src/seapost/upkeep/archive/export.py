@@ -23,7 +23,7 @@ import psycopg
 
 from seapost.contracts.archive import ArchivedDefinition, ArchiveFile, ArchiveManifest, SourceDigest, SourceKind
 from seapost.contracts.digest import ALGORITHM
-from seapost.contracts.envelope import open_envelope
+from seapost.contracts.envelope_reader import open_envelope
 from seapost.contracts.identifiers import write_timestamp
 from seapost.model.errors import ArchiveUnreadable
 from seapost.store import archive as store

@@ -9,7 +9,7 @@ from uuid import UUID
 
 import psycopg
 
-from seapost.contracts.envelope import open_envelope
+from seapost.contracts.envelope_reader import open_envelope
 from seapost.model.delivery_set import ProjectionTarget
 from seapost.model.errors import ArchiveUnreadable
 from seapost.projections.rebuild import Source

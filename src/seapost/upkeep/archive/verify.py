@@ -16,7 +16,8 @@ from uuid import UUID
 
 from seapost.contracts.archive import AcceptedFacts, ArchivedDefinition, ArchiveFile, EventFacts
 from seapost.contracts.delivery_set import DeliverySetDefinition
-from seapost.contracts.envelope import Envelope, read_envelope
+from seapost.contracts.envelope import Envelope
+from seapost.contracts.envelope_reader import read_envelope
 from seapost.model.errors import ArchiveUnreadable, SeapostError
 from seapost.upkeep.archive.lines import DEFINITIONS, MANIFEST, MemberDigest, parts_of
 from seapost.upkeep.archive.reading import Archive

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from seapost.contracts.digest import ALGORITHM
-from seapost.contracts.envelope import read_exactly
+from seapost.contracts.envelope_reader import read_exactly
 from seapost.model.errors import ContractError
 from seapost.store import bootstrap as store
 from seapost.store.bootstrap import Migration
