@@ -37,7 +37,7 @@ from seapost.store import projection_changes, projection_routes, projections
 from seapost.upkeep.origins import LISTED_MAX
 
 
-class LostEventsPolicy(StrEnum):
+class LostEvents(StrEnum):
     """What a version does with the events that a producer has lost."""
 
     KEEP = "keep"
@@ -140,8 +140,7 @@ def waive(
         bool, typer.Option("--legacy-rows", help="The legacy rows quarantined so far, for every version.")
     ] = False,
     lost: Annotated[
-        LostEventsPolicy | None,
-        typer.Option("--lost", help="Keep or drop the events that a producer has lost in a restore."),
+        LostEvents | None, typer.Option("--lost", help="Keep or drop the events that a producer has lost in a restore.")
     ] = None,
     local: LocalOption = False,
     actor: ActorOption = None,
@@ -175,9 +174,7 @@ def waive(
                     "--lost: nothing shows that a producer in the settings has lost an event of this version; after "
                     "a restore, run `seapost destination reconcile` first"
                 )
-            waived += waive_these(
-                kind="lost_event" if lost is LostEventsPolicy.KEEP else "event", subjects=gone[:LISTED_MAX]
-            )
+            waived += waive_these(kind="lost_event" if lost is LostEvents.KEEP else "event", subjects=gone[:LISTED_MAX])
         for kind, subjects in chosen.items():
             if kind == "revision":
                 existing = producers.existing_revisions(connection, found)

@@ -17,7 +17,7 @@ from seapost.tasks.unique import UniqueKey, checked_key
 _IGNORED: Final = "never gets AlreadyEnqueued"
 
 
-class UniqueEnqueuer[**Given, ResultT](Protocol):
+class Enqueuer[**Given, ResultT](Protocol):
     """What `unique` keeps of a task."""
 
     def enqueue(self, /, *args: Given.args, **kwargs: Given.kwargs) -> ResultT:
@@ -37,7 +37,7 @@ class Keyed:
     key: str
 
     def enqueue(self, /, *args: object, **kwargs: object) -> TaskResult:
-        """See `UniqueEnqueuer`."""
+        """See `Enqueuer`."""
         token = KEYED.set(self)
         try:
             result = self.task.enqueue(*args, **kwargs)
@@ -47,7 +47,7 @@ class Keyed:
         return result
 
     async def aenqueue(self, /, *args: object, **kwargs: object) -> TaskResult:
-        """See `UniqueEnqueuer`."""
+        """See `Enqueuer`."""
         token = KEYED.set(self)
         try:
             result = await self.task.aenqueue(*args, **kwargs)
@@ -61,7 +61,7 @@ KEYED: Final[ContextVar[Keyed | None]] = ContextVar("seapost_unique", default=No
 """Carries the key to the backend, because Django's `enqueue` passes on only the task's arguments."""
 
 
-def unique[**Given, ResultT](task: UniqueEnqueuer[Given, ResultT], key: Key | None) -> UniqueEnqueuer[Given, ResultT]:
+def unique[**Given, ResultT](task: Enqueuer[Given, ResultT], key: Key | None) -> Enqueuer[Given, ResultT]:
     """As `using(unique=key)` of a `Queue`'s task: `unique(export, user.pk).enqueue(...)`. Other backends ignore it.
 
     Raises:

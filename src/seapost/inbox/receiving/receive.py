@@ -262,9 +262,8 @@ class Receiving:
                 if not open_request.unanswered and (events := self._scheduler.admit(open_request, items)):
                     await self._apply(open_request, events)
         except asyncio.CancelledError:
-            if (
-                open_request.unanswered and open_request.is_stopping()
-            ):  # the leases are released next, while the functions still run
+            # The leases are released next, while the functions still run.
+            if open_request.unanswered and open_request.is_stopping():
                 open_request.is_closed = True
                 await self._ownership.announce(open_request)
             raise
