@@ -30,6 +30,7 @@ pytest_plugins = [
     "tests.kit.sessions",
     "tests.kit.sql_files",
     "tests.kit.trace",
+    "tests.kit.heavy",
 ]
 
 

@@ -6,6 +6,7 @@ Counters are the same on every machine; CPU time is nearly so. Neither is a wall
 import os
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -86,14 +87,18 @@ def ended_cpu_seconds(connection: Connection) -> float | None:
 
 def children(process_id: int) -> set[int]:
     """The running children of a process; empty without /proc."""
-    return {one for one, parent in _parents().items() if parent == process_id}
+    found: set[int] = set()
+    for thread in Path(f"/proc/{process_id}/task").glob("*"):
+        with suppress(OSError):  # it has just ended
+            found.update(map(int, (thread / "children").read_bytes().split()))
+    return found
 
 
 def family(process_id: int) -> list[int]:
     """A process and its running descendants, parents first. A fork server's workers are grandchildren."""
-    found, parents = [process_id], _parents()
+    found = [process_id]
     for member in found:
-        found.extend(one for one, parent in parents.items() if parent == member)
+        found.extend(children(member))
     return found
 
 
@@ -105,11 +110,6 @@ def tree_cpu_seconds(process_id: int) -> float:
         running = sum(map(_running_seconds, members))
         if ended == sum(map(_ended_ticks, members)):  # or else a child that just ended is in neither sum
             return running + ended / CLOCK_TICKS
-
-
-def _parents() -> dict[int, int]:
-    running = (int(path.name) for path in Path("/proc").glob("[0-9]*"))
-    return {one: int(fields[1]) for one in running if (fields := _accounting(one))}
 
 
 def _ended_ticks(process_id: int) -> int:
