@@ -144,6 +144,6 @@ class Pipeline:
 
 async def _until_idle(lines: list[drain.DestinationRunner]) -> int:
     drained = drain.Drained()
-    while any([await line.turn(drained, ATTEMPTS_MAX) for line in lines]):
+    while any([await line.run_batch(drained, ATTEMPTS_MAX) for line in lines]):
         pass
     return drained.acknowledged
