@@ -60,8 +60,8 @@ def test_every_command_speaks_json_and_explains_itself(name: str, capsys: pytest
 @pytest.mark.parametrize(
     ("name", "arguments", "parameter", "flags"),
     [
-        ("retention apply", [], "patience", ["--timeout", "--patience"]),
-        ("retention partitions", [], "patience", ["--timeout", "--patience"]),
+        ("retention apply", [], "timeout", ["--timeout", "--patience"]),
+        ("retention partitions", [], "timeout", ["--timeout", "--patience"]),
         ("bootstrap run", ["app:outbox"], "set_aside_max", ["--quarantine-max", "--set-aside-max"]),
         ("projection cutover", ["app:view", "--delivery-set", "2"], "rest_max", ["--lag-max", "--rest-max"]),
     ],

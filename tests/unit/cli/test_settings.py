@@ -200,8 +200,8 @@ def test_every_setting_is_described() -> None:
     """No setting is without a sentence, and each field of the worker's classes is one."""
     fields = known_fields()
     assert [field.key_path for field in fields if not field.description] == []
-    named = {field.key_path[-1] for field in fields if field.place[0] == "destinations"}
+    named = {field.key_path[-1] for field in fields if field.key_path[0] == "destinations"}
     assert set(DestinationSettings.__dataclass_fields__) - {"name"} <= named
-    assert {field.key_path[-1] for field in fields if field.place[0] == "dispatcher"} == set(
+    assert {field.key_path[-1] for field in fields if field.key_path[0] == "dispatcher"} == set(
         DispatcherSettings.__dataclass_fields__
     )
