@@ -1,4 +1,5 @@
-# Publishes a tag vVERSION to PyPI by trusted publishing. CONTRIBUTING.md has the release steps.
+# Publishes the three projects of a tag vVERSION to PyPI by trusted publishing.
+# CONTRIBUTING.md has the release steps.
 name: Publish
 
 on:
@@ -16,10 +17,11 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+          fetch-depth: 0 # the installation is tried over the last release
       - uses: actions/setup-python@v6
         with:
           python-version-file: .python-version
-      - name: Require a tag that names the package's version
+      - name: Require a tag that names the projects' version
         run: |
           version=$(python -c 'import tomllib; print(tomllib.load(open("pyproject.toml", "rb"))["project"]["version"])')
           if [[ $GITHUB_REF_NAME != "v$version" || $version == *.dev* ]]; then

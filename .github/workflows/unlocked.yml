@@ -1,4 +1,4 @@
-# Runs `make verify WHAT=newest` with the latest releases that pyproject.toml allows. It blocks no change.
+# Runs `make verify WHAT=newest` with the latest releases that the projects allow. It blocks no change.
 name: Unlocked
 
 on:

@@ -19,6 +19,8 @@ def unpack(release, folder):
         f"In a shallow one, run `git fetch --unshallow`.\n{tree.stderr.decode()}"
     )
     subprocess.run(["tar", "-xm"], input=tree.stdout, cwd=folder, check=True)
+    for package in folder.glob("packages/*/src/*"):  # since 0.15.0
+        (folder / "src" / package.name).symlink_to(package)
     # The release reads its version from package metadata, and must not find that of the installed package.
     version = tomllib.loads((folder / "pyproject.toml").read_text(encoding="utf-8"))["project"]["version"]
     metadata = folder / "src" / f"seapost-{version}.dist-info" / "METADATA"

@@ -11,7 +11,7 @@ from pathlib import Path
 TESTS = Path(__file__).resolve().parents[1]
 ROOT = TESTS.parent
 ORBIT, OCEANWAY = "../packages/orbit/tests", "../packages/oceanway/tests"
-OWN_TARGET = ("browser", "prometheus")
+OWN_TARGET = ("browser", "install", "prometheus")
 DELIVERY = "conformance contract db/dispatcher db/inbox db/ordering db/runtime db/test_deciding* durability fault"
 DOCUMENTS = (
     "compat/test_released_references.py contract e2e/test_basics.py e2e/test_docs.py e2e/test_readme.py"

@@ -1,5 +1,7 @@
 """What a package index shows and serves. `make verify WHAT=install` checks it again in the built files."""
 
+import re
+import shlex
 from itertools import chain
 from pathlib import Path
 
@@ -39,6 +41,19 @@ def test_each_project_has_the_licence_and_no_relative_link(name):
     assert not licence.is_symlink()
     assert licence.read_bytes() == (ROOT / "LICENSE").read_bytes()
     assert faults(WheelBuilder(str(PROJECTS[name])).metadata.core.readme) == []
+
+
+def test_no_install_line_asks_an_index_for_these_projects():
+    """The names are not registered yet. OceanWay and Orbit's server need Seapost, so their lines must locate it too."""
+    pages = [ROOT / "README.md", *ROOT.glob("packages/*/README.md"), *ROOT.glob("docs/**/*.md")]
+    text = "".join(page.read_text(encoding="utf-8") for page in pages).replace("\\\n", "")
+    lines = re.findall(r"(?m)^ *pip install .*seapost.*", text)
+    assert lines
+    for line in lines:
+        ours = [Requirement(word) for word in shlex.split(line) if word.startswith("seapost")]
+        assert all(one.url for one in ours), line
+        if any(one.name == "seapost-oceanway" or one.extras for one in ours):
+            assert "seapost" in {one.name for one in ours}, line
 
 
 @pytest.mark.parametrize("name", ["orbit", "oceanway"])
