@@ -37,10 +37,10 @@ HUGE_PAGES := glibc.malloc.hugetlb=1:glibc.malloc.top_pad=4194304:glibc.malloc.m
 TEST_ENV = GLIBC_TUNABLES=$(HUGE_PAGES) TMPDIR="$(or $(TMPDIR),$(MEMORY),/tmp)" PYTHONDONTWRITEBYTECODE= PYDANTIC_DISABLE_PLUGINS=__all__
 PYTEST = $(TEST_ENV) $(BIN)/python -m pytest -n $(WORKERS)
 
-.PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile tasks.mk)
+.PHONY: $(shell sed -n 's/^\([a-z0-9-]*\):.*/\1/p' Makefile tasks.mk)
 
 # $(call list,FILE,TAG): the targets whose description follows `##TAG`, each under the name that WHAT takes.
-list = awk 'BEGIN {FS = ":.*$(HASH)$(HASH)$(2) "} /^[a-z-]+:.*$(HASH)$(HASH)$(2) / \
+list = awk 'BEGIN {FS = ":.*$(HASH)$(HASH)$(2) "} /^[a-z0-9-]+:.*$(HASH)$(HASH)$(2) / \
 	{if ("$(2)") sub(/^(test|bench)-/, "", $$1); printf "  %-18s %s\n", $$1, $$2}' $(1)
 HASH := \#
 

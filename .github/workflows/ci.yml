@@ -75,9 +75,13 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: 26
-      - name: Install PostgreSQL 15
+      - name: Install PostgreSQL 15 and 19, the latter from the PostgreSQL project's repository
         if: matrix.part == 'pg'
-        run: apt-get update && apt-get install --yes --no-install-recommends postgresql-15
+        run: |
+          apt-get update
+          apt-get install --yes --no-install-recommends postgresql-common
+          /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
+          apt-get install --yes --no-install-recommends postgresql-15 postgresql-19
       - run: .ci/run "$PART"
         env:
           PART: ${{ matrix.part }}

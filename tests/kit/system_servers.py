@@ -1,7 +1,7 @@
-"""Runs a command with `SEAPOST_TEST_DSN` set to temporary servers of the system's PostgreSQL 15, the oldest supported.
+"""Runs a command with `SEAPOST_TEST_DSN` set to temporary servers of a PostgreSQL that Debian's packages installed.
 
-Usage: `python -m tests.kit.system_servers WORKERS COMMAND...`. Each test process gets its own server. If the variable
-is already set, no server is started.
+Usage: `python -m tests.kit.system_servers VERSION WORKERS COMMAND...`. Each test process gets its own server. If the
+variable is already set, no server is started.
 """
 
 import os
@@ -12,19 +12,19 @@ import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 
-PROGRAMS = Path("/usr/lib/postgresql/15/bin")
+INSTALLED = Path("/usr/lib/postgresql")
 VARIABLE = "SEAPOST_TEST_DSN"
 PORT_PREFIX = 154
 
 
-def _start(stack, number):
+def _start(stack, programs, number):
     user = "postgres" if os.geteuid() == 0 else None  # PostgreSQL refuses to run as root
-    data = stack.enter_context(tempfile.TemporaryDirectory(prefix="pg15-"))
+    data = stack.enter_context(tempfile.TemporaryDirectory(prefix="postgres-"))
     if user:
         os.chown(data, pwd.getpwnam(user).pw_uid, -1)
 
     def run(program, *arguments):
-        command = [PROGRAMS / program, *arguments, f"--pgdata={data}"]
+        command = [programs / program, *arguments, f"--pgdata={data}"]
         subprocess.run(command, user=user, cwd=data, stdout=subprocess.DEVNULL, check=True)
 
     run("initdb", "--auth=trust", "--username=postgres", "--no-sync")
@@ -34,16 +34,16 @@ def _start(stack, number):
     stack.callback(run, "pg_ctl", "stop", "--mode=immediate")
 
 
-def main(workers, *command):
+def main(version, workers, *command):
     """Return the command's exit code, or 2 if there is no server to run it on."""
-    environment = dict(os.environ)
+    environment, programs = dict(os.environ), INSTALLED / version / "bin"
     with ExitStack() as stack:
         if not environment.get(VARIABLE):
-            if not (PROGRAMS / "initdb").exists():
-                sys.stderr.write(f"install PostgreSQL 15, or set {VARIABLE}=postgresql://user@host:5432/postgres\n")
+            if not (programs / "initdb").exists():
+                sys.stderr.write(f"install PostgreSQL {version}, or set {VARIABLE}=postgresql://user@host/postgres\n")
                 return 2
             for number in range(max(1, int(workers))):
-                _start(stack, number)
+                _start(stack, programs, number)
             environment[VARIABLE] = f"postgresql://postgres@127.0.0.1:{PORT_PREFIX}{{worker}}/postgres"
         return subprocess.run(command, env=environment, check=False).returncode
 
