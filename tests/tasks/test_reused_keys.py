@@ -16,7 +16,7 @@ from tests.kit.console import TOKEN, client, fields
 
 pytestmark = pytest.mark.req("TSK-07")
 
-QUEUE, LEFT_OUT = "queue-default", "left out: a later call has taken their unique key"
+QUEUE, LEFT_OUT = "queue-default", "left out: a later job has taken their unique key"
 
 
 class Clicks:

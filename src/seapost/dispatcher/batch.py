@@ -1,7 +1,7 @@
 """The deliveries of one claim, and a local estimate of when their leases expire.
 
-The database decides who holds a lease. The estimate only keeps this process from starting a call too late (F14); after
-a long pause it has expired, and the fencing token rejects any late write.
+The database decides who holds a lease. The estimate only keeps this process from starting a request too late (F14);
+after a long pause it has expired, and the fencing token rejects any late write.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ MARGIN: Final = 0.1
 
 
 class CancelReason(StrEnum):
-    """Why the dispatcher cancelled a call."""
+    """Why the dispatcher cancelled a request."""
 
     LEASE_LOST = "lease_lost"
     STOPPED = "stopped"
@@ -26,16 +26,16 @@ class CancelReason(StrEnum):
 
 @dataclass(slots=True, eq=False)
 class ClaimedBatch:
-    """Claims of one destination, called and settled together.
+    """Claims of one destination, sent and settled together.
 
     Attributes:
         sent_at: monotonic time just before the claim was sent.
         lease_seconds: duration of the lease.
         renew_at: when the next renewal is due.
-        epoch: the circuit breaker's epoch when the call started.
-        settled: events whose outcomes are stored before the call ends.
-        is_settling: its last call has ended, and the remaining outcomes are being stored.
-        changed: set when the call has outcomes to store, ends or is cancelled.
+        epoch: what `Breaker.begin` returned for this batch; the breaker uses it to ignore outdated results.
+        settled: events whose outcomes are stored before the request ends.
+        is_settling: its last request has ended, and the remaining outcomes are being stored.
+        changed: set when the request has outcomes to store, ends or is cancelled.
     """
 
     claims: Sequence[Claim]
@@ -67,7 +67,7 @@ class ClaimedBatch:
         return self.claims[0].tenant is not None
 
     def may_send(self, now: float) -> bool:
-        """Whether enough of the lease is left to start a call."""
+        """Whether enough of the lease is left to start a request."""
         return now < self.expires_at - MARGIN * self.lease_seconds
 
     def held(self) -> list[Claim]:
@@ -87,7 +87,7 @@ class ClaimedBatch:
         return len(self.lost) - before
 
     def cancel(self, reason: CancelReason) -> None:
-        """Cancel the call if it is running. The first reason is kept."""
+        """Cancel the request if it is running. The first reason is kept."""
         if self.request is not None and not self.request.done():
             self.cancelled = self.cancelled or reason
             self.request.cancel()

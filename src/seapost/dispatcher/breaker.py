@@ -1,9 +1,14 @@
-"""The circuit breaker of one destination (F29). It does no I/O.
+"""The circuit breaker of one destination, which stops sending batches to a consumer that is down (F29). No I/O.
 
-Consecutive failures of whole calls open it. After a pause it is half open and allows a probe with one delivery. A
-successful probe closes it; the batch size then doubles with each success, and a failure before the full size opens it
-again. Results of calls that started before the last change of state are ignored.
-Failing events can look like an outage. Early probes, with a delivery that has not failed, tell the two apart.
+Several requests in a row that fail as a whole open it. After a pause it is half open, and allows a *probe*: a request
+with one delivery. A successful probe closes it. The batch size then doubles with each success, and a failure before it
+has reached the full size opens the breaker again.
+
+A few events that always fail can look like an outage. So during the pause, the breaker also allows *early probes*, each
+with a delivery that has not failed yet. If one succeeds, the consumer is up and the breaker closes.
+
+The *epoch* counts how often the breaker has opened or closed. A request remembers the epoch in which it began, and its
+result is ignored if that has changed since. An early probe carries the epoch's complement, which is negative.
 """
 
 import math
@@ -26,7 +31,7 @@ def is_early(epoch: int) -> bool:
 
 
 class BreakerState(StrEnum):
-    """Whether calls are made."""
+    """Whether requests are made."""
 
     CLOSED = "closed"
     OPEN = "open"
@@ -34,16 +39,16 @@ class BreakerState(StrEnum):
 
 
 class Breaker:
-    """Decides how many deliveries the next call may carry.
+    """Decides how many deliveries the next request may carry.
 
     Args:
-        failures_max: failed calls in a row that open it.
+        failures_max: failed requests in a row that open it.
         open_seconds: shortest pause; up to half as much again is added at random, so that several dispatchers
             do not probe at the same time.
         batch_size: full batch.
         clock: monotonic seconds.
         probes_early: says, when it opens, whether it still allows early probes.
-        on_answer: called when a probe ends while a lane is waiting for it.
+        on_answer: called when a probe ends while the claiming loop is waiting for it.
     """
 
     def __init__(
@@ -86,11 +91,11 @@ class Breaker:
         return self._clock() < self._paused_until
 
     def pause(self, seconds: float) -> None:
-        """Allow no call for `seconds`, in any state; neither a success nor a shorter hold ends it early."""
+        """Allow no request for `seconds`, in any state; neither a success nor a shorter pause ends it early."""
         self._paused_until = max(self._paused_until, self._clock() + seconds)
 
     def end_pause(self) -> None:
-        """Allow a probe now, unless it is held."""
+        """End the open breaker's wait, so that a probe may start. A pause that the endpoint asked for still applies."""
         if self._open_until is not None:
             self._open_until = -math.inf
 
@@ -99,20 +104,20 @@ class Breaker:
         self._paused_until = -math.inf
 
     def allowance(self) -> int:
-        """The maximum deliveries of the next call; 0 while it is held, or open with no probe due."""
+        """The maximum deliveries of the next request; 0 while paused, or open with no probe due."""
         if self.is_paused:
             return 0
         return self._limit if self._open_until is None else int(self._clock() >= min(self._probe_at(), self._early_at))
 
     def wait_seconds(self) -> float:
-        """Time until a call is allowed. While a probe runs it may be infinite, and `on_answer` ends the wait."""
+        """Time until a request is allowed. While a probe runs it may be infinite, and `on_answer` ends the wait."""
         if self.is_paused:
             return self._paused_until - self._clock()
         self._awaited = self._probing
         return max(0.0, min(self._probe_at(), self._early_at) - self._clock())
 
     def begin(self) -> int:
-        """Record the start of a call; pass the result to `record`, `succeeded`, `failed` or `abandoned`."""
+        """Record the start of a request; pass the result to `record`, `succeeded`, `failed` or `abandoned`."""
         if self._early_at <= (now := self._clock()) < self._probe_at():
             self._early_at = now + self._open_seconds / EARLY_PROBES_PER_PAUSE
             return ~self._epoch
@@ -120,7 +125,11 @@ class Breaker:
         return self._epoch
 
     def record(self, epoch: int, claims: Sequence[Claim], answers: Sequence[Outcome]) -> None:
-        """Record a finished call. Retries say nothing against a consumer that has just answered others."""
+        """Record a finished request as a success or a failure.
+
+        If it carried only retries, and had one delivery or followed a recent success, its events are the likely cause
+        of the failure. It then does not count towards opening the breaker.
+        """
         if not all(map(is_consumer_failure, answers)):
             self.succeeded(epoch)
             return
@@ -128,7 +137,7 @@ class Breaker:
         self.failed(epoch, lone_retry=is_unproven and all(claim.attempt_number > 1 for claim in claims))
 
     def succeeded(self, epoch: int) -> None:
-        """Record a call that the consumer answered."""
+        """Record a request that the consumer answered."""
         if self._epoch not in {epoch, ~epoch}:
             return
         self.last_request_failed = False
@@ -141,7 +150,7 @@ class Breaker:
         self._answered()
 
     def failed(self, epoch: int, *, lone_retry: bool = False) -> None:
-        """Record a call that failed as a whole. With `lone_retry` its events are the likely cause."""
+        """Record a request that failed as a whole. With `lone_retry` its events are the likely cause."""
         if epoch != self._epoch:
             return
         self.last_request_failed = True
@@ -158,7 +167,7 @@ class Breaker:
             self._answered()
 
     def abandoned(self, epoch: int) -> None:
-        """Record a call that was never sent, or that the dispatcher cancelled."""
+        """Record a request that was never sent, or that the dispatcher cancelled."""
         if epoch == self._epoch:
             self._answered()
 
@@ -166,7 +175,7 @@ class Breaker:
         return -math.inf if self._open_until is None else math.inf if self._probing else self._open_until
 
     def _answered(self) -> None:
-        """End the probe, and wake the lane that waits for it."""
+        """End the probe, and wake the loop that waits for it."""
         awaited, self._probing, self._awaited = self._awaited, False, False
         if awaited:
             self._on_answer()

@@ -34,7 +34,7 @@ class Context:
     Attributes:
         owner: recorded in each attempt, for diagnosis only.
         members: frozen delivery set members by their short name, shared by all destinations.
-        in_use: connections that a call holds now.
+        in_use: connections that a statement is using now.
         clock: local monotonic seconds, for durations only.
         claim_bytes_max: envelope bytes of one claim.
     """
@@ -54,9 +54,9 @@ class Context:
     tallies: defaultdict[str, Tally] = field(default_factory=lambda: defaultdict(Tally))
 
     def watching(self, operation: str) -> AbstractContextManager[None]:
-        """Count the result of the block's database call towards readiness."""
+        """Count the result of the block's database statement towards readiness."""
         return self.readiness.watching(operation, self.clock)
 
     def session(self) -> AbstractAsyncContextManager[Connection]:
-        """One connection for one call."""
+        """Borrow a connection for one statement."""
         return session(self.pool, self.settings.database_seconds_max, self.in_use)

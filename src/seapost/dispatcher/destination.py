@@ -21,7 +21,7 @@ class OpenDestination:
         lookup: asks the consumer for a receipt, to detect a restore. By default the transport's own, if any.
         reopen: builds the destination anew, with a fresh transport, when no request gets out. The dispatcher closes
             the transports that it replaces or builds.
-        on_outcome: as for `Worker`.
+        on_outcome: called with each claim that the consumer has tried, and its outcome.
     """
 
     settings: DestinationSettings

@@ -1,7 +1,7 @@
 """Starts, monitors and stops the loops of one dispatcher process.
 
 Each loop handles its own errors, so one destination never stops another. While the database is unavailable, all retry
-with jittered backoff. `stop` ends claiming and waits `drain_seconds` for running calls; then, or at a second `stop`,
+with jittered backoff. `stop` ends claiming and waits `drain_seconds` for running requests; then, or at a second `stop`,
 they are cancelled and their leases released (F16). If the process is killed, any dispatcher recovers its leases when
 they expire.
 """
@@ -122,7 +122,7 @@ class Dispatcher:
 
     @property
     def is_drained(self) -> bool:
-        """After `run`: whether every started call finished and its outcomes were stored."""
+        """After `run`: whether every started request finished and its outcomes were stored."""
         return not (self._stopping.abandoned or self._was_forced)
 
     def progress(self) -> list[LoopStatus]:
@@ -139,7 +139,7 @@ class Dispatcher:
         return self._context.readiness.obstacles(self._context.clock()) + stuck
 
     def stop(self) -> None:
-        """Start no new work and let running calls finish. A second call stops waiting for them.
+        """Start no new work and let running requests finish. A second call stops waiting for them.
 
         Call it in the event loop, for example from a signal handler.
         """

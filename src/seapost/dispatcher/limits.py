@@ -1,7 +1,11 @@
-"""Applies the limits of this worker's code to the jobs that it has claimed (TSK-31).
+"""Checks claimed jobs against the concurrency limits that this worker's code declares (TSK-31).
 
-A claim goes by the limit key that each job was enqueued with, and by the number that a worker declared last. So it can
-block a job without reading it. A deployment may have changed both since, which `limit_confirm_v1` then corrects.
+A task with `limit=2, per="account"` runs at most two jobs at once for each account. Each job stores a *limit key* for
+that when it is enqueued, and the database stores the number that a worker declared last. The claim enforces the limit
+from those two, so it can block a job without reading its arguments.
+
+A deployment may have changed the key or the number since. So after a claim, the worker sends its own to
+`limit_confirm_v1`, which corrects the stored ones and releases the jobs that are then over their limit.
 """
 
 import asyncio
@@ -15,7 +19,7 @@ from seapost.store import delivery
 
 
 class LimitCheck:
-    """That of one destination. Without limits, it sends one statement, after the first claim that takes a job."""
+    """The check for one destination. If no task has a limit, it normally costs one statement, after the first job."""
 
     def __init__(self, context: Context, destination: str, limits: Limits) -> None:
         self._context, self._destination, self._limits = context, destination, limits
@@ -24,7 +28,10 @@ class LimitCheck:
         self._queue_has_keys = True
 
     async def allowed(self, connection: delivery.Connection, claims: list[Claim]) -> list[Claim]:
-        """Those that may start. The others have been released."""
+        """Return the claims that may start, and release the others.
+
+        A job's key is unknown until Django has imported its task. Such a job passes, and is checked on its thread.
+        """
         loop, keys = asyncio.get_running_loop(), dict[Fence, str]()
         for claim in claims:
             if (key := self._limits.key_of(claim.envelope)) is None:
@@ -39,7 +46,7 @@ class LimitCheck:
         return [claim for claim in claims if claim.fence not in refused]
 
     def forget(self, claims: Sequence[Claim]) -> None:
-        """These are settled."""
+        """Drop the postponed checks of these claims, which have been settled."""
         if self._limits.late_checks:
             for claim in claims:
                 self._limits.late_checks.pop(claim.fence.event_id, None)
@@ -56,7 +63,10 @@ class LimitCheck:
         return {fence for fence in keys if fence.event_id not in allowed}
 
     def _allows(self, loop: asyncio.AbstractEventLoop, claim: Claim) -> bool:
-        """On the job's thread. A refused job is released with its outcome, which also removes its start record."""
+        """Make the postponed check. It runs on the job's thread, and asks the database through the event loop.
+
+        A refused job is not released here but with its outcome, which also removes its start record.
+        """
         key = self._limits.key_of(claim.envelope)
         if key is None or not self._needs_check(claim, key):
             return True

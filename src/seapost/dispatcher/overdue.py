@@ -1,4 +1,8 @@
-"""Passes on to `status` that a consumer reports a running function as overdue (DLV-23)."""
+"""Stores that a function is *overdue*, so that `seapost status` can show where it hangs (DLV-23).
+
+Python cannot stop a thread, so a synchronous function may run on after its timeout. The consumer then answers that the
+function still runs, and adds the file and line that it has reached.
+"""
 
 import re
 from contextlib import suppress
@@ -10,10 +14,13 @@ from seapost.store import health
 
 
 async def note_overdue(context: Context, running: Outcomes) -> bool:
-    """Whether all these functions are overdue. Only then does an answer have a message, which is a file and line."""
+    """Store the location of the first overdue function, and return whether all these functions are overdue.
+
+    An answer that a function still runs has a message only if that function is overdue.
+    """
     found = [(claim, one.message) for claim, one in running if isinstance(one, Retryable) and one.message]
     for claim, location in found[:1]:
-        with suppress(Exception):  # the next call tries again, and the heartbeat logs a failing database
+        with suppress(Exception):  # the next request tries again, and the heartbeat logs a failing database
             async with context.session() as connection:
                 await health.note_overdue(connection, context.owner, claim, re.sub(r"[^\w ./:-]", "?", location))
     return len(found) == len(running)

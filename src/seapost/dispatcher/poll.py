@@ -1,7 +1,8 @@
-"""Polls for all idle destinations of a process with one query, so that their number costs no transactions (F72).
+"""Finds due deliveries that no notification has announced, such as retries and delayed jobs (F72).
 
-The query reads only. One idle destination in turn therefore also makes a real claim, which shows a missing privilege,
-and one in turn checks its consumer's receipts.
+One query polls for all idle destinations of the process, so more destinations cost no more transactions. That query
+only reads, and would not notice a missing privilege to claim. So every tenth poll also makes one idle destination
+claim, each in turn. A second loop lets the idle destinations take turns at checking their consumers' receipts.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Tells from a dispatcher's own database calls whether it is ready."""
+"""Tells from a dispatcher's own database statements whether it is ready."""
 
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
@@ -10,7 +10,7 @@ FAILURE_SECONDS: Final = 15.0
 
 
 class DatabaseReadiness:
-    """Whether the database works, by the latest result of each named operation. One of a name runs at a time.
+    """Whether the database works, by the latest result of each named operation. Two of one name never overlap.
 
     Claims and lease recovery write even when nothing is due, so they fail on a server that is unreachable or read-only,
     without a privilege, or behind a lock. A separate probe query would miss some of these.

@@ -1,9 +1,13 @@
-"""Detects a consumer that was restored from a backup, by asking it for the latest receipts it sent.
+"""Detects a consumer that was restored from a backup, and so has lost events that it had acknowledged.
 
-A restore interrupts the consumer's responses, so a check is due after every pause and every call without an
-acknowledgement. A failover to another database may cause no error, so the check is also repeated under load, together
-with the receipt of the previous one. An ordered destination is checked before a call, which waits for the result. An
-unordered one is checked after it; its acknowledgements, which replace the latest receipts, wait only briefly.
+The check asks the consumer whether it still has the latest receipts that it sent. A restore interrupts the consumer's
+responses, so a check is due after every gap between responses, and after every request without an acknowledgement. A
+failover to another database may cause no error, so under load the check is also repeated every five seconds, and then
+includes the receipt of the previous check.
+
+An ordered destination must not apply later events on top of lost ones, so its request waits for the check. An unordered
+destination is checked after the request. Its new acknowledgements would replace the receipts that the check asks for,
+so they wait for it, but only briefly.
 """
 
 import asyncio
@@ -44,7 +48,7 @@ class _LookupHung(TimeoutError):
 
 
 class ReceiptChecker:
-    """The checks of one destination. One runs at a time, as `task`, and all calls share its result."""
+    """The checks of one destination. One runs at a time, as `task`, and all requests share its result."""
 
     def __init__(self, context: Context, settings: ResolvedSettings) -> None:
         self._context, self._destination = context, settings.name
@@ -64,7 +68,7 @@ class ReceiptChecker:
         return self.lookup is not None and self._is_due and self._is_ordered
 
     async def obstacle(self, seconds: float) -> Retryable | None:
-        """Why an ordered key must not be delivered to now, or None."""
+        """Wait for the check. Return the outcome for all deliveries if they must not be sent now, or else None."""
         while self._is_due and self._is_ordered:  # twice if an idle check is running
             obstacle = await shielded(self._start(seconds))
             if obstacle is not None and self._is_ordered:
@@ -78,7 +82,7 @@ class ReceiptChecker:
             self._answered_at = self._context.clock()
 
     async def before_acknowledgement(self, seconds_max: float) -> None:
-        """Give the check of an unordered destination a head start."""
+        """If an unordered destination is due a check, start it, and wait briefly before new receipts are stored."""
         self.record(is_acknowledged=True)
         if self.lookup is not None and self._is_due and not self._is_ordered:
             task = self._start(self._optional_seconds)

@@ -3,8 +3,10 @@
 Only SQL functions compare a lease with a clock, and they use the database's (AMB-06). Every dispatcher recovers for all
 destinations, in bounded transactions that repeat while they are full. Errors are logged and retried.
 
-After an outage, a dispatcher recovers nothing for one lease period, so that the others can renew (DLV-28). Each round
-therefore begins with a statement that changes nothing: an outage may hold a statement back, and then let it run.
+No worker can renew its leases while the database is down, so an expired lease then does not mean that its worker is
+dead. After an outage, a dispatcher therefore recovers nothing for one lease period (DLV-28). Each round begins with a
+read that detects an outage. If it began with the recovery itself, that statement could hang during the outage and run
+the moment it ends, before any worker has renewed.
 """
 
 import asyncio

@@ -1,11 +1,15 @@
-"""One call: sends a batch to its consumer, and finds one outcome per claim. No connection is held meanwhile (F81).
+"""One request: sends a batch to its consumer, and finds one outcome for each claim.
 
-A call starts only if enough of the lease is left, and omits deliveries that are exhausted or whose digest differs. It
-has several rounds if it carries runs, or if the consumer asks for something. A round's reports and its return value
-take the same path. Once a call has reported, its outcomes are stored as they arrive (DLV-21).
+A request starts only if enough of the lease is left. It leaves out deliveries that have used up their attempts, or
+whose envelope does not match its digest. It keeps no database connection while it waits for the consumer (F81).
 
-After an exception or timeout no delivery has an outcome of its own, so all become suspects. A call is cancelled when
-all its leases are lost, or when a shutdown's drain period ends.
+Most requests send once. A request has further *rounds* if it carries several events of one ordering key (`runs.py`), or
+if the consumer asks for more information (`supplies.py`). A quick request returns all outcomes at its end. During a
+slow one the consumer sends progress reports, and from the first report on, outcomes are stored as they arrive, so that
+quick events do not wait for slow ones (DLV-21).
+
+After an exception or a timeout, no delivery has an outcome of its own, so all become suspects. A request is cancelled
+when all its leases are lost, or when a shutdown's drain period ends.
 """
 
 import asyncio
@@ -22,7 +26,7 @@ from seapost.dispatcher.context import Context
 from seapost.dispatcher.link import TransportLink
 from seapost.dispatcher.runs import want_of
 from seapost.dispatcher.supplies import SUPPLIES, with_unrouted
-from seapost.model.causes import SKIPPED, cause_of, is_given_back, is_skipped
+from seapost.model.causes import SKIPPED, cause_of, found_no_slot, is_skipped
 from seapost.model.delivery import Claim
 from seapost.model.failure import Blame, Failure, Want
 from seapost.model.outcome import ErrorCode, NonRetryable, Outcome, Retryable
@@ -47,13 +51,13 @@ class ConsumerRequest:
     """Delivers the claims that a batch still holds.
 
     Args:
-        store: stores outcomes while the call runs, and raises nothing. Without it, the call asks for no reports.
+        store: stores outcomes while the request runs, and raises nothing. Without it, the request asks for no reports.
         on_report: gets the events that a report shows as started, and those that have no outcome of their own.
-        is_repeat: the previous call has answered that the functions of these claims still run.
+        is_repeat: the previous request has answered that the functions of these claims still run.
 
     Attributes:
         outcomes: after `run`, one for each claim whose lease is not lost.
-        answers: those of the claims that were sent; empty if the call was not made or was cancelled.
+        answers: those of the claims that were sent; empty if the request was not made or was cancelled.
     """
 
     def __init__(
@@ -71,14 +75,14 @@ class ConsumerRequest:
         self.claims, self.started_at, self.seconds = batch.held(), context.clock(), 0.0
         self.outcomes: Outcomes = []
         self.answers: Outcomes = []
-        self._known: dict[UUID, Outcome] = {}  # what applies if nothing more is sent
+        self._known: dict[UUID, Outcome] = {}  # each event's outcome, unless a later round replaces it
         self._round: Sequence[Claim] = ()
         self._round_answers: dict[UUID, Outcome] = {}
         self._ready: Outcomes = []
         self._is_slow = self._is_over = False
 
     async def run(self) -> Outcomes:
-        """Make the call, and return the outcomes that were not passed to `store`."""
+        """Make the request, and return the outcomes that were not passed to `store`."""
         batch, is_stopping = self.batch, self._context.stopping.requested.is_set()
         if not self.is_repeat and (is_stopping or not batch.may_send(self.started_at)):
             # Release the batch. If another dispatcher already holds it, the fencing token rejects the release (F14).
@@ -94,7 +98,10 @@ class ConsumerRequest:
         return self._ready + [pair for pair in self.outcomes if not (settled and pair[0].fence.event_id in settled)]
 
     def _sendable(self) -> list[Claim]:
-        """The claims to send. The others get their outcomes; a run or line ends before one that must not be sent."""
+        """Return the claims to send, and give the others their outcomes.
+
+        If one event of a run or serial queue must not be sent, the later ones are skipped, which keeps their order.
+        """
         claims: list[Claim] = []
         cut_runs: set[UUID] = set()
         for claim in self.claims:
@@ -111,7 +118,7 @@ class ConsumerRequest:
         return claims
 
     def _refuse(self, claim: Claim) -> NonRetryable | None:
-        if claim.start is None and policy.exhausted(self._settings, claim):  # a marked one may have its receipt
+        if claim.start is None and policy.exhausted(self._settings, claim):  # a started one may have its receipt
             return NonRetryable(ErrorCode.POLICY_MAX_ATTEMPTS)
         if not hmac.compare_digest(sha256(claim.envelope).digest(), claim.event_digest):
             return NonRetryable(ErrorCode.ENVELOPE_INVARIANT_BROKEN)
@@ -148,7 +155,7 @@ class ConsumerRequest:
             task.exception()
 
     async def _send(self, claims: list[Claim]) -> None:
-        """Send rounds until every run has ended, the call turns slow or the consumer is in trouble."""
+        """Send rounds until every run has ended, the request turns slow or the consumer is in trouble."""
         if claims[0].member.is_serial:
             given, claims = claims, await with_unrouted(self._context, claims)
             self._known.update((one.fence.event_id, SKIPPED) for one in given[len(claims) :])
@@ -164,14 +171,14 @@ class ConsumerRequest:
             await self._supply(claims)
 
     async def _supply(self, claims: list[Claim]) -> None:
-        """Send the claims again for which the consumer has asked something, together with that."""
+        """If the consumer has asked for more information about some claims, send those again with it."""
         timeout = self._settings.timeout_seconds
         for want, supply in SUPPLIES.items():
             answered = ((claim, self._known[claim.fence.event_id]) for claim in claims)
             asking = [(claim, one) for claim, one in answered if isinstance(one, Retryable) and want_of(one) is want]
             try:
                 again = await supply(self._context, asking) if asking else []
-            except Exception as error:  # noqa: BLE001 - the other outcomes of the call must still be stored
+            except Exception as error:  # noqa: BLE001 - the other outcomes of the request must still be stored
                 _LOG.warning(LogEvent.DEFINITION_UNREADABLE, destination=self._settings.name, exc_info=error)
                 continue
             again = [claim for claim in again if claim.fence.event_id not in self.batch.settled]
@@ -195,7 +202,7 @@ class ConsumerRequest:
         self._finished({claim.fence.event_id: answer for claim, answer in zip(claims, answers, strict=True)})
 
     def _finished(self, answers: Mapping[UUID, Outcome]) -> None:
-        """Take answers to the present round, from a report or from its end."""
+        """Record answers to the present round, which come from a progress report or from the round's end."""
         self._round_answers.update(answers)
         observer = self._link.on_outcome
         for claim, outcome in runs.in_order(self._round, self._round_answers):
@@ -208,7 +215,11 @@ class ConsumerRequest:
             self._known[event_id] = self._adjusted(outcome) if isinstance(outcome, Retryable) else outcome
 
     def _adjusted(self, retry: Retryable) -> Retryable:
-        """A request uses no attempt. If a repeat does not learn how the function has ended, it may have succeeded."""
+        """Correct a retry by what only the dispatcher knows.
+
+        If this request is a repeat, the function had already started. Unless the answer is the function's own, it may
+        therefore have taken effect. An answer that only asks for more information uses no attempt.
+        """
         failure = retry.failure
         if self.is_repeat and _has_gone(retry):
             failure = replace(failure, blame=Blame.CONSUMER)
@@ -218,10 +229,10 @@ class ConsumerRequest:
         return replace(retry, counted=False) if failure.wants in SUPPLIES else retry
 
     def _report(self, progress: Progress) -> None:
-        """The call is slow: queue what is known, which also releases the unsent events of runs.
+        """Take a progress report: queue the known outcomes for storing, which releases the unsent events of runs.
 
-        General failures are left to the end of the call, which decides what they mean. They also keep the slot,
-        so that a consumer in trouble gets no additional calls.
+        A failure of the whole consumer or of the network is stored only when the request ends. Until then the request
+        keeps its slot, so that a consumer in trouble gets no additional requests.
         """
         if self._is_over or self._store is None:
             return
@@ -239,7 +250,7 @@ class ConsumerRequest:
         self._on_report(progress.started, unanswered)
 
     def _read(self, task: asyncio.Task[None], claims: list[Claim]) -> list[Outcome]:
-        """The outcomes of the claims that were to be sent. If the call returned none, all share one log record."""
+        """The outcomes of the claims that were to be sent. If the request returned none, all share one log record."""
         error = None if not task.done() or task.cancelled() else task.exception()
         if task.done() and not task.cancelled() and error is None:
             return [self._known[claim.fence.event_id] for claim in claims]
@@ -265,7 +276,7 @@ class ConsumerRequest:
 
 
 def _was_tried(outcome: Outcome) -> bool:
-    return want_of(outcome) not in {Want.TURN, Want.TIME} and not is_given_back(outcome)
+    return want_of(outcome) not in {Want.TURN, Want.TIME} and not found_no_slot(outcome)
 
 
 def _has_gone(retry: Retryable) -> bool:

@@ -1,8 +1,12 @@
-"""Delivers runs: consecutive events of one ordered key that were leased together (KEY-08).
+"""Delivers *runs*: consecutive events of one ordering key that were leased together (KEY-08).
 
-A run saves a claim and an acknowledgement per event. Its events are still sent in order: each round of a call carries
-the next event of every run whose last one has a valid receipt. A transport that keeps the order itself says so in
-`keeps_order`, and gets all such events of a run in one round. What a run does not reach is `SKIPPED`.
+Events of one key must be applied in order. Claiming each only after the previous one is acknowledged would cost two
+statements per event, so a claim may lease several, such as revisions 1 to 5 of one order. They are still sent in order:
+each round of a request carries the next event of every run whose previous event has a valid receipt. If revision 3
+fails, 4 and 5 are `SKIPPED`, and return to the queue untried.
+
+A transport that keeps the order itself says so in `keeps_order`, and gets all such events of a run in one round.
+`Claim.run` is None for a run's first event, and that event's ID for the later ones.
 """
 
 from collections import Counter
@@ -20,7 +24,7 @@ from seapost.model.outcome import Acknowledged, Outcome, Retryable
 from seapost.transport.deadline import NOT_SENT, UNFINISHED
 
 TARGET_SECONDS: Final = 0.1
-"""Runs are sized for a call this long, because the other keys of a batch wait for its end."""
+"""Runs are sized for a request this long, because the other keys of a batch wait for its end."""
 
 
 class RunLength:
@@ -31,7 +35,7 @@ class RunLength:
         self.limit = 1
 
     def observe(self, outcomes: Sequence[tuple[Claim, Outcome]], seconds: float) -> None:
-        """Adjust the limit to a call that took `seconds`."""
+        """Adjust the limit to a request that took `seconds`."""
         applied = [claim.run for claim, outcome in outcomes if isinstance(outcome, Acknowledged)]
         longest = max(Counter(filter(None, applied)).values(), default=0) + bool(applied)
         was_cut = len(applied) < len(outcomes) and any(is_skipped(outcome) for _, outcome in outcomes)
@@ -49,7 +53,7 @@ def want_of(outcome: Outcome) -> Want | None:
 
 def next_round(claims: list[Claim], keeps_order: Callable[[Claim], bool]) -> tuple[list[Claim], list[Claim]]:
     """The claims that may be sent together, and the rest."""
-    if claims[-1].run is None:  # followers come after all heads
+    if claims[-1].run is None:  # the later events of runs come last, so there are none
         return claims, []
     runs: dict[UUID, list[Claim]] = {}
     for claim in claims:
@@ -59,7 +63,7 @@ def next_round(claims: list[Claim], keeps_order: Callable[[Claim], bool]) -> tup
 
 
 def in_order(sent: Sequence[Claim], answers: Mapping[UUID, Outcome]) -> Iterator[tuple[Claim, Outcome]]:
-    """The outcomes of a round so far. Only the first failure of a run counts; later events had no turn."""
+    """The outcomes of a round so far. Only the first failure of a run counts; its later events were not tried."""
     unanswered: set[UUID] = set()
     failed: set[UUID] = set()
     for claim in sent:

@@ -63,7 +63,7 @@ async def hang_up(in_use: set[Connection], timeout_seconds: float) -> None:
         await asyncio.sleep(HANG_UP_SECONDS)
     for connection in list(in_use):
         abort_connection(connection)
-    await asyncio.sleep(HANG_UP_SECONDS)  # lets the waiting calls see the closed sockets
+    await asyncio.sleep(HANG_UP_SECONDS)  # lets the waiting statements see the closed sockets
 
 
 def is_transient(error: BaseException) -> bool:

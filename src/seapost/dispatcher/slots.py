@@ -1,6 +1,21 @@
-"""Limits the concurrent calls of one destination to `lanes`, without those that only wait for slow events (DLV-21).
+"""Decides whether a destination may claim another batch, by limiting its concurrent requests (DLV-21).
 
-A call whose events wait for the consumer's capacity keeps its slot, unless another limit bounds such calls.
+The problem: without a limit, a dispatcher would send a struggling consumer ever more batches. But a request lasts as
+long as its slowest event, so with a simple limit a few long jobs would stop the whole destination.
+
+The rule: a destination has `lanes` *slots*, 4 by default, and a batch takes one from its claim until it is settled. A
+request gives up its slot early once all its events have started or finished, because it then only waits for slow
+functions. A request whose events still wait for the consumer keeps its slot, unless a tenant's limit or a full window
+(`demand.py`) already bounds such requests. If the user has set `lanes`, it is a strict limit, and only a request whose
+functions have outlasted their timeout gives up its slot.
+
+An example: four batches each contain one export of ten minutes. With a simple limit of 4, nothing more would be claimed
+for ten minutes. Here the consumer reports that the exports have started, the four requests give up their slots, and the
+loop claims on while they stay open.
+
+The cost: there can be more open requests than `lanes`, and each keeps its envelopes in memory and may have a socket. So
+at most 500 run without a slot, and together they keep no more bytes than the slots could: 16 MiB for a process with one
+destination and default settings. Beyond either bound, a slow request keeps its slot.
 """
 
 import asyncio
@@ -13,20 +28,21 @@ from seapost.dispatcher.liveness import LoopHeartbeat
 from seapost.dispatcher.settings import ResolvedSettings
 
 SLOW_REQUESTS_MAX: Final = 500
-"""Each can have a socket."""
+"""The most requests without a slot. Each can have a socket."""
 
 
 class RequestSlots:
-    """The calls without a slot hold at most as many envelope bytes as the slots do.
+    """The slots of one destination, and the slow requests that have given theirs up.
 
     Attributes:
-        heartbeats: of all batches that are not settled, by the lowest number that was unused when each was claimed.
+        heartbeats: one for each batch that is not settled. Its key is the batch's number, the lowest that was unused
+            when it was claimed.
     """
 
     def __init__(self, context: Context, settings: ResolvedSettings) -> None:
         self._context, self._settings = context, settings
         self.heartbeats: dict[int, LoopHeartbeat] = {}
-        self._slow: dict[int, int] = {}  # with the batch's bytes
+        self._slow: dict[int, int] = {}  # the envelope bytes of each batch that has offered its slot
         self._changed = asyncio.Event()
 
     @property
@@ -52,7 +68,7 @@ class RequestSlots:
         return number
 
     def offer(self, number: int, batch: ClaimedBatch, *, is_overdue: bool = False) -> None:
-        """Stop counting a slow call, as far as the limits allow. An explicit `lanes` limits all but overdue ones."""
+        """Let a slow request give up its slot, within the bounds. If `lanes` is set, only an overdue one may."""
         if (is_overdue or not self._settings.has_fixed_lanes) and number not in self._slow:
             self._slow[number] = sum(len(claim.envelope) for claim in batch.claims)
             self._changed.set()

@@ -39,7 +39,7 @@ async def claim(destination: str, claiming: Awaitable[ClaimedBatch | None]) -> C
 
 
 async def deliver(request: ConsumerRequest, delivering: Awaitable[Outcomes]) -> Outcomes:
-    """Await a call to the consumer. The span fails if any delivery does."""
+    """Await a request to the consumer. The span fails if any delivery does."""
     if request.batch.traceparent is None:
         return await delivering
     with _span(Operation.DELIVER, request.claims, request.batch.traceparent) as span:

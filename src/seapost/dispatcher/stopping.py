@@ -9,8 +9,8 @@ from contextlib import suppress
 class Stopping:
     """The stage of a graceful stop (F16).
 
-    Once it is `requested`, nothing is claimed and running calls may finish. Once it is `hurried`, they are cancelled,
-    and releasing their leases may take `give_back_seconds`.
+    Once it is `requested`, nothing is claimed and running requests may finish. Once it is `hurried`, they are
+    cancelled, and releasing their leases may take `give_back_seconds`.
     """
 
     def __init__(self, *, give_back_seconds: float, clock: Callable[[], float]) -> None:
@@ -20,13 +20,16 @@ class Stopping:
         self.hurried = asyncio.Event()
         self.deadline = math.inf
         self.abandoned = 0
-        """Deliveries whose call was cancelled, or whose outcome could not be stored, since the request."""
+        """Deliveries whose request was cancelled, or whose outcome could not be stored, since the stop began."""
         self.is_busy: Callable[[], bool] = lambda: False
         """Whether a function is running in this process, which the stop waits for."""
 
     @property
     def holds_leases(self) -> bool:
-        """Whether a running function keeps its lease, and so its tenant's slot. A remote one outlasts any stop."""
+        """Whether to keep the leases of running functions, which count towards their tenants' limits.
+
+        A stop keeps them only while it waits for a function in this process. It does not wait for a remote one.
+        """
         return not self.requested.is_set() or (self.is_busy() and not self.hurried.is_set())
 
     def hurry(self) -> None:

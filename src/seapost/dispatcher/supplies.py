@@ -1,6 +1,12 @@
-"""Finds what a consumer asks for: a delivery set's definition (REF-11), or a projection's unrouted revisions (OPS-11).
+"""Looks up the information that a consumer needs before it can apply an event, so that the event can be sent again.
 
-A consumer that does not ask gets neither, except for a projection that applies one event at a time.
+A consumer can ask for two things in its answer:
+
+- The definition of the delivery set, if it does not know the set under which the event was routed (REF-11).
+- The *unrouted revisions* of an aggregate (OPS-11). A projection that has applied revision 3 and receives 5 waits for
+  4. If 4 has a type that is not routed to the projection, it will never come, and the projection must be told so.
+
+Neither is sent unasked, except that a projection with a serial queue always gets its unrouted revisions.
 """
 
 from collections.abc import Sequence
@@ -21,7 +27,7 @@ Requests = Sequence[tuple[Claim, Retryable]]
 
 
 async def _definitions(context: Context, requests: Requests) -> list[Claim]:
-    """The claims whose definition is registered here, with it."""
+    """Copies of the claims with their delivery set's definition. Those whose set is not stored here are left out."""
     digests = list(dict.fromkeys(claim.member.definition.digest for claim, _ in requests))
     async with context.session() as connection:
         found = await delivery_set.candidates(connection, digests[:DEFINITIONS_MAX])
@@ -29,7 +35,10 @@ async def _definitions(context: Context, requests: Requests) -> list[Claim]:
 
 
 async def _revisions(context: Context, requests: Requests) -> list[Claim]:
-    """The claims whose awaited revision is unrouted, with the types of those of their aggregate, but no payloads."""
+    """Copies of the claims with their aggregate's unrouted revisions. Those without any are left out.
+
+    The consumer learns the number and event type of each such revision, but not its payload.
+    """
     asking: list[tuple[Claim, ProjectionTarget, AggregateKey]] = []
     wanted: dict[ProjectionTarget, dict[AggregateKey, Gap]] = {}
     for claim, retry in requests:
@@ -50,12 +59,12 @@ async def _revisions(context: Context, requests: Requests) -> list[Claim]:
 
 
 async def with_unrouted(context: Context, claims: list[Claim]) -> list[Claim]:
-    """A line's claims with the unrouted revisions before each, as far as those fit a request.
+    """The claims of a serial queue, each with the unrouted revisions before it, as far as those fit a request.
 
-    An event that had to ask for them would be overtaken.
+    They are sent unasked, because later events would overtake one that had to ask and be sent again.
     """
     target, event_ids = claims[0].member.projection, [claim.fence.event_id for claim in claims]
-    assert target is not None  # noqa: S101 - a line leads to a projection
+    assert target is not None  # noqa: S101 - only a projection has a serial queue
     async with context.session() as connection:
         found = await projections.unrouted_before(connection, target=target, event_ids=event_ids, limit=REVISIONS_MAX)
     if sum(map(len, found.values())) >= REVISIONS_MAX:

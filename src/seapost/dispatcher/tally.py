@@ -21,7 +21,7 @@ class Tally:
         self._stride = 1
 
     def add_acknowledged(self, done: Sequence[Settlement]) -> None:
-        """Count acknowledgements, touching only the sampled ones."""
+        """Count acknowledgements, and sample every nth. When the sample is full, it is halved and n doubles."""
         self.sample += [one.fence.event_id for one in done[-self.acknowledged % self._stride :: self._stride]]
         self.acknowledged += len(done)
         while len(self.sample) > SAMPLE_MAX:

@@ -1,10 +1,13 @@
-"""Waits while a destination has nothing due (F72).
+"""Lets a destination's loop sleep while nothing is due, and wakes it when an event is appended (F72).
 
-After an empty claim the dispatcher declares that it sleeps, by taking a session lock on its LISTEN connection; appends
-notify only while that lock is held. It claims once more, then waits for a notification or claims again after 5 and
-50 ms. Those claims find the appends that tested the lock earlier and committed later. From then on it is idle, and
-`poll` wakes it too, because notifications are only hints. A claim that takes all there is returns to the same wait, so
-a lone event costs one claim. A busy dispatcher withdraws the declaration.
+NOTIFY takes a server-wide lock at commit, which slows concurrent producers. So an append notifies only while a
+dispatcher has *declared* that it sleeps, by taking an advisory lock on its LISTEN connection. Each append tests that
+lock. A busy dispatcher withdraws its declaration, because it will claim again anyway.
+
+After an empty claim, the dispatcher declares and claims once more. It then waits for a notification, but by default
+also claims after 5 and 50 ms, to find appends that tested the lock before the declaration and committed after it. From
+then on it is *idle*. Notifications can be lost, so `poll.py` wakes it too. A claim that empties the queue leads
+straight back to this wait, so a lone event costs one claim.
 
 The lock is refused while an append tests it, in which case the dispatcher claims and tries again, or while another
 dispatcher holds it, in which case both get the notifications.

@@ -1,8 +1,9 @@
-"""Runs one fenced settlement call, with retries.
+"""Runs one statement that stores outcomes, and handles its database errors.
 
 A transient error is retried until the lease is estimated to expire, or for one lease period after an outage (DLV-28).
-If the first try had committed, the second is reported as stale and changes nothing. A call rejected for its content is
-halved until the offending item is found. After any other error the items are abandoned, and their leases expire.
+That is safe: if the first try had committed, the lease is gone, so the second is reported as stale and changes nothing.
+If the database rejects a statement for its content, the items are halved until the offending one is found, so that the
+others are stored. After any other error the items are abandoned: their leases expire, and they are delivered again.
 """
 
 import asyncio
@@ -60,13 +61,13 @@ class OutcomeWriter:
     async def write[ItemT: (Settlement, RetryRequest, QuarantineRequest)](
         self, items: list[ItemT], function: StoreFunction[ItemT]
     ) -> tuple[list[ItemT], list[SettleRefusal]]:
-        """Call until it commits, fails permanently, or the lease is probably lost.
+        """Call `function` until it commits, fails permanently, or the lease is probably lost.
 
         Return the items that were written, and those still leased whose acknowledgements do not match.
         """
         try:
             refusals = await self._persist(items, function)
-        except Exception as error:  # noqa: BLE001 - recovery takes over, and the lane goes on
+        except Exception as error:  # noqa: BLE001 - recovery takes over, and the loop goes on
             if len(items) > 1 and isinstance(error, InvalidArgument | psycopg.DataError | psycopg.IntegrityError):
                 done, invalid = await self.write(items[: len(items) // 2], function)
                 more_done, more_invalid = await self.write(items[len(items) // 2 :], function)

@@ -1,6 +1,6 @@
-"""The labels and marks by which a reference says what a failure means where no `Failure` does.
+"""The labels and flags in a failed attempt's reference, which say what it means if it has no `Failure`.
 
-An archive stores only the reference, so Seapost writes the marks that decide whether an attempt may have taken effect.
+An archive stores only the reference, so Seapost writes the flags that decide whether an attempt may have taken effect.
 A custom transport or a consumer in another language may send only a reference.
 """
 

@@ -1,14 +1,14 @@
 """Lets an effect with one attempt start once, whatever becomes of its worker (DLV-27).
 
-Before the function starts, its lease gets a *mark*: the attempt is counted as failed in advance. However that lease
-ends, a later claim finds the attempt used, and only looks for the receipt. A redelivery counts from zero again.
+Before the function starts, its lease gets a *start record*: the attempt is counted as failed in advance. However that
+lease ends, a later claim finds the attempt used, and only looks for the receipt. A redelivery counts from zero again.
 """
 
 from collections.abc import Awaitable, Callable
 
 
 class SingleStart:
-    """The mark of one claim. The inbox and the dispatcher use it on the same event loop.
+    """The start record of one claim. The inbox and the dispatcher use it on the same event loop.
 
     Args:
         write: stores whether the function has started, or with None that it waits. False if the lease is lost.
@@ -23,12 +23,12 @@ class SingleStart:
         self._is_sent = self._is_released = False
 
     async def postpone(self) -> None:
-        """The function must wait for a place. A kill in that time must not fail it."""
+        """The function must wait for a slot. A kill in that time must not fail it."""
         if self._is_alone:
             await self._write(None)
 
     async def record(self) -> bool:
-        """Commit the mark, and return whether the function may start."""
+        """Commit the start record, and return whether the function may start."""
         if self.is_spent or self._is_released:
             return False
         self._is_sent = True
@@ -40,6 +40,6 @@ class SingleStart:
         self.is_spent = False
 
     def release(self) -> bool:
-        """The delivery goes back to the queue. Returns whether a mark must be removed first."""
+        """The delivery goes back to the queue. Returns whether a start record must be removed first."""
         self._is_released = True
         return self._is_sent and not self.is_spent

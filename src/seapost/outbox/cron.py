@@ -1,4 +1,4 @@
-"""The ticks of a cron expression in a time zone. All times here are in UTC, where none is ambiguous."""
+"""The scheduled times of a cron expression in a time zone. All times here are in UTC, where none is ambiguous."""
 
 import re
 from dataclasses import dataclass
@@ -27,7 +27,7 @@ _TO_SUNDAY: Final = re.compile(r"\b(mon|tue|wed|thu|fri|sat|[1-6])-(?:sun|0)\b(?
 
 @dataclass(frozen=True, slots=True)
 class Cron:
-    """A valid expression that has a next tick."""
+    """A valid expression that has a next scheduled time."""
 
     expression: str
     timezone: str
@@ -70,15 +70,15 @@ class Cron:
         return cron
 
     def after(self, moment: datetime) -> datetime:
-        """The first tick after this time."""
+        """The first scheduled time after this time."""
         for local in CronSim(self.expression, moment.astimezone(ZoneInfo(self.timezone))):
-            # From the second pass of a repeated hour, the library offers a tick of the first pass.
+            # From the second pass of a repeated hour, the library offers a scheduled time of the first pass.
             if (run_at := local.astimezone(UTC)) > moment:
                 return run_at
-        raise ContractError(f"cron {self.expression!r} has no tick in 50 years", pointer="/cron", rule="cron")
+        raise ContractError(f"cron {self.expression!r} has no run in 50 years", pointer="/cron", rule="cron")
 
     def latest(self, due_at: datetime, now: datetime) -> datetime:
-        """The last tick from `due_at` up to now."""
+        """The last scheduled time from `due_at` up to now."""
         earlier = CronSim(self.expression, now.astimezone(ZoneInfo(self.timezone)), reverse=True)
         guess = next(earlier, due_at).astimezone(UTC)
         run_at = guess if due_at <= guess <= now else due_at

@@ -1,4 +1,4 @@
-"""Which stored calls are Celery's retries, and of which task ID."""
+"""Which stored jobs are Celery's retries, and of which task ID."""
 
 from typing import Any, Final, NamedTuple
 from uuid import UUID
@@ -19,7 +19,7 @@ where strpos(e.text, %s) > 0"""
 
 
 class CeleryMessage(NamedTuple):
-    """A retry has the `kind` and `task_id` of the call that stored it."""
+    """A retry has the `kind` and `task_id` of the job that stored it."""
 
     kind: str
     task_id: str
@@ -27,6 +27,6 @@ class CeleryMessage(NamedTuple):
 
 
 async def messages(connection: AsyncConnection[Any], event_ids: list[UUID]) -> dict[UUID, CeleryMessage]:
-    """Those of these events that are calls of Celery's tasks."""
+    """Those of these events that are Celery's jobs."""
     rows = await call_async(connection, _MESSAGES, (event_ids, TYPE_PREFIX, f'"task":"{CELERY_PREFIX}'))
     return {row[0]: CeleryMessage(*row[1:]) for row in rows}

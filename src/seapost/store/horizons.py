@@ -47,7 +47,7 @@ def announced(outbox: Connection[Any]) -> list[Horizon]:
 def holders(
     outbox: Connection[Any], consumer: str, *, to: UUID, since: datetime, is_local: bool = False
 ) -> list[Holder]:
-    """The events up to `to` that this outbox owes the consumer, or has delivered to it since a time."""
+    """The events up to `to` that are pending for the consumer, or were delivered to it since a time."""
     query = "select * from seapost.retention_holders_v2(%s, %s, %s) where consumer = %s"
     return [Holder(*row) for row in call(outbox, query, (to, since, is_local, consumer))]
 
@@ -58,7 +58,7 @@ def expirable(connection: Connection[Any], consumer: str, *, expiry: datetime, b
 
 
 def announce(outbox: Connection[Any], consumer: str, event_id: UUID, *, is_reached: bool, is_local: bool) -> bool:
-    """Record a consumer's horizon in an outbox; False if it has yet to move and would pass an event that is owed."""
+    """Record a consumer's horizon in an outbox; False if it has yet to move and would pass an event that is pending."""
     query = "select seapost.retention_announce_v2(%s, %s, %s, %s)"
     return call(outbox, query, (consumer, event_id, is_reached, is_local))[0][0]
 

@@ -134,7 +134,7 @@ async def is_redelivered_with(connection: Connection, delivery: DeliveryRecord, 
 
 
 async def cancelled(connection: Connection) -> int:
-    """How many events and calls were cancelled in the last 24 hours, up to `COUNT_CEILING`."""
+    """How many events and jobs were cancelled in the last 24 hours, up to `COUNT_CEILING`."""
     query = (
         "select count(*) from (select from (select cancelled_at from seapost.cancelled_events"
         " union all select cancelled_at from seapost.cancelled_calls) as a"

@@ -1,4 +1,8 @@
-"""What operators read about the calls of tasks, and their cancellation."""
+"""The queries behind an operator's view of a job, in the console, Django's admin and `event show`, and its Cancel.
+
+A job has no row of its own. Its state is derived from its delivery, and the rest is read from the tables of return
+values, checkpoints, limits and groups. Values are returned as stored, so the caller must mask any secrets in them.
+"""
 
 from datetime import datetime
 from typing import Any, NamedTuple
@@ -15,14 +19,22 @@ Connection = AsyncConnection[Any]
 
 
 class JobState(NamedTuple):
-    """A row of `task_states_v1`."""
+    """A job's queue, as the name of its destination, and its state. A row of `task_states_v1`."""
 
     destination: str
     state: str
 
 
 class Facts(NamedTuple):
-    """The result of `task_inspect_v1`. The value is not masked."""
+    """The details of one job, from `task_inspect_v1`.
+
+    Attributes:
+        value: its kept return value, not masked.
+        problem: why that value is missing.
+        hooks: the jobs of its failure task, oldest first.
+        ended_by, ended_case: set if it was retired or cancelled during an attempt that still runs.
+        later: the latest job with its unique key, if that is another one.
+    """
 
     value: str | None
     problem: str | None
@@ -33,7 +45,7 @@ class Facts(NamedTuple):
 
 
 class InProgress(NamedTuple):
-    """A row of `task_progress_v1`. The place is not masked."""
+    """An unfinished resumable job, from `task_progress_v1`. `place` is its checkpoint, and is not masked."""
 
     event_id: UUID
     destination: str
@@ -43,7 +55,7 @@ class InProgress(NamedTuple):
 
 
 class Retirement(NamedTuple):
-    """Who gave a delivery up, and for which case."""
+    """Who retired a delivery, when, and under which case ID."""
 
     actor: str
     case: str
@@ -52,19 +64,19 @@ class Retirement(NamedTuple):
 
 
 async def states(connection: Connection, event_ids: list[UUID]) -> dict[UUID, JobState]:
-    """The states of those events that are stored calls."""
+    """The states of those events that are stored jobs."""
     query = "select event_id, destination, state from seapost.task_states_v1(%s::uuid[])"
     return {row[0]: JobState(*row[1:]) for row in await call_async(connection, query, (event_ids,))}
 
 
 async def inspect(connection: Connection, event_id: UUID) -> Facts:
-    """Empty for any event that is not a stored call."""
+    """The details of a job. They are empty for any event that is not a stored job."""
     query = "select value, problem, hooks, ended_by, ended_case, later from seapost.task_inspect_v1(%s)"
     return Facts(*(await call_async(connection, query, (event_id,)))[0])
 
 
 async def limit_wait(connection: Connection, delivery: DeliveryRecord) -> tuple[int | None, list[UUID]] | None:
-    """The row of `limit_inspect_v1`, if the job waits under its limit key."""
+    """If the job waits under its limit key: that key's limit, and the jobs that run under it."""
     query = "select number, running from seapost.limit_inspect_v1(%s, %s)"
     rows = await call_async(connection, query, (delivery.event_id, delivery.destination))
     return (rows[0][0], rows[0][1]) if rows else None
@@ -100,13 +112,13 @@ async def cancel(connection: Connection, event_id: UUID, destination: str, *, ac
 
 
 async def checkpoints(connection: Connection, event_ids: list[UUID]) -> dict[UUID, str]:
-    """The unmasked JSON of each call's last committed place, if it has one."""
+    """The unmasked JSON of each job's last committed checkpoint, if it has one."""
     query = "select event_id, place from seapost.task_progress where event_id = any (%s::uuid[])"
     return {row[0]: row[1] for row in await call_async(connection, query, (event_ids,))}
 
 
 async def in_progress(connection: Connection, destinations: list[str]) -> list[InProgress]:
-    """Up to 20 unfinished calls that have a place."""
+    """Up to 20 unfinished jobs that have a checkpoint."""
     query = (
         "select p.event_id, p.destination, p.state, p.place, e.event_type, e.aggregate_kind"
         " from seapost.task_progress_v1(%s::text[]) with ordinality as p cross join lateral ("
@@ -118,7 +130,7 @@ async def in_progress(connection: Connection, destinations: list[str]) -> list[I
 
 
 async def retirement(connection: Connection, delivery: DeliveryRecord) -> Retirement | None:
-    """The latest one. A worker's has no job."""
+    """The delivery's latest retirement. A worker's own has no redelivery job, which tells it from an operator's."""
     query = (
         "select operator_name, case_id, finished_at, kind is null and operator_name = 'dispatcher'"
         " from seapost.outbox_redeliveries where event_id = %s and destination = %s and status = 'retired'"

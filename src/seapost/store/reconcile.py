@@ -49,7 +49,7 @@ async def require(connection: Connection, lost: LatestReceipt, *, actor: str) ->
 
 
 async def waive(connection: Connection, *, destination: str, actor: str) -> bool:
-    """Accept the loss of receipts and end the hold; return whether a loss had been detected."""
+    """Accept the loss of receipts and end the pause; return whether a loss had been detected."""
     return (await call_async(connection, "select seapost.reconcile_waive_v1(%s, %s)", (destination, actor)))[0][0]
 
 

@@ -17,7 +17,7 @@ class BaseTransport(ABC):
     """A transport as the dispatcher uses it.
 
     Attributes:
-        reports: whether `deliver` calls `on_progress` during a slow call.
+        reports: whether `deliver` calls `on_progress` during a slow request.
         batch_sizes: for each event type that its consumer starts in batches, their size.
         occupancies: of the other event types, if its consumer is in this process.
         records_starts: its consumer is in this process, and obeys `Claim.start`.

@@ -154,7 +154,7 @@ class CheckedConnector(aiohttp.TCPConnector):
             _abort(transport)
 
     def _may_reuse(self, connection: Connection, req: aiohttp.ClientRequest) -> bool:
-        """A response that nobody asked for would pass as that of the next request, and acknowledge its event.
+        """An unsolicited response would pass as that of the next request, and acknowledge its event.
 
         A server's next such response may come later than our next request, so its connections are never reused.
         Nor is any connection after a refusal: a handler that forgets to return there goes on to send its 200.

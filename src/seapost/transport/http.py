@@ -68,7 +68,7 @@ FAILURE_BYTES_MAX: Final = 512
 
 @dataclass(frozen=True, slots=True)
 class HttpLimits:
-    """The limits of a transport and of one call.
+    """The limits of a transport and of one request.
 
     Attributes:
         connections_max: concurrent requests; by default, the caller alone limits them.
@@ -108,7 +108,7 @@ class HttpTransport(BaseTransport):
 
     Args:
         url: where the receiver listens; without a path, the standard path is used.
-        signer: signs a token for each call; None sends no token, for receivers that are protected otherwise.
+        signer: signs a token for each request; None sends no token, for receivers that are protected otherwise.
         policy: where the transport may connect to; by default the public Internet only.
         transport: replaces the network, for a receiver inside the process. It needs the `httpx` extra.
         proxy: the URL of an HTTP proxy. Environment variables are ignored.
@@ -201,7 +201,7 @@ class HttpTransport(BaseTransport):
                     for position in (position for later in waiting for position in later.positions):
                         outcomes[position] = SKIPPED
                     break
-            # A `Retry-After` also stops the other calls that are in progress.
+            # A `Retry-After` also stops the other requests that are in progress.
             if self._last_pause is not earlier_pause or not deadline.allows_another_request():
                 break
         return outcomes
@@ -331,7 +331,7 @@ class HttpTransport(BaseTransport):
 def _failed(
     request: DeliveryRequest, event: LogEvent, meaning: Meaning, error: Exception, *, is_own: bool = False
 ) -> Retryable:
-    """Log a call that got no valid response, and return an outcome that refers to the log record."""
+    """Log a request that got no valid response, and return an outcome that refers to the log record."""
     label = unreachable_label(error) if meaning.answered else "disconnected"
     label = label if meaning.code is ErrorCode.DEPENDENCY_UNAVAILABLE else ""
     is_own |= is_exhaustion(error)

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 
 class Occupancy(NamedTuple):
-    """It may run `slots` calls now, and runs `running`. A call takes about `seconds`, if that is known."""
+    """The function may run `slots` calls at once, and is running `running`. One takes about `seconds`, if known."""
 
     slots: int
     running: int
@@ -13,4 +13,4 @@ class Occupancy(NamedTuple):
 
 
 Occupancies = Mapping[tuple[str, str], Callable[[], Occupancy]]
-"""By event type and version."""
+"""For each event type and version, a way to ask for the present occupancy of its function."""

@@ -1,7 +1,7 @@
-"""Reports from a call that is still running, so that a slow event holds neither its batch nor a slot (DLV-21).
+"""Reports from a request that is still running, so that a slow event holds neither its batch nor a slot (DLV-21).
 
-A report is an optimization. The call still ends with one outcome per delivery, so a report may be lost, and a transport
-or consumer need not send any. A call that ends quickly sends none.
+A report is an optimization. The request still ends with one outcome per delivery, so a report may be lost, and a
+transport or consumer need not send any. A request that ends quickly sends none.
 """
 
 import asyncio
@@ -16,14 +16,14 @@ from seapost.model.outcome import Outcome
 SLOW_SECONDS: Final = 0.2
 """An event that has run this long is slow."""
 LONG_SECONDS: Final = 1.0
-"""A call that has run this long reports even without a slow event."""
+"""A request that has run this long reports even without a slow event."""
 LOOK_SECONDS_MIN: Final = 0.05
 LOOK_SECONDS_MAX: Final = 0.5
 LOOKS_PER_AGE: Final = 5
 
 
 class Progress(NamedTuple):
-    """What has changed since a call's last report. A delivery that no report has named still waits for capacity."""
+    """What has changed since a request's last report. A delivery that no report has named still waits for capacity."""
 
     finished: Mapping[UUID, Outcome]
     started: Sequence[UUID]
@@ -63,4 +63,4 @@ def reporting(on_progress: OnProgress | None, look: Look) -> Generator[None]:
         yield
     finally:
         timer.cancel()
-        del report  # it refers to itself, which would keep the call's envelopes until the next garbage collection
+        del report  # it refers to itself, which would keep the request's envelopes until the next garbage collection

@@ -1,8 +1,8 @@
-"""Workload tokens, which authenticate a caller to one consumer for one call (REF-11).
+"""Workload tokens, which authenticate a caller to one consumer for one request (REF-11).
 
 A token is a JWT signed with Ed25519 (RFC 8037) and valid for at most a minute. Its `bindings` repeat the
-arguments of its call, and the receiver compares them with the request field by field. A stolen token can
-therefore only replay that call, and deliveries are idempotent.
+arguments of its request, and the receiver compares them with what it received, field by field. A stolen token can
+therefore only replay that request, and deliveries are idempotent.
 
 Audience, scope and purpose are exact strings, without wildcards, lists or hierarchy. Error messages never
 contain any part of a token.
@@ -42,7 +42,7 @@ _TEXTS: Final = ("iss", "sub", "aud", "scope", "purpose", "jti")
 
 @dataclass(frozen=True, slots=True)
 class TokenClaims:
-    """The claims of a verified token. They authorize nothing until `require` has compared them with the call."""
+    """The claims of a verified token. They authorize nothing until `require` has compared them with the request."""
 
     issuer: str
     workload: str
@@ -53,7 +53,7 @@ class TokenClaims:
     bindings: Bindings
 
     def require(self, *, audience: str, scope: str, purpose: str, bindings: Bindings) -> None:
-        """Raise `InvalidToken` unless the token is for exactly this call."""
+        """Raise `InvalidToken` unless the token is for exactly this request."""
         for name, stated, expected in (
             ("audience", self.audience, audience),
             ("scope", self.scope, scope),
@@ -99,7 +99,7 @@ class TokenSigner:
         lifetime_seconds: int = LIFETIME_SECONDS_MAX,
         now: float | None = None,
     ) -> str:
-        """A token for one call.
+        """A token for one request.
 
         Args:
             audience: consumer name.
@@ -223,7 +223,7 @@ def _equal(stated: str | int | None, expected: str | int) -> bool:
 
 
 def delivery_bindings(*, destination: str, consumer_name: str, delivery_count: int, body: bytes) -> Bindings:
-    """The bindings of a delivery call; the digest covers the exact bytes of the body."""
+    """The bindings of a delivery request; the digest covers the exact bytes of the body."""
     return {
         "destination": destination,
         "consumerName": consumer_name,

@@ -51,7 +51,7 @@ async def test_the_window_follows_the_answers(monkeypatch, succeeded, sizes):
         running[0].set()
     await asyncio.sleep(0)  # a waiter has its turn, and has not resumed
     await _cancel(tasks)
-    assert (gate.is_idle, capacity.spare) == (True, 50)
+    assert (gate.is_idle, capacity.headroom) == (True, 50)
 
 
 async def test_a_gate_that_does_not_move_turns_its_queue_away(monkeypatch):

@@ -1,1 +1,1 @@
-"""The transport to customers' endpoints, which an ordinary event never meets."""
+"""The transport for webhooks whose endpoint the application looks up for each event, such as a customer's URL."""

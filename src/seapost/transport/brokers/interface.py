@@ -81,7 +81,7 @@ class Unconfirmed:
 class FetchedMessage:
     """A fetched message, all of which is untrusted. `position` is as in `Confirmed`.
 
-    `offset` is the partition and the place in it, if the broker keeps history.
+    `offset` is the partition and the position in it, if the broker keeps history.
     """
 
     message: Message
@@ -112,7 +112,7 @@ class Subscription(Protocol):
     async def fetch(self, limit: int, wait_seconds: float) -> Sequence[FetchedMessage]:
         """Up to `limit` messages as soon as there are any, or none after about `wait_seconds`.
 
-        What the previous call returned and was not acknowledged is given back, and will be delivered again.
+        What the previous call returned and was not acknowledged is released, and will be delivered again.
         """
         ...
 
@@ -140,7 +140,7 @@ class Subscription(Protocol):
         ...
 
     async def close(self) -> None:
-        """Give back what was not acknowledged. The broker keeps the subscription."""
+        """Release what was not acknowledged. The broker keeps the subscription."""
         ...
 
 

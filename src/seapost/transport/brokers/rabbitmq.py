@@ -247,7 +247,7 @@ class _Subscription:
         return self._consumer[1] in channel.consumers
 
     async def _consume(self, limit: int) -> None:
-        """Start on a new channel, which gives back everything that was delivered on the old one."""
+        """Start on a new channel, which releases everything that was delivered on the old one."""
         if self._has_consumed:
             await self._link.aclose()
         self._has_consumed, self._consumer, self._held, self._arrived = True, None, {}, asyncio.Queue()

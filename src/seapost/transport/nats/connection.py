@@ -107,7 +107,7 @@ class Connection:
             raise BrokerUnavailable(self.explain(error)) from None
 
     def explain(self, error: Exception | None) -> str:
-        """Why a call failed. The server does not answer a request that it refuses, but reports that separately."""
+        """Why a request failed. The server does not answer one that it refuses, but reports that separately."""
         if not self.is_open:
             return self.problem
         is_refused = time.monotonic() - self._reported.get(_REFUSED, -REPORT_SECONDS) < REPORT_SECONDS + API_SECONDS
@@ -130,7 +130,7 @@ class Connection:
             _log.warning(event, destination=self.address.destination, reason=reason)
 
     def reference(self, label: str, reason: str) -> str:
-        """Log why a call failed, and return the reference that its attempts store."""
+        """Log why a request failed, and return the reference that its attempts store."""
         reference = f"{label}-{new_reference()}"
         _log.warning(
             LogEvent.TRANSPORT_FAILED, destination=self.address.destination, reason=reason, reference=reference

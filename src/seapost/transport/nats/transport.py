@@ -128,7 +128,7 @@ class _Exchange:
         return self._connection.unpublished(self._error)
 
     async def results(self, mask: str = "") -> bytes | Retryable:
-        """Start the consumer and wait for the body of its answer. `mask` marks the last attempts."""
+        """Start the consumer and wait for the body of its answer. `mask` flags the last attempts."""
         connection, interruptions = self._connection, self._connection.interruptions
         task = asyncio.create_task(self._start(mask))
         try:

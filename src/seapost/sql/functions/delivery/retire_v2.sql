@@ -1,8 +1,8 @@
 -- Purpose: retires those of these waiting deliveries that first became due at least `p_age` ago, and returns their
 -- event IDs. A redelivery starts the age anew. If `p_event_ids` is null, it takes the oldest 2,000 (RTY-06).
 -- `p_hooks` is as in delivery_quarantine_v4 (TSK-06).
--- Locks: with a hook, the advisory lock "delivery set", shared; the advisory lock "destination", shared; the queue
--- rows, SKIP LOCKED; those of delivery_give_up and task_enqueue_hooks.
+-- Locks: with a failure task, the advisory lock "delivery set", shared; the advisory lock "destination", shared; the
+-- queue rows, SKIP LOCKED; those of delivery_give_up and task_enqueue_hooks.
 -- Errors: SP013 invalid argument; those of task_enqueue_hooks.
 create or replace function seapost.delivery_retire_v2(
     p_destination text, p_age interval, p_event_ids uuid[], p_hooks bytea[]

@@ -1,4 +1,4 @@
--- Purpose: how many attempts of a delivery were released untried, at a stop, for lack of a place, or as an earlier
+-- Purpose: how many attempts of a delivery were released untried, at a stop, for lack of a slot, or as an earlier
 -- event of their run did not finish. They stay in the history, but handlers and the backoff omit them (KEY-08).
 -- Locks: none.
 -- Errors: none.

@@ -1,4 +1,4 @@
--- Purpose: the delivery of a task's call, with its status and time of success. A receipt counts as the acknowledgement
+-- Purpose: the delivery of a job, with its status and time of success. A receipt counts as the acknowledgement
 -- that will follow it. To let the planner inline it, the function is one query with no search_path setting.
 -- Locks: none.
 -- Errors: none.

@@ -1,8 +1,8 @@
--- Purpose: appends the hook of each call in `p_ended`, unless that call has its receipt. `p_hooks` has an envelope, or
--- no bytes, for each of `p_event_ids`. A dispatcher is no producer, so a hook must be a task of its call's queue.
--- Backpressure only delays it (TSK-06).
+-- Purpose: appends the failure task of each job in `p_ended`, unless that job has its receipt. `p_hooks` has an
+-- envelope, or no bytes, for each of `p_event_ids`. A dispatcher is no producer, so a failure task must belong to its
+-- job's queue. Backpressure only delays it (TSK-06).
 -- Locks: those of outbox_append_prepared_v4. The caller holds the lock "delivery set".
--- Errors: SP013 a hook is no task of that queue; those of outbox_append_prepared_v4.
+-- Errors: SP013 a failure task does not belong to that queue; those of outbox_append_prepared_v4.
 create or replace function seapost.task_enqueue_hooks(
     p_destination text, p_ended uuid[], p_event_ids uuid[], p_hooks bytea[]
 )

@@ -1,4 +1,4 @@
--- Purpose: whether a name is the unique key of a task's call, which ends in a digest (TSK-07).
+-- Purpose: whether a name is the unique key of a job, which ends in a digest (TSK-07).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.task_has_key(p_named seapost.named_event)

@@ -1,8 +1,8 @@
--- Purpose: for operators, a call's kept value or why that is missing, and its hooks, oldest first (TSK-08).
--- `ended_by` and `ended_case` are set if it was retired or cancelled during the attempt that still runs.
--- `later` is the latest call of its unique key, if that is another.
--- A hook has the call as its causation, and was appended by a statement that ended the call. Appends maintain no index
--- for that, so it examines the 2,500 events on each side of the last five endings; a hook's ID has its worker's time.
+-- Purpose: for operators, a job's kept value or why that is missing, and the jobs of its failure task, oldest first
+-- (TSK-08). `ended_by` and `ended_case` are set if it was retired or cancelled during the attempt that still runs.
+-- `later` is the latest job of its unique key, if that is another. A failure task's job has the failed one as its
+-- causation, and was appended by a statement that ended that one. Appends maintain no index for that, so it examines
+-- the 2,500 events on each side of the last five endings; its ID has its worker's time.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.task_inspect_v1(

@@ -1,5 +1,5 @@
--- Purpose: whether an operator has retired a call during the attempt that still runs. One of Celery's tasks then
--- stores no retry, which would be another call (RTY-06).
+-- Purpose: whether an operator has retired a job during the attempt that still runs. One of Celery's tasks then
+-- stores no retry, which would be another job (RTY-06).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.task_is_last_v1(p_event_id uuid)

@@ -1,4 +1,4 @@
--- Purpose: stores return values, in the transaction that has just written the receipts of their calls. As with a
+-- Purpose: stores return values, in the transaction that has just written the receipts of their jobs. As with a
 -- receipt, the first one stands (TSK-08).
 -- Locks: the task_result rows. The caller holds the locks of the receipts.
 -- Errors: 23514 a value is too large, or null.

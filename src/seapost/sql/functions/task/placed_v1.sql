@@ -1,4 +1,4 @@
--- Purpose: those of these calls that have a place, which only a resumable task may continue (TSK-10).
+-- Purpose: those of these jobs that have a checkpoint, which only a resumable task may continue (TSK-10).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.task_placed_v1(p_event_ids uuid[])

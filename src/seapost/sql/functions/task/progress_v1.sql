@@ -1,5 +1,5 @@
--- Purpose: for `status`, the places of up to 20 unfinished calls in these destinations, running ones first (TSK-08).
--- It examines 1,000 leases, and for waiting calls the newest 10,000 places.
+-- Purpose: for `status`, the checkpoints of up to 20 unfinished jobs in these destinations, running ones first
+-- (TSK-08). It examines 1,000 leases, and for waiting jobs the newest 10,000 checkpoints.
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.task_progress_v1(p_destinations text[])

@@ -1,4 +1,4 @@
--- Purpose: the state, last failure, return value and place of one call of a task, as JSON; null for any other event.
+-- Purpose: the state, last failure, return value and checkpoint of one job, as JSON; null for any other event.
 -- Unlike task_read_v1, it reads neither the arguments nor every attempt, because pages poll it. A claim that only finds
 -- the attempts used up has no reference, and is no failure of its own (TSK-08).
 -- Locks: none.

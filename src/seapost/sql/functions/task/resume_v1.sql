@@ -1,5 +1,6 @@
 -- Purpose: what a resumable task needs for its next step, as a JSON array: the number of its committed steps, their
--- place, the attempt that has its lease, and whether it is cancelled. Null if this database has no such call (TSK-10).
+-- checkpoint, the attempt that has its lease, and whether it is cancelled. Null if this database has no such job
+-- (TSK-10).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.task_resume_v1(p_event_id uuid, p_destination text)

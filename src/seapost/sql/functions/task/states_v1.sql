@@ -1,4 +1,4 @@
--- Purpose: for operators, the state of each of these events that is a call of a task. Celery's calls do not read
+-- Purpose: for operators, the state of each of these events that is a job. Celery's jobs do not read
 -- `succeeded`, because Celery has the outcome: one that went to its broker is `relayed`, and one that ran here is
 -- `finished`, also if it asked for a retry or had expired. The path of a task is at the end of its envelope (TSK-08).
 -- A job whose lease has expired is `interrupted`, and one that was given up is `retired`.

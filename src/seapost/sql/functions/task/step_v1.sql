@@ -1,10 +1,10 @@
--- Purpose: stores a call's place in the transaction of a step, if exactly `p_steps` steps have committed before it and
--- the call has not ended. Otherwise it returns `stale`, and the caller must roll back. `stored` lets it commit and go
--- on. `cancelled` and `released` ask it to commit, then stop: the latter if an operator has retired the call, or for a
--- later attempt, which could otherwise lose every step to this one, and repeat each step's mail.
--- `p_attempt_id` is from task_resume_v1 (TSK-10).
+-- Purpose: stores a job's checkpoint in the transaction of a step, if exactly `p_steps` steps have committed before it
+-- and the job has not ended. Otherwise it returns `stale`, and the caller must roll back. `stored` lets it commit and
+-- go on. `cancelled` and `released` ask it to commit, then stop: the latter if an operator has retired the job, or for
+-- a later attempt, which could otherwise lose every step to this one, and repeat each step's mail. `p_attempt_id` is
+-- from task_resume_v1 (TSK-10).
 -- Locks: the task_place row.
--- Errors: 23514 the place is too large; 40001 above READ COMMITTED, after a concurrent step.
+-- Errors: 23514 the checkpoint is too large; 40001 above READ COMMITTED, after a concurrent step.
 create or replace function seapost.task_step_v1(
     p_event_id uuid, p_destination text, p_attempt_id bigint, p_steps bigint, p_place text
 )
