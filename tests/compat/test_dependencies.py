@@ -15,7 +15,7 @@ from tests.kit.tree import ROOT, project_table, source_files
 PACKAGES = ("seapost", "orbit", "oceanway")
 PRIVATE = re.compile(r"_(?!_.*__$)\w+")
 DOCUMENTED = {"_asdict", "_fields", "_make", "_replace", "_exit", "_current_frames"}  # named tuples, os and sys
-LISTED = {  # under "Undocumented interfaces" in ARCHITECTURE.md
+LISTED = {  # in design/undocumented-interfaces.md
     *("_TestState", "_return_value"),  # Django
     *("_pool", "_connect", "_configure", "_sched", "_notice_handlers", "_notify_handlers"),  # psycopg and its pool
     *("_max_overflow", "_connection_for_bind", "_execution_options", "_event_names"),  # SQLAlchemy
