@@ -38,7 +38,7 @@ class Admin(TransactionTestCase):
             run_until_idle()
         seen.clear()
         page = self.client.post(LIST, {"retry": "1", "delivery": rows}, follow=True)
-        self.assertContains(page, "1 of 2 queued for another attempt. 1 left out: a later call")
+        self.assertContains(page, "1 of 2 queued for another attempt. 1 left out: a later job")
         self.assertRaises(seapost.AlreadyEnqueued, unique(load, 17).enqueue, 3)
         run_until_idle()
         page = self.client.post(LIST, {"retry": "1", "delivery": rows[0]})
