@@ -1,6 +1,7 @@
-"""What another database library offers so that an inbox can live in its transactions; `seapost.adapters` has them.
+"""The interface of an adapter, which lets handlers use SQLAlchemy, Django or asyncpg; see `seapost.adapters`.
 
-The library's transaction carries both, the receipts and what the handlers do, so that one commit decides over both.
+The adapter opens a transaction of its library. The inbox writes the receipts in that same transaction, so they commit
+or roll back together with the handlers' writes.
 """
 
 from abc import ABC, abstractmethod
@@ -17,14 +18,14 @@ from seapost.telemetry.logging import get_logger
 CONCURRENCY: Final = 16
 """Handler transactions that an inbox runs at a time by default."""
 IDLE_SECONDS: Final = 0.25
-"""A thread that has had no call for so long has paused."""
+"""A thread counts as idle after this long without a call."""
 
 
 _logged: Final[set[type[Exception]]] = set()
 
 
 def clean_up(occasion: Occasion) -> None:
-    """Call in the thread or task that runs application code of any kind, with or without an adapter."""
+    """Run the registered clean-ups, such as Django's for its connections. Call it where application code runs."""
     for one in CLEAN_UPS:
         try:
             one(occasion)
@@ -35,7 +36,7 @@ def clean_up(occasion: Occasion) -> None:
 
 
 class Opened(Protocol):
-    """One open transaction of a library that blocks."""
+    """One open transaction of a synchronous library."""
 
     @property
     def handed(self) -> Any:  # noqa: ANN401 - each library has its own
@@ -48,7 +49,7 @@ class Opened(Protocol):
         ...
 
     def flush(self) -> None:
-        """Send what the handler that just ended has left unsent; raises when it cannot be."""
+        """Send the writes that the last handler has left in the library's buffer. Raises if that fails."""
         ...
 
 
@@ -66,7 +67,7 @@ class AsyncOpened(Protocol):
         ...
 
     async def flush(self) -> None:
-        """Send what the handler that just ended has left unsent; raises when it cannot be."""
+        """Send the writes that the last handler has left in the library's buffer. Raises if that fails."""
         ...
 
 
@@ -77,12 +78,12 @@ class Adapter:
     """Limits the effects that hold a connection, if the adapter lends them any."""
 
     def shared_pool(self) -> tuple[object, int]:
-        """The application's pool of which inboxes may hold only a part, and its limit; 0 for no such limit."""
+        """The application's pool and its size, if inboxes must leave a part of it free. Otherwise the size is 0."""
         return None, 0
 
 
 class Transactions(Adapter, ABC):
-    """Opens the transactions of an inbox whose handlers are plain functions."""
+    """Opens the transactions of an inbox whose handlers are synchronous."""
 
     @property
     @abstractmethod
@@ -98,7 +99,7 @@ class Transactions(Adapter, ABC):
         return nullcontext()
 
     def wrap_effect(self, function: Callable[..., Any]) -> Callable[..., Any]:
-        """What to call in place of an effect or `prepare` function, plain or asynchronous, also in tests."""
+        """Wrap an effect or `prepare` function, synchronous or not. Workers and tests call the result."""
         return function
 
     def needs_transaction_per_event(self) -> bool:
@@ -113,7 +114,7 @@ class Transactions(Adapter, ABC):
 
     @abstractmethod
     def close(self) -> None:
-        """Give back what was kept for the next transaction; a handler that hangs may still be inside `open`."""
+        """Release what was kept for the next transaction. A handler that hangs may still be inside `open`."""
 
 
 class AsyncTransactions(Adapter, ABC):

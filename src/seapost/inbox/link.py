@@ -1,4 +1,8 @@
-"""The driver connection under a handler's transaction, and the transactions of the inbox's own pools."""
+"""The database connection under a handler's transaction, and the transactions on the inbox's own psycopg pools.
+
+Whatever library a handler uses, the inbox needs the driver's connection: to write receipts, to see which statements the
+handler sends, and to end the session after a timeout. A `Link` holds that connection for one transaction.
+"""
 
 import asyncio
 import socket
@@ -39,7 +43,7 @@ class Link:
 
     Attributes:
         connection: psycopg's or asyncpg's.
-        evict: gives the pool back the slot of a connection whose handler never returns.
+        evict: frees the connection's slot in its pool, in case its handler never returns.
         is_pipelined: the guard sends BEGIN with its first statement, and may send COMMIT with its last.
         is_committed: the server has committed; the library may still be running commit callbacks.
         closing: the close of an interrupted asyncpg connection.
@@ -67,7 +71,10 @@ class Link:
 
     @property
     def may_commit(self) -> bool:
-        """Whether COMMIT may travel with the receipt. If the session has ended, that would raise a needless doubt."""
+        """Whether COMMIT may be sent together with the receipt.
+
+        Not if the server may have ended the session: a failure would then leave it unclear whether it committed.
+        """
         return self.is_pipelined and not has_input(cast("Any", self.connection))
 
     @contextmanager
@@ -83,7 +90,7 @@ class Link:
             yield committed
 
     def release(self) -> bool:
-        """Call before the connection goes back to its pool; whether it may be used again."""
+        """Call before the connection returns to its pool. Returns whether it may be used again."""
         with self._lock:
             was_interrupted, self._is_released = self._is_released, True
             self.evict = None  # it refers to this link, and only the garbage collector would free the cycle
@@ -130,7 +137,10 @@ def required_link(opened: object) -> Link:
 
 
 async def begun(connection: Any, begin: Awaitable[object]) -> None:  # noqa: ANN401 - asyncpg's
-    """Await asyncpg's BEGIN, which precedes the link. Its pool would wait indefinitely for a silent connection."""
+    """Await asyncpg's BEGIN with a timeout.
+
+    No `Link` exists yet to interrupt it, and the pool would wait indefinitely.
+    """
     timer = asyncio.get_running_loop().call_later(OWN_STATEMENT_SECONDS, connection.terminate)
     try:
         await begin
@@ -278,17 +288,17 @@ def _left_to_guard(link: Link, exchange: Exchange) -> Generator[None]:
     connection: Any = link.connection
     exchange.begins, exchange.is_committed, link.is_pipelined = True, False, True
     connection.commit = connection.rollback = _refuse_end
-    is_plain = False
+    changed_only_rows = False
     try:
         with link.monitor.attached(connection):
             yield
         if not (exchange.is_committed or connection.pgconn.transaction_status == _OPEN):
             raise TransactionLost
-        is_plain = link.monitor.scope <= ChangeScope.DATA
+        changed_only_rows = link.monitor.scope <= ChangeScope.DATA
     finally:
         del connection.commit, connection.rollback
         exchange.begins = False
-        if not is_plain:  # there may be a rollback, if only to a savepoint
+        if not changed_only_rows:  # there may be a rollback, if only to a savepoint
             exchange.prepared.clear()
 
 

@@ -55,7 +55,7 @@ TRANSACTION_EVENTS_MAX: Final = 128
 
 @dataclass(frozen=True, slots=True)
 class Arrived:
-    """An event as passed to the hooks of a `DecidingInbox`, before its handler runs.
+    """An event as passed to `prepare` and to the methods of a `DecidingInbox`, before its handler runs.
 
     Attributes:
         envelope: the canonical JSON of the whole event.
@@ -71,7 +71,7 @@ class Arrived:
 
 
 class LazyArrived(Arrived):
-    """Gets its `event` on first use, so that a hook that reads only metadata costs no decoding."""
+    """Gets its `event` on first use, so that code that reads only metadata causes no decoding."""
 
     __slots__ = ("_take_event",)
 
@@ -120,7 +120,7 @@ A result that is a `Retry` or `Reject` is the event's outcome. A raised `Retry` 
 Verdict = Retry | Reject | None
 
 NOT_STARTED: Final = Retry("the transaction ended before this event", code="deferred")
-"""Among the results of a round: the event's handler did not run, and a later transaction takes the event."""
+"""The result, as a `Round` sees it, of an event whose handler did not run. A later transaction takes it."""
 
 
 class RevisionAwaited(Retry):
@@ -220,7 +220,9 @@ class DecidingInbox(Inbox):
 
     def effect(self, event: type[Event], **_options: Any) -> NoReturn:
         """Not supported: this inbox builds its receipts inside a transaction."""
-        raise InvalidSetting(f"{event.event_type}: DecidingInbox does not support effect handlers; use a plain Inbox.")
+        raise InvalidSetting(
+            f"{event.event_type}: DecidingInbox does not support effect handlers; use an ordinary Inbox."
+        )
 
     def batch(self, event: type[Event], **_options: Any) -> NoReturn:
         """Not supported: each handler call returns the receipt of one event."""
@@ -231,7 +233,7 @@ class DecidingInbox(Inbox):
 
     @property
     def prepares(self) -> Mapping[type[Event], Prepare]:
-        """The `prepare` hooks by event type and schema version. They run before the transaction."""
+        """The `prepare` functions by event type and schema version. They run before the transaction."""
         return self._prepared
 
     def order(self, item: Arrived, /) -> tuple[object, ...]:
@@ -284,5 +286,5 @@ def read_decided(
 
 
 def events_max_of(inbox: DecidingInbox) -> int:
-    """The most events of one transaction. A line has only one at a time, so it may take more of the lock table."""
+    """The most events of one transaction. A serial projection runs only one at a time, so it may take more locks."""
     return TRANSACTION_EVENTS_MAX * (2 if inbox.is_in_line else 1)

@@ -1,7 +1,8 @@
 """Validates the receipts of a deciding inbox before they are stored, and rebuilds them for redeliveries.
 
-The database keeps the candidate, the reference and the commit time. Every field outside the digest must follow from
-these three, so that each redelivery gets the same bytes (DLV-14, DLV-20).
+The database keeps a receipt's reference, its commit time and its candidate, which is the canonical JSON that its digest
+covers. Every field outside the digest must follow from these three, so that each redelivery gets the same bytes
+(DLV-14, DLV-20).
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """The transaction of a deciding inbox: `prepare` before it, and receipts that the handlers make.
 
-A round may keep state in memory between handlers, so any handler that raises rolls the whole transaction back.
+The inbox's `begin` may return a `Round`, which keeps state in memory from one handler to the next. That state cannot be
+undone for one event, so any handler that raises rolls the whole transaction back.
 """
 
 from collections.abc import Iterable, Sequence
@@ -50,7 +51,7 @@ class DecidingTransaction(HandlerTransaction):
 
     @override
     async def _apply(self, guard: Guard) -> None:
-        new = await self._begin(guard, short_locks=False)  # rounds take their locks in one order
+        new = await self._begin(guard, short_locks=False)  # these transactions lock in one order
         assert self.committed_at is not None  # noqa: S101 - set by `_begin`
         self._timestamp = write_timestamp(self.committed_at)
         if new:
@@ -103,7 +104,7 @@ class DecidingTransaction(HandlerTransaction):
 
 
 def arrived(item: Accepted, prepared: object = None) -> Arrived:
-    """The event for one call of a deciding inbox's hook."""
+    """The event as `prepare`, `order`, `partition` and `begin` get it. Each call gets an instance of its own."""
     return LazyArrived.of(
         item.take_event,
         received=item.received,
@@ -114,7 +115,7 @@ def arrived(item: Accepted, prepared: object = None) -> Arrived:
 
 
 def _is_immutable(value: object) -> bool:
-    """Whether no call can have changed the value."""
+    """Whether the value is immutable at every depth, so that no rolled-back handler can have changed it."""
     if isinstance(value, tuple | frozenset):
         return all(map(_is_immutable, cast("Iterable[object]", value)))
     if isinstance(value, BaseModel):

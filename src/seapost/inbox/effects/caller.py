@@ -1,4 +1,8 @@
-"""A running call of an effect or task: its deadline, and the request to stop it."""
+"""The state of one running effect, non-atomic task or `prepare` function: its deadline, and whether it should stop.
+
+The function's thread and the event loop share a `Caller`. The loop reads the deadline. The thread moves it when it
+waits for a connection, or when a resumable task commits a step.
+"""
 
 import math
 from collections.abc import Callable, Generator
@@ -27,15 +31,15 @@ class Caller:
 
     timeout_seconds: float = math.inf
     is_timeout_default: bool = True
-    """No timeout was set, so it kills no child, and a resumable task may go on for any number of steps."""
+    """The application set no timeout. The default kills no child process, and does not end a resumable task."""
     deadline: float = math.inf
-    """When its time is up, by `monotonic`. Waits for a connection move it."""
+    """When its time is up, by `monotonic`. Time spent waiting for a connection is added to it."""
     is_stopping: Callable[[], bool] = bool
     """Whether its worker has begun a graceful stop."""
     on_earlier: Callable[[float], object] = bool
     """Tells the event loop of an earlier deadline. The loop finds a later one when its timer ends."""
     in_child: Callable[[Any, Caller, str, tuple[str, ...]], object] | None = None
-    """Runs a job in a child, given also its task's name and modules. Only a worker's queue of tasks sets it."""
+    """Runs a job in a child process. It takes the job, this object, and the task's name and modules."""
     thread: int = 0
     waited_seconds: float = 0.0
     steps_deadline: float = math.inf
@@ -52,7 +56,7 @@ class Caller:
         self.move_deadline(monotonic() + self.timeout_seconds)
 
     def move_deadline(self, deadline: float) -> None:
-        """From any thread."""
+        """Set the deadline. Any thread may call this."""
         before, self.deadline = self.deadline, deadline
         if deadline < before:
             self.on_earlier(deadline)
@@ -63,7 +67,7 @@ class Caller:
 
     @contextmanager
     def waiting(self) -> Generator[None]:
-        """Surround one short wait for a connection."""
+        """Surround one short wait for a connection, so that it does not count towards the timeout."""
         before, started_at, self.is_waiting = self.waited_seconds, monotonic(), True
         try:
             yield
@@ -76,3 +80,4 @@ class Caller:
 
 
 CALLER: Final[ContextVar[Caller]] = ContextVar(f"{JOB_ONLY}caller")
+"""The `Caller` of the function that runs in this context."""

@@ -1,9 +1,19 @@
-"""Keeps a delivery with the process that runs its function, until the function ends or is stopped (DLV-23).
+"""Keeps an event with the process that runs its function, so that a second delivery does not start it again (DLV-23).
 
-A second delivery of such an event starts nothing: it waits for the outcome of the first. In one process it joins that
-event directly. For other processes, a function that outlasts a few seconds or its call gets a row in `inbox_owner`,
-which expires unless it is renewed. A failure that no call is waiting for stays in that row for the next delivery.
-A first attempt can have no other owner, so quick events cost no statement.
+A request from the dispatcher has a deadline, but a function may run for much longer. The request then answers that the
+event is still running, and the dispatcher delivers it again, perhaps to another process. No receipt exists yet, so the
+receipts cannot prevent a second run. Therefore the process that runs the function is the event's owner, and a later
+delivery waits for the owner's outcome. In the same process it waits in memory. Other processes learn of the owner from
+a row in `inbox_owner`, which expires unless it is renewed.
+
+For example, worker A starts an export that takes five minutes. After 2 s it writes the row, with a lease of 30 s, and
+then renews it every 5 s. Worker B gets the second delivery, finds the row, and reads it again every 0.5 s. If the
+export succeeds, A writes the receipt and deletes the row, and B answers with that receipt. If it fails, A leaves the
+failure in the row for B to report. If A is killed, the row expires within 30 s, and B starts the export again.
+
+The cost is that wait after a crash, and a lookup before every attempt but the first. A first attempt can have no other
+owner, so an event that ends within 2 s, and within its request, costs no statement. The row is only a lease: if A
+cannot renew it for 30 s while B reaches the database, the function can run in both.
 """
 
 import asyncio
@@ -54,7 +64,7 @@ class Ownership:
     """The unfinished events of one inbox in this process; all methods but `missed` run on the event loop.
 
     Args:
-        start: runs events of one call that no process is running.
+        start: is called with events of one request that no process is running, and starts their functions.
     """
 
     def __init__(self, inbox: Inbox, pool: AsyncPool, start: Callable[[Sequence[Pending]], None]) -> None:
@@ -71,11 +81,11 @@ class Ownership:
         self._written_at = -math.inf
         self._next_write = asyncio.Event()
         self._has_news = asyncio.Event()
-        self._keeper: asyncio.Task[None] | None = None
+        self._maintainer: asyncio.Task[None] | None = None
         self._is_stopped = False
 
     async def claim(self, events: Sequence[Pending]) -> None:
-        """Start the events of a call, except those whose function is running already."""
+        """Start the events of a request, except those whose function is running already, here or elsewhere."""
         own = self._register(events)
         if retried := [event for event in own if event.item.delivery.attempt_number > 1]:
             try:
@@ -90,7 +100,7 @@ class Ownership:
         self._start([event for event in own if event.state is EventState.QUEUED])
 
     def release(self, events: Sequence[Pending]) -> None:
-        """Their call has ended. Forget these events, except those whose function goes on in this process."""
+        """Forget these events because their request has ended, except those whose function still runs here."""
         for event in events:
             key = event.item.delivery.event_id.int
             if self._open.get(key) is not event or event.state is EventState.ELSEWHERE:
@@ -102,7 +112,10 @@ class Ownership:
                 self._has_news.set()
 
     def mark_overdue(self, event: Pending, caller: Caller) -> None:
-        """Report a function that has outlasted its timeout, and goes on. Without a set timeout, it may be healthy."""
+        """Log a function that has outlasted its timeout.
+
+        The default timeout gives only a warning, as it may be fine.
+        """
         self.overdue[event], delivery = caller, event.item.delivery
         with sentry.resumed(event.item.scope, delivery):
             get_logger("seapost.inbox").log(
@@ -117,7 +130,7 @@ class Ownership:
             )
 
     def _running(self, key: int) -> Outcome:
-        """A message tells the dispatcher that the function is overdue, and where it is."""
+        """The outcome "still running". If the function is overdue, its message has the line that it has reached."""
         if (first := self._open.get(key)) is None or first not in self.overdue:
             return RUNNING
         if (caller := self.overdue[first]).deadline > monotonic():  # it has finished a step since
@@ -126,7 +139,7 @@ class Ownership:
         return replace(RUNNING, message=(_location(caller) or "an unknown line") + limit)
 
     async def announce(self, request: OpenRequest) -> None:
-        """Before a call answers that functions are running, write their rows; the next call may reach any process."""
+        """Wait briefly until the owner rows are written, because the next delivery may reach another process."""
         with suppress(TimeoutError):
             async with asyncio.timeout(margin_seconds(request.timeout_seconds) / 2):
                 await self._next_write.wait()
@@ -143,27 +156,33 @@ class Ownership:
         return [event for event in self._open.values() if not event.is_answered]
 
     async def aclose(self, in_threads: set[UUID]) -> None:
-        """Delete this process's rows, so that another takes over at once. Those of `in_threads` outlast its exit."""
-        if self._keeper is not None and self._keeper.cancel():
-            await asyncio.wait([self._keeper])
+        """Delete this process's rows, so that another process can take over at once.
+
+        The functions of `in_threads` run until the process has exited, so their rows last for `EXIT_SECONDS` more.
+        """
+        if self._maintainer is not None and self._maintainer.cancel():
+            await asyncio.wait([self._maintainer])
         with suppress(TimeoutError):
             async with asyncio.timeout(RELEASE_SECONDS_MAX):
                 await self._write(in_threads)
 
     def missed(self, blocked_seconds: float) -> list[Renewal]:
-        """For the thread that stands in for a blocked loop. Waiting events get rows too: they may start afterwards."""
+        """The renewal that is due, for the thread that renews leases while the event loop is blocked.
+
+        Queued events get rows too, because they may start as soon as the loop runs again.
+        """
         here = (
             one
             for one in list(self._open.values())
             if one.state in (EventState.QUEUED, EventState.RUNNING, EventState.RETURNED)
         )
-        held = {one.item.event_id for one in here}
-        is_due = held != self._written or monotonic() - self._written_at >= LEASE_SECONDS / RENEWALS_PER_LEASE
-        renewal = partial(self._renew, held, {}, LEASE_SECONDS)
-        return [renewal] if held and is_due and blocked_seconds < BLOCKED_SECONDS_MAX else []
+        owned = {one.item.event_id for one in here}
+        is_due = owned != self._written or monotonic() - self._written_at >= LEASE_SECONDS / RENEWALS_PER_LEASE
+        renewal = partial(self._renew, owned, {}, LEASE_SECONDS)
+        return [renewal] if owned and is_due and blocked_seconds < BLOCKED_SECONDS_MAX else []
 
     def _register(self, events: Sequence[Pending]) -> list[Pending]:
-        """The events that are new to this process. The others join the delivery that came first."""
+        """Return the events that are new to this process. Each of the others waits for its earlier delivery."""
         own: list[Pending] = []
         for event in events:
             key = event.item.delivery.event_id.int
@@ -176,8 +195,8 @@ class Ownership:
                 first.on_answer = self._ended
                 event.join()
                 self._joined[first] = [*(one for one in self._joined.get(first, ()) if not one.is_answered), event]
-        if own and (self._keeper is None or self._keeper.done()):
-            self._keeper = asyncio.create_task(self._keep())
+        if own and (self._maintainer is None or self._maintainer.done()):
+            self._maintainer = asyncio.create_task(self._maintain())
         return own
 
     def _ended(self, event: Pending, outcome: Outcome) -> None:
@@ -195,7 +214,7 @@ class Ownership:
             self._failures[event.item.event_id] = outcome
 
     def _try_again(self, event: Pending) -> None:
-        """What the event had joined gave it no outcome. The keeper asks whether another process runs it."""
+        """The delivery that this event waited for gave it no outcome. `_maintain` will look for another owner."""
         if not event.is_answered and self._register([event]):
             self._watch(event)
 
@@ -204,7 +223,10 @@ class Ownership:
         event.watch()
 
     async def _ask(self, events: Sequence[Pending]) -> None:
-        """Watch the events that have an owner, and answer those whose owner has left a failure."""
+        """Look up the owners of these events, and the checkpoints and cancellations of those that are jobs.
+
+        An event without an owner is queued, one whose owner has left a failure gets that, and any other waits.
+        """
         jobs = [one.item.event_id for one in events if one.item.delivery.event_type.startswith(TYPE_PREFIXES)]
         event_ids, unstored = [one.item.event_id for one in events], dict.fromkeys(self._failures)
         async with self._pool.connection() as connection:
@@ -212,7 +234,7 @@ class Ownership:
             found = await owners.find(connection, self._key, event_ids, is_after_outage=is_after_outage)
             with_checkpoint = await owners.with_checkpoint(connection, jobs) if jobs else ()
             cancelled = await owners.cancelled(connection, jobs) if jobs else ()
-        found = unstored | found  # a failure that an outage has kept from its row is awaited like a running function
+        found = unstored | found  # an event whose failure is not stored yet waits, as if its function still ran
         for event in events:
             event.item.has_checkpoint |= event.item.event_id in with_checkpoint
             event.item.is_cancelled = event.item.event_id in cancelled  # perhaps only after its last attempt had ended
@@ -227,8 +249,8 @@ class Ownership:
             else:
                 self._watch(event)
 
-    async def _keep(self) -> None:
-        """Renew this process's rows and follow those of others, while there are any."""
+    async def _maintain(self) -> None:
+        """Renew this process's rows and poll those of other processes, until no event is left."""
         while self._open or self._written or self._failures:
             timer = asyncio.get_running_loop().call_later(TICK_SECONDS, self._has_news.set)
             await self._has_news.wait()
@@ -248,7 +270,7 @@ class Ownership:
                     self._start([event for event in free if event.request is request])
 
     async def _write(self, abandoned: set[UUID] | None = None) -> None:
-        """Make this process's rows say what it runs, if that has changed or their renewal is due."""
+        """Store which functions run here and which have failed, if that has changed or a renewal is due."""
         now, failures = monotonic(), self._failures.copy()
         here = self.events(EventState.RUNNING, EventState.RETURNED)
         running = {one.item.event_id for one in here if one.request.is_closed or now - one.started_at >= SLOW_SECONDS}
@@ -259,7 +281,7 @@ class Ownership:
         try:
             async with asyncio.timeout(STATEMENT_SECONDS_MAX), one_statement(self._pool) as connection:
                 await self._renew(abandoned or running, failures, seconds, connection)
-        except Exception as error:  # noqa: BLE001 - logged, and tried again at the next tick
+        except Exception as error:  # noqa: BLE001 - logged, and tried again in the next pass
             self._answers.unavailable(error)
             return
         self._failures = {key: one for key, one in self._failures.items() if failures.get(key) is not one}
@@ -284,7 +306,7 @@ def _is_deferral(outcome: Outcome) -> bool:
 
 
 def _defer_followers(events: Sequence[Pending]) -> None:
-    """No event of a run starts while an earlier one waits for its owner."""
+    """Defer the events behind one of their ordering key that waits for its owner, so that none overtakes it."""
     waiting: set[UUID] = set()
     for event in events:
         if event.item.run is not None and event.state not in (EventState.QUEUED, EventState.ANSWERED):

@@ -1,4 +1,17 @@
-"""Limits how many effects hold one of an adapter's connections. The others wait, and their timeouts with them."""
+"""Limits how many effects and non-atomic tasks hold a database connection or a child process at once.
+
+Django gives each thread its own connection, and an effect may run in up to 256 threads. Without a limit, one backlog
+could use every connection that PostgreSQL allows. So a thread needs a permit before it connects. But Python cannot stop
+a thread that hangs, and a few of those would keep all permits. So a holder stops counting once it is overdue, which
+means that it has outlasted its timeout.
+
+For example, `DjangoTransactions` has 16 permits by default. If 16 effects are in a query, the 17th waits, and that wait
+does not count towards its timeout. If three of the 16 become overdue, three more may connect, which makes 19
+connections. No more than 32 ever hold a permit.
+
+The cost is that hung functions can add up to 16 connections to the configured number. And a function that holds a
+permit must not wait for another that needs one, or both may be stuck until the first is overdue.
+"""
 
 from threading import Condition
 from typing import Final
@@ -7,7 +20,7 @@ from seapost.inbox.effects.caller import LOOK_SECONDS, Caller
 
 OVERDUE_MAX: Final = 16
 KEEPING_CONCURRENCY_MAX: Final = 16
-"""Up to this concurrency, a plain task keeps its connections until it returns (DJG-04)."""
+"""Up to this concurrency, a non-atomic task of Django's keeps its connections until it returns (DJG-04)."""
 
 
 class Permits:

@@ -27,9 +27,9 @@ from seapost.telemetry import metrics
 
 RECORD_AGAIN_SECONDS: Final = 1.0
 RECORD_EVERY_SECONDS: Final = 0.01
-"""While events wait for a function, its receipts are written at this interval. A commit costs several quick calls."""
+"""While more events wait, receipts are collected for this long, because a commit costs more than a quick call."""
 UNWRITTEN_BYTES_MAX: Final = 8 * 2**20
-"""No call starts while kept values of this size wait for the database, and no statement has many more."""
+"""No function starts while return values of this size wait to be stored. It also bounds one statement's size."""
 
 
 class Recorder:
@@ -37,7 +37,7 @@ class Recorder:
 
     Attributes:
         unwritten_bytes: the size of the values in those receipts.
-        write_now: set it to end the wait for further receipts.
+        write_now: set it to write at once, without waiting for further receipts.
     """
 
     def __init__(
@@ -107,7 +107,7 @@ class Recorder:
     async def transact(
         self, events: Sequence[Pending], receipts: Sequence[NewReceipt]
     ) -> tuple[dict[UUID, KnownReceipt], datetime]:
-        """Read the receipts of these events, and write those of `receipts` that are missing."""
+        """Write those of `receipts` that are missing. Return the events' earlier receipts, and the time of new ones."""
         key, digests = self._inbox.key, [(event.item.event_id, event.item.delivery.digest) for event in events]
         async with one_statement(self._pool) as connection:
             return await store.meet_and_record(connection, consumer=key, events=digests, receipts=receipts)

@@ -1,6 +1,12 @@
-"""Runs effects and `prepare` functions: look for a receipt, then call the function without a connection.
+"""Runs the functions that get no transaction: effects, non-atomic tasks and `prepare` functions.
 
-When an effect returns, its receipt goes to the `Recorder`. The result of `prepare` goes to the scheduler instead.
+Each event takes these steps:
+
+1. `_admit` looks for its receipt. If it has one, it is a duplicate, and nothing runs.
+2. It waits in its function's `FunctionQueue` until `_pump` finds a free slot.
+3. `_start` runs the function in a thread or an asyncio task. With one attempt, a start record is committed first.
+4. `_ended` passes an effect's receipt to the `Recorder`, or the result of `prepare` to the `Scheduler`. A failure is
+answered at once.
 """
 
 import asyncio
@@ -73,7 +79,7 @@ class Effects:
         self._workers.ready()
 
     def add(self, events: Sequence[Pending]) -> None:
-        """Run the functions of those events of a call that have no receipt."""
+        """Run the functions of those events of a request that have no receipt."""
         self._is_traced = tracing.is_recording()
         if self._children is None and (spawning := getattr(self._inbox, "spawning", None)):  # of a `TaskQueue`
             self._children = Children(self._inbox, spawning, self._pool)
@@ -84,7 +90,7 @@ class Effects:
         task.add_done_callback(self._admitting.discard)
 
     def give_back(self, request: OpenRequest) -> None:
-        """Release the events of a call that wait for a place, and forget those that have an outcome."""
+        """Release the events of a request that wait for a slot, and forget those that have an outcome."""
         for queue in self.queues.values():
             for event in queue.waiting:
                 if event.request is request:
@@ -143,6 +149,7 @@ class Effects:
             self._pump(queue)
 
     def _pump(self, queue: FunctionQueue) -> None:
+        """Start waiting events while the function has free slots."""
         now = monotonic()
         must_wait = self._is_closed or self._probe or (queue.handler.prepare and self._scheduler.is_behind)
         while queue.waiting and not (must_wait or queue.is_full) and self._capacity():
@@ -162,7 +169,7 @@ class Effects:
             self._recorder.write_now.set()
 
     def _capacity(self) -> int:
-        """How many events the next call may start. Large values hold calls back, and under `Sharing` slow receipts."""
+        """How many events the next call may start. It is 0 while too many values or receipts wait to be written."""
         if self._recorder.unwritten_bytes >= UNWRITTEN_BYTES_MAX:
             return 0
         if self._sharing is None:
@@ -171,7 +178,7 @@ class Effects:
         return max(0, min(self._sharing.size_max, self._sharing.unrecorded_max - unrecorded))
 
     def _share(self, queue: FunctionQueue, first: Pending, now: float) -> list[Pending]:
-        """Start the events of a shared call, if there is to be one. It would have no span for each."""
+        """Take the events that `Sharing` will perform in one call. There are none while each needs a tracing span."""
         if self._sharing is None or first.size_max == 1 or self._is_traced or not self._sharing.is_ready():
             return []
         events, capacity = [first], self._capacity()
@@ -183,7 +190,7 @@ class Effects:
         return events
 
     async def _start_once(self, queue: FunctionQueue, event: Pending, single: SingleStart) -> None:
-        """Commit the mark first. The function's timeout begins afterwards."""
+        """Commit the start record of an event with one attempt, then start it. Its timeout begins afterwards."""
         try:
             refusal = None if await single.record() else BUSY
         except Exception as error:  # noqa: BLE001 - whatever the database raises, the function has not run
@@ -260,7 +267,7 @@ class Effects:
             self._ownership.overdue.pop(event, None)
             if error is not None:
                 self._failed(event, error)
-            elif not (self._is_closed or isinstance(ended, asyncio.Task)):  # a task was cancelled
+            elif not (self._is_closed or isinstance(ended, asyncio.Task)):  # a coroutine was cancelled
                 self._succeeded(event, run.result)
             self._pump(queue)
             return
@@ -276,7 +283,7 @@ class Effects:
         self._pump(queue)
 
     def _shared_call_ended(self, queue: FunctionQueue, run: FunctionRun, ended: Ended, now: float) -> None:
-        """The events that it has left run next, each alone."""
+        """Record the events that a call of `Sharing` has performed. The others run next, each alone."""
         self._ownership.overdue.pop(run.event, None)
         if queue.running.pop(ended, None):
             queue.measure(run, None, now)
@@ -301,7 +308,7 @@ class Effects:
             self._probe = asyncio.create_task(self._await_database(event))
 
     async def _await_database(self, event: Pending) -> None:
-        """A function has lost a database. If that is ours, the waiting ones would only fail too, so none starts."""
+        """After a function has lost a database connection, start no other until the inbox's own database answers."""
         while self._probe:
             try:
                 await self._recorder.transact([event], ())

@@ -1,4 +1,7 @@
-"""A quicker way to perform an inbox's effect, for several waiting events in one call (DJG-05)."""
+"""Lets an inbox perform its effect for several waiting events in one call (DJG-05).
+
+Celery's relay uses this to publish a batch of messages without waiting for the broker after each one.
+"""
 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
@@ -7,7 +10,7 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True)
 class Sharing:
-    """The events that `function` leaves then get the inbox's own effect, one by one and in the same attempt.
+    """A function for a batch of events. Those that it skips go to the usual effect, one by one, in the same attempt.
 
     Attributes:
         function: runs in a thread, and returns the positions of the events that it has performed.

@@ -27,7 +27,7 @@ class Question:
     """One delivery whose endpoint is wanted.
 
     Attributes:
-        group: hung calls are counted under it.
+        group: lookups with the same one count together towards the limit on calls that hang.
         gone: set to report this endpoint to `on_gone`.
     """
 
@@ -90,7 +90,7 @@ class Finder:
         finally:
             if not ended.done():
                 self._workers.abandon(ended, question.group)
-                if question.link is not None:  # frees its locks, and its place in the pool
+                if question.link is not None:  # frees its locks, and its slot in the pool
                     self._interrupting.add(task := asyncio.create_task(question.link.interrupt()))
                     task.add_done_callback(self._interrupting.discard)
         if not ended.done():
@@ -99,7 +99,10 @@ class Finder:
             raise LookupFailed(error)
 
     async def _transact(self, question: Question) -> None:
-        """Plain functions run this in a thread, where it never suspends."""
+        """Call `find`, and `on_gone` if it applies.
+
+        For synchronous ones this runs in a thread, where it never suspends.
+        """
         call = Handler.call_async if self._find.is_async else Handler.call
         async with AsyncExitStack() as stack:
             block = self._open()

@@ -21,13 +21,14 @@ TIMEOUT_SECONDS_MAX: Final = 3_600
 class EndpointLookup:
     """Finds the webhook endpoint of each event, at each attempt; for `Destination(name, webhook=...)`.
 
-    The functions are both plain or both `async def`. Like handlers, they get a transaction that they must not end.
+    The functions are both synchronous or both `async def`. Like handlers, they get a transaction that they must not
+    end.
 
     Attributes:
         find: takes `(transaction, event)` or `(transaction, event, received)`, and returns a `WebhookEndpoint`. After
             None or an exception the delivery is retried; `Reject` quarantines it, and `Retire` ends it.
         on_gone: takes `(transaction, endpoint)` after the endpoint has answered 410, if `find` still returns its ID and
-            URL. It runs at least once, because the delivery stays owed.
+            URL. It runs at least once, because the delivery stays pending.
         transactions: an adapter from `seapost.adapters`. By default the transaction is a psycopg connection to the
             outbox database.
         timeout_seconds: the limit of one transaction.

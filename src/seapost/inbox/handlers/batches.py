@@ -21,7 +21,7 @@ class BatchMetadata:
     """The metadata of several events.
 
     Attributes:
-        refusal: what an append has raised, which the handler may have caught.
+        refusal: the error of an append that could not inherit a tenant. It is kept in case the handler catches it.
     """
 
     def __init__(self, items: Sequence[_Item]) -> None:
@@ -30,7 +30,7 @@ class BatchMetadata:
 
     @property
     def received(self) -> list[Received]:
-        """That of each event."""
+        """The metadata of each event."""
         return [item.received for item in self._items]
 
     @property
@@ -43,7 +43,7 @@ class BatchMetadata:
         return list({one.tenant for one in self.received})
 
     def tenant(self) -> Tenant:
-        """The one that an append inherits."""
+        """The tenant that an append in the handler inherits. Raises `TenantsMixed` if the events have several."""
         if len(self._tenants) > 1:
             self.refusal = TenantsMixed()
             raise self.refusal

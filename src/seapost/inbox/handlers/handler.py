@@ -25,7 +25,7 @@ ARGUMENTS_MAX: Final = 3
 
 
 class Applied(Protocol):
-    """What is being applied; `received` is put together only for a handler that wants it."""
+    """The event or batch that a handler is called for. `received` is built only if the handler takes it."""
 
     @property
     def received(self) -> Received | list[Received]:
@@ -45,7 +45,7 @@ class EffectLimits:
     concurrency: int
     ramps: bool = False
     is_default: bool = False
-    """The application has not set the concurrency, so an overdue call does not count."""
+    """The application has not set the concurrency, so an overdue call does not keep its slot."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +66,7 @@ class Handler:
         batch_max: set if it takes a list of events.
         prepare: runs before the transaction, and makes the argument that follows the event.
         decides: its result is the outcome. Otherwise a returned `Retry` or `Reject` is raised.
-        several_per_key: it may share a transaction with earlier events of its ordered key.
+        several_per_key: it may share a transaction with earlier events of its ordering key.
         timeout_seconds: of one call. With None, `timeout_of` gives its inbox's or the default.
         enter: sets the context variables of a call, before its transaction is opened.
     """
@@ -167,7 +167,7 @@ def _tenant_of(item: Applied) -> Tenant:
 
 
 def _copied(prepared: object) -> object:
-    """The original stays unchanged for a rerun, which then need not repeat the call to another service."""
+    """A deep copy of the result of `prepare`, so that a handler can run again after a rollback without repeating it."""
     try:
         return deepcopy(prepared)
     except Exception as error:

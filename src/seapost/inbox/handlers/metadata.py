@@ -63,15 +63,15 @@ class Received:
 
 
 class RunningJob(Protocol):
-    """A call of a task. Most tasks never read their metadata, so it is built on first use."""
+    """The job that is running. Most tasks never read its metadata, so that is built on first use."""
 
     caller: Caller | None
     has_checkpoint: bool
-    """It has committed steps. A first attempt does not ask the database."""
+    """Whether the job has committed steps. On a first attempt it cannot have any, so the database is not asked."""
 
     @property
     def received(self) -> Received:
-        """The call's metadata."""
+        """The job's metadata."""
         ...
 
 
@@ -79,7 +79,11 @@ RUNNING: Final[ContextVar[RunningJob | None]] = ContextVar("seapost_task", defau
 
 
 def received() -> Received:
-    """The running task's metadata, such as `idempotency_key`. Raises `InvalidSetting` in a direct call."""
+    """Return the running job's metadata, such as its `attempt_number` and `idempotency_key`.
+
+    Raises:
+        InvalidSetting: no job is running, as when the task's function is called directly.
+    """
     if (found := RUNNING.get()) is None:
         raise InvalidSetting("No task is running. In a test, enqueue the task and call run_until_idle.")
     return found.received
@@ -87,7 +91,10 @@ def received() -> Received:
 
 @contextmanager
 def stand_in_job() -> Generator[None]:
-    """For a block that enters an adapter's `context` only to inspect its sessions, as that may call `received()`."""
+    """Pretend that a job is running, while an adapter's `context` is entered only to inspect its sessions.
+
+    That `context` is application code, and may call `received()`.
+    """
     nil, now = UUID(int=0), datetime.now(UTC)
     aggregate, correlation = Aggregate("none", str(nil), 1), Correlation(str(nil))
     received = Received(nil, "", "", "", aggregate, SINGLE_TENANT, correlation, now, 1)
@@ -99,5 +106,5 @@ def stand_in_job() -> Generator[None]:
 
 
 def is_first_failure(received: Received) -> bool:
-    """Whether a failure now would be the first, apart from attempts whose worker ended. Known only in process."""
+    """Whether no earlier attempt has failed, not counting crashes. Only an in-process dispatcher reports that."""
     return not received._has_failed  # noqa: SLF001  # pyright: ignore[reportPrivateUsage] - not public

@@ -1,4 +1,7 @@
-"""An inbox whose one event type has several functions, of which each event selects one."""
+"""An inbox whose one event type has several functions, of which each event selects one.
+
+A `Queue` is such an inbox: all its jobs have one event type, and each job names the task that must run.
+"""
 
 from abc import ABC, abstractmethod
 from collections.abc import Collection
@@ -9,14 +12,15 @@ from seapost.inbox.handlers.handler import Handler
 from seapost.inbox.inbox import Inbox
 
 HANDLER_TIMEOUT_SECONDS: Final = 600.0
-"""A thread that outlasts this default keeps its delivery (DLV-23)."""
+"""The default timeout. A thread that outlasts it outside a transaction goes on, and keeps its event (DLV-23)."""
 
 
 class SelectingInbox(Inbox, ABC):
-    """Its registered function is an effect, whose concurrency all selected effects share.
+    """The base class. It registers one effect, which runs for the events that select no function.
 
     Attributes:
-        transactions_max: the limit that all selected handlers share.
+        transactions_max: how many selected handlers may run at once. Selected effects share the concurrency of the
+            registered effect instead.
     """
 
     transactions_max: int

@@ -1,4 +1,8 @@
-"""What a `Snooze` asks of the dispatcher. Each start is stored, and each claim reads them, hence the bound (TSK-32)."""
+"""Turns a `Snooze` into a delay that uses no attempt, and limits how often one job can snooze (TSK-32).
+
+Each start of a job is stored, and each claim reads the job's starts, so their number must be bounded. From the 1,000th
+start a snooze lasts at least 90 s, and at the 2,000th it fails the job.
+"""
 
 from typing import Final
 
@@ -13,7 +17,7 @@ STARTS_MAX: Final = 2_000
 SLOW_SECONDS: Final = 90.0
 """The shortest wait after the quick starts, so that no job reaches `STARTS_MAX` within a day."""
 SECONDS_MIN: Final = 0.001
-"""A dispatcher takes a wait of zero for none that was asked for."""
+"""The shortest wait. To the dispatcher, zero would mean that no wait was requested."""
 
 
 class Postponed(Snooze):
@@ -21,7 +25,10 @@ class Postponed(Snooze):
 
 
 def bounded(error: BaseException, start: int) -> BaseException:
-    """The error of the start with this number, or a `Reject` for a `Snooze` at the bound. A redelivery starts anew."""
+    """Return the error, or a `Reject` if it is a `Snooze` at the last allowed start.
+
+    A redelivery allows as many again.
+    """
     if not isinstance(error, Snooze) or isinstance(error, Postponed) or start % STARTS_MAX:
         return error
     reason = f"It still snoozes after {STARTS_MAX:,} starts. {stored_message(error) or ''}".rstrip()

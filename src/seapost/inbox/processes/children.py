@@ -1,4 +1,4 @@
-"""The children of one queue. Each starts on first need, runs one job at a time, and is reused (DLV-29)."""
+"""The pool of one queue's child processes. Each starts on demand, runs one job at a time, and is reused (DLV-29)."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ CLOSE_POLL_SECONDS: Final = 0.01
 
 
 class Children:
-    """Create and close it on the event loop. `run` is for the threads of jobs."""
+    """The pool. Create and close it on the event loop, and call `run` in the thread that waits for the job."""
 
     def __init__(self, inbox: Inbox, spawning: Spawning, pool: AsyncPool) -> None:
         self._inbox, self._spawning, self._pool = inbox, spawning, pool
@@ -46,7 +46,10 @@ class Children:
         self._is_closed = False
 
     def run(self, item: Accepted, caller: Caller, task: str, modules: tuple[str, ...]) -> object:
-        """Return the job's kept value, or raise its failure. Nothing of a failed attempt is running by then."""
+        """Run a job in a child, and return its stored value or raise its failure.
+
+        Before a failure is raised, any process that the attempt has left running is ended.
+        """
         if self._spawning.lacks_initializer:  # Django's worker may import a task only when its job comes
             raise NoProcess(INITIALIZER_MISSING)
         caller.has_child, supervision = True, Supervision(caller)
@@ -82,7 +85,7 @@ class Children:
             await asyncio.wait([self._tender])
 
     def _take_idle(self) -> Interpreter | None:
-        """The one that worked last, so that the others can end. One that has died meanwhile costs no attempt."""
+        """The child that worked last, so that surplus ones stay idle and end. Dead ones are skipped."""
         with self._idle_lock:
             while self._idle:
                 if not (child := self._idle.popitem()[0]).has_ended():
@@ -133,7 +136,7 @@ class Children:
             self._tender = asyncio.create_task(self._tend())
 
     async def _tend(self) -> None:
-        """While there are children, end those that are not needed, and pass on what `cancel` has committed."""
+        """While there are children, end those that have long been idle, and stop the jobs that were cancelled."""
         while self._living:
             await asyncio.sleep(TEND_SECONDS)
             self._end_idle(IDLE_SECONDS)

@@ -16,7 +16,7 @@ CLEAN_UP_SECONDS: Final = 30.0
 
 
 class Job(NamedTuple):
-    """Goes to an idle child. `modules` declare the task, and `subject` is that of its receipt."""
+    """Tells an idle child to run a job. It imports `modules` to find the task, and `subject` is for the receipt."""
 
     task: str
     modules: tuple[str, ...]
@@ -29,7 +29,7 @@ class Job(NamedTuple):
 
 
 class Order(Enum):
-    """Goes to a busy child, which gets no further job. Each but the first comes with SIGTERM."""
+    """Tells a busy child to stop its job. That child gets no further job. All but the first come with SIGTERM."""
 
     STOP_AFTER_STEP = b"s"
     TIME_OUT = b"t"
@@ -44,12 +44,12 @@ class Order(Enum):
 
 
 class ChildReport(Enum):
-    """Comes from the child, in this order, each with a value."""
+    """What a child tells its worker about a job, in this order. Each report comes with a value."""
 
     DEADLINE = auto()
     """The import is over, or the deadline has moved. Its value is by `monotonic`, which all processes share."""
     RETURNED = auto()
     """The task's own function has succeeded. Storing its value may take as long as an outage."""
     ENDED = auto()
-    """With the kept value, None or `FailedInChild`."""
+    """The attempt is over. The value is the return value to store, None, or a `FailedInChild`."""
     CLEANED_UP = auto()

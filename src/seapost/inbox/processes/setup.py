@@ -1,4 +1,8 @@
-"""How a child gets the application: by imports and the worker's initializer, and never from its memory (DLV-31)."""
+"""Loads the application in a child process (DLV-31).
+
+A child is not forked, so it has none of the worker's memory. It imports the same modules, and calls the worker's
+`initializer`.
+"""
 
 import os
 import pickle
@@ -43,7 +47,7 @@ class Setup:
 
     @classmethod
     def of(cls, inbox: Inbox, spawning: Spawning) -> Self:
-        """In the worker."""
+        """Collect it, in the worker."""
         script, apps = sys.modules["__main__"], sys.modules.get("django.apps")
         return cls(
             inbox_name=inbox.name,

@@ -1,7 +1,7 @@
 """Looks up one receipt, with the result `found`, `not_found` or `conflicting` (RCP-07, RCP-09).
 
-The caller gives the complete quad and the expected subject, taken from its own frozen member and event (RCP-05).
-Receipts cannot be listed or searched.
+The caller names the receipt by its quad: reference, schema version, digest algorithm and digest. It also says which
+event and consumer the receipt must be about (RCP-05). Receipts cannot be listed or searched.
 """
 
 import hmac

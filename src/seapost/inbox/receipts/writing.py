@@ -1,8 +1,8 @@
-"""The answer of a consumer to an event: candidate, receipt and acknowledgement, each in canonical form.
+"""Builds the receipt and the acknowledgement with which a consumer answers an event, in canonical JSON.
 
-The database keeps the candidate, the reference and the time of the commit; receipt and acknowledgement
-follow from them alone, so every redelivery gets the same bytes for ever (DLV-14, DLV-20). The usual texts are filled
-into templates (`contracts.receipt_text`).
+The database keeps a receipt's reference, its commit time and its candidate, which is the JSON that its digest covers.
+Receipt and acknowledgement follow from these alone, so every redelivery gets the same bytes (DLV-14, DLV-20). For
+speed, the usual texts are filled into templates (`contracts.receipt_text`).
 """
 
 from datetime import datetime
@@ -23,7 +23,7 @@ from seapost.model.outcome import Acknowledged
 
 
 class ReceiptSubject(NamedTuple):
-    """The event that a receipt is about: its id in canonical spelling, its pair, its digest in hexadecimal."""
+    """The event that a receipt is about. The ID is in canonical spelling, and the digest in hexadecimal."""
 
     event_id: str
     event_type: str
@@ -63,7 +63,7 @@ class ConsumerReceiptWriter:
         self._destination = destination
 
     def reference(self, subject: ReceiptSubject) -> str:
-        """Named after what it proves: one consumer, one event."""
+        """The reference of a new receipt: the consumer's name and the event's ID."""
         return f"{self._name}:{subject.event_id}"
 
     def candidate(self, subject: ReceiptSubject) -> bytes:
@@ -80,7 +80,7 @@ class ConsumerReceiptWriter:
         moment = moment_text(committed_at)
         texts = self._texts(subject)
         event_id, event_digest = subject.event_id.encode(), subject.digest.encode()
-        if candidate != texts.candidate(event_id, event_digest) or not _is_plain(reference):
+        if candidate != texts.candidate(event_id, event_digest) or not _needs_no_escapes(reference):
             receipt = ConsumerReceipt.from_candidate(candidate, consumer_receipt_ref=reference, committed_at=moment)
             return Acknowledged(receipt.canonical(), ack_bytes(DEFAULT_RECEIPTS.of(receipt), receipt))
         digest, named = hex_digest(candidate), reference.encode()
@@ -100,6 +100,6 @@ class ConsumerReceiptWriter:
         return consumer_receipt_texts(self._name, self._destination, subject.event_type, subject.schema_version)
 
 
-def _is_plain(text: str) -> bool:
+def _needs_no_escapes(text: str) -> bool:
     """Whether JSON writes the text as it is."""
     return text.isascii() and text.isprintable() and '"' not in text and "\\" not in text

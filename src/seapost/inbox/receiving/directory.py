@@ -1,8 +1,11 @@
 """The consumer's own copy of the delivery set registry, kept in memory (REF-11, AMB-03).
 
-Definitions are immutable, so a line once read is true for ever. Only a definition that is not known yet makes
-the directory read again, and at most once in `REFRESH_SECONDS_MIN`, whatever a caller sends. If that does not find
-it, the inbox asks the dispatcher, and stores what it gets if that has the digest that the delivery names.
+A delivery set lists who must get each event type, and each entry is a member. The inbox applies a delivery only if the
+set that it names has this consumer as a member.
+
+Definitions are immutable, so the copy is never wrong, only incomplete. Only an unknown definition makes the directory
+read the database again, and at most once in `REFRESH_SECONDS_MIN`, whatever a dispatcher sends. If that does not find
+it, the inbox asks the dispatcher, and stores the answer if it has the digest that the delivery names.
 """
 
 import asyncio
@@ -88,7 +91,7 @@ class MemberDirectory:
     def find(
         self, definition: DefinitionQuad, event_type: str, schema_version: str, destination: str
     ) -> Member | Outcome:
-        """The member with exactly these coordinates, or the outcome of a delivery that names none."""
+        """The member for this event type, version and destination. If there is none, the delivery's outcome instead."""
         known = self._definitions.get(definition.digest)
         if known is None or known.version != definition.version:
             return UNREGISTERED
@@ -99,7 +102,7 @@ class MemberDirectory:
 
 
 def _members_of(candidate: bytes) -> Iterator[Member]:
-    """The members of a copy. No delivery in this database refers to them, so they have no ID."""
+    """The members of a definition that came from a dispatcher. No delivery here refers to them, so they have no ID."""
     definition = DeliverySetDefinition.from_candidate(candidate)
     quad = definition.definition_quad()
     for one in definition.members:

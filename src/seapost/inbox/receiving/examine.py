@@ -11,7 +11,7 @@
 | no such member, or it is another consumer's | non_retryable, identity_conflict |
 | the member expects another receipt type | retryable, dependency_unavailable: this consumer is too old or too new |
 | the member names another projection | retryable, dependency_unavailable: it is meant for another version (SET-32) |
-| no handler or upcaster for the exact pair | non_retryable, schema_unknown: the dispatcher allows for a rollout |
+| no handler or upcaster for the type and version | non_retryable, schema_unknown: the dispatcher allows for a rollout |
 | the payload breaks its class | non_retryable, schema_invalid |
 
 The digest covers the exact bytes and is checked before anything is parsed (F36).
@@ -51,11 +51,11 @@ class Accepted:
     Application code may change what it is given, so each call takes its own event. Only the first one is decoded ahead.
 
     Attributes:
-        candidate: the canonical bytes of the receipt to write when the event is new; none where its handler makes it.
+        candidate: the canonical JSON of the receipt to write if the event is new; empty if its handler builds one.
         is_prepared, prepared, refusal: what `prepare` found before the transaction.
         is_prepared_used: a deciding inbox has handed `prepared` itself to application code.
-        run: the first event of its key, if the request has several.
-        scope: in Sentry, of the latest call for this event.
+        run: the ID of the first event with its ordering key, if the request has several with that key.
+        scope: the Sentry scope of the latest call for this event.
     """
 
     delivery: IncomingDelivery
@@ -168,7 +168,7 @@ class Examiner:
         return Accepted(delivery, event, handler, subject, inbox.receipts.candidate(subject), opened, inbox.name)
 
     def _find(self, delivery: IncomingDelivery) -> Handler | Refused:
-        """The handler for the member that the delivery names and its exact pair (SET-39)."""
+        """Check that the delivery is meant for this inbox, and find the handler of its type and version (SET-39)."""
         inbox = self._inbox
         member = self._directory.find(
             delivery.definition, delivery.event_type, delivery.schema_version, inbox.destination

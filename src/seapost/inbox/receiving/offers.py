@@ -1,4 +1,8 @@
-"""Stores what a projection was offered and did not apply: failed events, and revisions that are not routed to it."""
+"""Stores what a projection was offered and did not apply: failed events, and revisions that are not routed to it.
+
+A projection's completeness proof must account for every event, and a later version may be able to apply what this one
+could not.
+"""
 
 import asyncio
 from typing import Final
@@ -23,12 +27,12 @@ class Offers:
         self._target, self._pool, self._answers = target, pool, answers
 
     async def keep(self, open_request: OpenRequest, request: DeliveryRequest, offered: set[int]) -> None:
-        """Store what a projection failed to apply, for proofs and later versions. Only then is a rejection final."""
+        """Store the events that the projection failed to apply. If that fails, their rejections become retries."""
         if self._target is None:
             return
         failed = {at: request.deliveries[at] for at in offered if _is_failure(open_request.outcomes.get(at, DEFERRED))}
-        if not self._target.concurrent:  # a feed would leave out what a cutover has held back, and overtake it
-            failed = {at: one for at, one in failed.items() if not _is_held_back(open_request.outcomes[at])}
+        if not self._target.concurrent:  # a feed would skip the events that a cutover defers, and overtake them
+            failed = {at: one for at, one in failed.items() if not _is_general_failure(open_request.outcomes[at])}
         if not failed:
             return
         try:
@@ -61,7 +65,7 @@ def is_genuine(found: Accepted | Refused) -> bool:
     )
 
 
-def _is_held_back(outcome: Outcome) -> bool:
+def _is_general_failure(outcome: Outcome) -> bool:
     return isinstance(outcome, Retryable) and outcome.failure.is_general
 
 

@@ -1,8 +1,9 @@
-"""Receives a batch of deliveries: validates them, runs their handlers, and answers for each before the deadline.
+"""Receives a request, which is a batch of deliveries: validates them, runs them, and answers each before the deadline.
 
-The receipt table of the consumer's database is the only authority. The batch is a transport detail: `scheduler` cuts
-it into transactions, and `effects` runs the functions that need none. The deadline ends the call, not the work: an
-event whose function has started is answered as running, and `ownership` keeps it with this process.
+Only the receipts in the consumer's database decide whether an event is new. The batch is a detail of the transport:
+`Scheduler` divides it into transactions, and `Effects` runs the functions that need none. The deadline ends the
+request, but not the work. An event whose function has started is answered as running, and `Ownership` keeps it with
+this process.
 """
 
 import asyncio
@@ -47,7 +48,7 @@ _REQUEST: Final = Retryable(
 )
 CLOSE_POLL_SECONDS: Final = 0.01
 GIVE_BACK_SECONDS: Final = 1.5
-"""A call that reports its progress releases the events that have found no place for so long."""
+"""A request that reports its progress releases the events that have found no slot after this long."""
 NAMED_MAX: Final = 100
 
 _log = get_logger("seapost.inbox")
@@ -111,13 +112,13 @@ class Receiving:
         self._is_stopping = True
 
     def log_running(self) -> None:
-        """Name what runs when a stop begins, because the process may be killed before the stop ends."""
+        """Log the running functions when a stop begins, because the process may be killed before it ends."""
         self._scheduler.mark_started()
         for event in self._ownership.events(EventState.RUNNING)[:NAMED_MAX]:
             self._answers.still_running(event.item.delivery, monotonic() - event.started_at)
 
     def end_requests(self) -> None:
-        """Let the waiting calls answer now, as at their deadline. Their functions go on."""
+        """Let the waiting requests answer now, as at their deadline. Their functions go on."""
         for open_request in self._requests:
             open_request.answered.set()
 
@@ -128,14 +129,17 @@ class Receiving:
 
     @property
     def records_starts(self) -> bool:
-        """Whether it has effects that obey `IncomingDelivery.start`. A relay only publishes, so it may repeat that."""
+        """Whether it writes start records for effects with one attempt.
+
+        Celery's relay writes none: it may publish twice.
+        """
         is_relay = getattr(self.inbox, "sharing", None) is not None
         return not is_relay and any(one.effect for one in self.inbox.handlers.values())
 
     def occupancy(self, handler: Handler) -> Occupancy:
-        """Of the first function that the handler's events run."""
+        """The slots of the function that the handler's events run first, and how many of them are in use."""
         queue = self._effects.queues.get(handler.event)
-        if queue and isinstance(self.inbox, SelectingInbox):  # a claim cannot tell its two kinds of function apart
+        if queue and isinstance(self.inbox, SelectingInbox):  # a claim mixes atomic and non-atomic jobs
             both = queue.occupancy(), self._scheduler.occupancy(handler)
             busy = [one for one in both if one.running] or both
             seconds = max((one.seconds for one in busy if one.seconds is not None), default=None)
@@ -224,7 +228,7 @@ class Receiving:
     def _look(
         self, open_request: OpenRequest, request: DeliveryRequest
     ) -> tuple[dict[UUID, Outcome], dict[UUID, float]]:
-        """The outcomes of a call so far, and since when each of its running events has run."""
+        """The progress of a request: its outcomes so far, and the start time of each running event."""
         if monotonic() - open_request.began_at >= GIVE_BACK_SECONDS:
             self._effects.give_back(open_request)
             self._scheduler.give_back(open_request)
@@ -295,12 +299,12 @@ class Receiving:
             self._ownership.release(events)
 
     def _start(self, events: Sequence[Pending]) -> None:
-        """Start events of one call that no process is running."""
+        """Start events of one request that no process is running."""
         inside: list[Pending] = []
         outside: list[Pending] = []
         for event in events:
             handler, start = event.item.handler, event.item.delivery.start
-            if start and start.is_spent and handler.effect is None:  # it has no mark: a lost lease has used its attempt
+            if start and start.is_spent and handler.effect is None:  # a lost lease has used a handler's one attempt
                 event.answer(NonRetryable(ErrorCode.POLICY_MAX_ATTEMPTS))
             else:
                 (inside if handler.effect is None and handler.prepare is None else outside).append(event)
@@ -311,7 +315,7 @@ class Receiving:
 
 
 def _assign_runs(request: DeliveryRequest, accepted: dict[int, Accepted]) -> list[list[int]]:
-    """Tell each event its run, and return the positions of each run."""
+    """Group the events into runs, which are several events of one ordering key. Returns each run's positions."""
     runs: dict[UUID, list[int]] = {head: [] for head in request.runs.values()}
     for position, delivery in enumerate(request.deliveries):
         if (head := request.runs.get(delivery.event_id, delivery.event_id)) in runs:
@@ -324,14 +328,17 @@ def _assign_runs(request: DeliveryRequest, accepted: dict[int, Accepted]) -> lis
 
 
 def needs_sync_pool(inbox: Inbox) -> bool:
-    """Whether a handler is a plain function that works on a psycopg connection."""
+    """Whether a handler is synchronous and works on a psycopg connection."""
     return inbox.transactions is None and any(
         not handler.is_async and handler.effect is None for handler in functions_of(inbox)
     )
 
 
 def keeping_events(receivings: Sequence[Receiving]) -> AbstractContextManager[None]:
-    """Keep the events of these inboxes of one database while the event loop is blocked, for a remote dispatcher."""
+    """Renew the owner rows of these inboxes from a thread whenever the event loop is blocked.
+
+    This is for inboxes of one database whose dispatcher runs in another process.
+    """
     owners = [one._ownership for one in receivings]  # noqa: SLF001  # pyright: ignore[reportPrivateUsage] - not public
 
     def due(blocked_seconds: float) -> list[Renewal]:

@@ -36,7 +36,7 @@ class Versions:
         self._directory = MemberDirectory(receivings[0].pool)
 
     def transport(self) -> InProcessTransport:
-        """For a dispatcher in this process, which it tells the limits of the functions."""
+        """The transport for a dispatcher in this process. It tells the dispatcher how much each function can take."""
         transport, first = InProcessTransport(self.receive, keeps_order=self.keeps_order), self._receivings[0]
         sizes: dict[str, int] = {}
         occupancies: dict[tuple[str, str], partial[Occupancy]] = {}
@@ -58,7 +58,7 @@ class Versions:
         await asyncio.gather(*(one.sampler.start() for one in self._receivings))
 
     def keeps_order(self, claim: Claim) -> bool:
-        """Whether the event may come in one request with others of its key (KEY-08)."""
+        """Whether the event may come in one request with others of its ordering key (KEY-08)."""
         inbox, member = self._receivings[0].inbox, claim.member
         if len(self._receivings) > 1 or isinstance(inbox, DecidingInbox) or member.consumer_name != inbox.name:
             return False
@@ -112,7 +112,7 @@ def by_consumer(receivings: Iterable[Receiving]) -> dict[tuple[str, str], Versio
     """The inboxes by destination and consumer name.
 
     Raises:
-        InvalidSetting: two inboxes have one place and are not two versions of one projection.
+        InvalidSetting: two inboxes have the same destination and name, and are not two versions of one projection.
     """
     grouped: dict[tuple[str, str], list[Receiving]] = {}
     for receiving in receivings:

@@ -1,1 +1,1 @@
-"""Decides which events share a transaction, runs the transactions concurrently, and answers each call in time."""
+"""Decides which events share a transaction, runs the transactions concurrently, and answers requests in time."""

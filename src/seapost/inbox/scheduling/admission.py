@@ -35,7 +35,10 @@ class Admission:
         self.paces = {handler.event: _new_pace(inbox, handler) for handler in inbox.handlers.values()}
 
     def admit(self, request: OpenRequest, items: Mapping[int, Accepted]) -> list[Pending]:
-        """Give distinct events their order. An event that cannot have one gets its outcome instead."""
+        """Give each event its sort key and the largest transaction that it may join.
+
+        An event gets a failure instead if its earlier calls still hang, or if the inbox's `order` method raises.
+        """
         inbox, refuses = self._inbox, self._workers.refuses
         events: list[Pending] = []
         for position, item in items.items():
@@ -78,5 +81,5 @@ def _new_pace(inbox: Inbox, handler: Handler) -> Pace:
 
 
 def _outlives_split(inbox: Inbox, item: Accepted) -> bool:
-    """A plain handler's thread would run on beside its repeat, and so exceed a limit per tenant."""
+    """Whether the handler's thread could go on after a rollback, beside its repeat, and so exceed a tenant's limit."""
     return not (item.handler.is_async or item.handler.batch_max or isinstance(inbox, DecidingInbox))

@@ -13,14 +13,17 @@ from seapost.inbox.transactions.transaction import Open
 def connections_of(
     inbox: Inbox, pool: AsyncPool, sync_pool: SyncPool | None, concurrency: int | None
 ) -> tuple[dict[bool, Open], int]:
-    """How to open a transaction, by whether its handlers are asynchronous, and the most transactions at a time."""
+    """Return the functions that open a transaction, and the most transactions that may be open at once.
+
+    The key of each function is True if it is for `async def` handlers.
+    """
     adapter = inbox.transactions
     if isinstance(adapter, Transactions):
         return {False: adapter.open}, min(adapter.threads, concurrency or adapter.threads)
     if adapter is not None:
         return {True: adapter.open}, concurrency or CONCURRENCY
     opens: dict[bool, Open] = {}
-    if sync_pool is not None:  # a round reads after it locks, which needs read committed
+    if sync_pool is not None:  # a `DecidingInbox` reads after it locks, which needs read committed
         is_ordinary = not isinstance(inbox, DecidingInbox)
         opens[False] = partial(open_transaction, sync_pool, inherit_isolation=is_ordinary, is_guarded=is_ordinary)
     opens[True] = partial(open_transaction_async, pool, is_guarded=True)

@@ -1,4 +1,8 @@
-"""Notices when handlers that sit idle in their transactions keep other events from getting a connection."""
+"""Notices when handlers that sit idle in their transactions keep other events from getting a connection.
+
+That happens when handlers call a slow service inside their transactions. After about two seconds of it, the inbox logs
+a warning once, and its transactions take an advisory lock from which `seapost status` learns of the problem.
+"""
 
 import math
 from collections.abc import Sequence
@@ -12,8 +16,9 @@ from seapost.telemetry.log_events import LogEvent
 from seapost.telemetry.logging import get_logger
 
 SAMPLES: Final = 40
-"""How far observations of idle handlers, 50 ms apart, must outnumber the others."""
-HOLD_SECONDS: Final = 5.0
+"""The samples are 50 ms apart. Those with mostly idle handlers must outnumber the others by this many."""
+EXHAUSTED_SECONDS: Final = 5.0
+"""How long `exhausts_pool` stays true after the last such sample."""
 CALL_SECONDS_MIN: Final = 0.01
 """Quicker handlers are limited by the processor, not by the pool."""
 
@@ -46,7 +51,7 @@ class Idleness:
                     event_type=idle[0].events[0].item.subject.event_type,
                     reason=HANDLERS_IDLE,
                 )
-            self._exhausted_until = monotonic() + HOLD_SECONDS
+            self._exhausted_until = monotonic() + EXHAUSTED_SECONDS
 
 
 def _is_idle(running: RunningTransaction) -> bool:

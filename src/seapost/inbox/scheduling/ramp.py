@@ -1,6 +1,20 @@
-"""Finds how many calls of one function to run at once, when the application has not said so (DLV-24). Pure.
+"""Finds how many calls of an effect or `prepare` function to run at once, if the application has set no limit.
 
-The limit grows after a round of calls has succeeded, and halves when more calls have made them slower or fail more.
+Such a function usually waits for another service. Too few calls at once leave a backlog waiting, and too many overload
+the service. So the limit is found by trial, in rounds (DLV-24). It starts at 8. When as many calls as the limit have
+succeeded, it doubles. It halves, but not below 8, if the calls have become slower or fail more often. After that it
+grows by an eighth at most, and only while the calls are about as fast as in the best round.
+
+For example, a service answers in 2 s and can work on 40 calls at once. Under a backlog, the limit goes 8, 16, 32, 64.
+At 64 a call takes 3.2 s, which is more than 1.3 times the best round's 2 s, so the limit returns to 32. It then goes
+36, 40, 45, and stays there, because 2.25 s is more than 1.05 times the best.
+
+The cost is that each backlog starts slowly, since a limit that has not been needed for a minute is forgotten. The
+service is also overloaded for a round before the limit is found. And calls that succeed within 1.3 s never count as
+slow, so a quick service may get as many calls as the ceiling allows. An application that knows the service's capacity
+should set `concurrency`.
+
+This module does no I/O and reads no clock. `FunctionQueue` tells it about each call.
 """
 
 import math
@@ -30,14 +44,14 @@ class Obstacle(Enum):
 
 @dataclass(slots=True)
 class _Round:
-    """The calls that have started since the last decision."""
+    """The calls that have started since the limit was last decided."""
 
     number: int = 0
     peak: int = 0
     calls: int = 0
     failures: int = 0
     seconds: list[float] = field(default_factory=list[float])  # of each call that has succeeded
-    crowds: list[int] = field(default_factory=list[int])  # the calls that ran when it started
+    concurrencies: list[int] = field(default_factory=list[int])  # how many calls ran when each of those started
 
     def mean_bounds(self) -> tuple[float, float]:
         """Two standard errors around the geometric mean, which a few long calls do not decide."""
@@ -48,12 +62,20 @@ class _Round:
 
 
 class Ramp:
-    """A round ends when `limit` calls that started in it have succeeded, or too many have failed."""
+    """The concurrency limit of one function.
+
+    A round ends when `limit` calls that started in it have succeeded, or too many have failed. A call from an earlier
+    round ran under another limit, so its duration and failure do not count in this one.
+
+    Attributes:
+        obstacle: why the limit is not higher, for the warning that `FunctionQueue` logs.
+        failing_rounds: how many consecutive rounds reached the limit and had more failures than successes.
+    """
 
     def __init__(self, ceiling: int) -> None:
         self.limit, self._ceiling, self.obstacle = START, ceiling, Obstacle.FEW_RESULTS
         self._round, self._too_many, self._usual_failures = _Round(), 0, 0.0
-        self.failing_rounds = 0  # in a row, which reached the limit and had more failures than successes
+        self.failing_rounds = 0
         self._best_seconds = math.inf
         self._needed_at = self._new_event_passed_in = -math.inf
 
@@ -64,21 +86,21 @@ class Ramp:
             self._next_round(max(START, 2 * running))
 
     def started(self, running: int, now: float) -> int:
-        """A call starts, as one of `running`. Returns its round."""
+        """Record that a call starts, which makes `running` calls in all. Returns the number of its round."""
         self.expire(running, now)
         self._round.peak = max(self._round.peak, running)
         self._round.calls += 1
         return self._round.number
 
     def succeeded(self, round_: int, seconds: float, running: int, now: float, *, is_retry: bool = False) -> None:
-        """A call has returned after `seconds`, having started as one of `running`."""
+        """Record that a call has returned after `seconds`. `running` calls ran when it started."""
         if 2 * running >= self.limit:
             self._needed_at = now
         if not is_retry:
             self._new_event_passed_in = self._round.number
         if round_ == self._round.number:
             self._round.seconds.append(seconds)
-            self._round.crowds.append(running)
+            self._round.concurrencies.append(running)
             if len(self._round.seconds) >= self.limit:
                 self._compare()
 
@@ -98,7 +120,7 @@ class Ramp:
             self._halve(Obstacle.FAILURES)
 
     def starved(self, round_: int) -> None:
-        """The function starves the event loop. Above the starting number, fewer calls may be enough."""
+        """The function starves the event loop. Halve a limit above `START`, and lower any other to one."""
         if round_ == self._round.number and self.limit > START:
             self._halve(Obstacle.STARVATION)
         elif round_ == self._round.number:
@@ -106,7 +128,7 @@ class Ramp:
             self._next_round(1)
 
     def _compare(self) -> None:
-        """Set the limit after a round that has its successes."""
+        """Set the next limit, by comparing a complete round with the best one so far."""
         least, most = self._round.mean_bounds()
         self._best_seconds = max(QUICK_SECONDS, min(self._best_seconds, most))
         slowdown = min(least, self._quicker_calls_seconds()) / self._best_seconds
@@ -124,22 +146,22 @@ class Ramp:
             self._grow(2 * self._round.peak)
 
     def _new_events_pass(self) -> bool:
-        """While first attempts succeed, a retry that fails again is to blame itself."""
+        """Whether first attempts succeed. If so, a retry that fails has a bad event, and shows no overload."""
         return self._round.number - self._new_event_passed_in <= 1
 
     def _learn_failures(self) -> None:
-        """Near an overload, more failures may come from load, so they do not become usual."""
+        """Update the share of calls that usually fail. Near an overload it may only fall, as load could raise it."""
         share = self._round.failures / self._round.calls
         if share < self._usual_failures or not self._is_near_overload():
             self._usual_failures += (share - self._usual_failures) / 2
 
     def _expected_failures(self) -> float:
-        """The usual share of the round's calls and two standard deviations, but at most half of the calls."""
+        """How many of the round's calls may fail by chance: the usual share and two standard deviations, up to half."""
         mean = self._usual_failures * self._round.calls
         return min(mean + 2 * math.sqrt(mean), self._round.calls / 2)
 
     def _excuse_failures(self) -> None:
-        """Calls fail at the starting number too, as in an outage, so the higher limit was not the cause."""
+        """If calls fail even at `START`, as in an outage, forget that a higher limit was blamed for failures."""
         if self.obstacle is Obstacle.FAILURES:
             self._too_many = 0
         elif self._most_failed():
@@ -149,24 +171,25 @@ class Ramp:
         return 2 * self._round.failures > self._round.calls
 
     def _quicker_calls_seconds(self) -> float:
-        """A queue delays quick calls too. Otherwise the best round only had the luck to draw no long ones."""
+        """The first quartile of the durations. An overload delays all calls, whereas a few long ones leave this low."""
         return sorted(self._round.seconds)[len(self._round.seconds) // 4]
 
     def _is_slower(self, slowdown: float) -> bool:
         return slowdown > SLOWDOWN
 
     def _has_queued(self) -> bool:
-        """Whether each further call took longer. That shows a queue even in the first round."""
-        seconds, crowds = self._round.seconds, self._round.crowds
-        is_spread = len(set(crowds)) >= START and max(seconds) > SLOWDOWN * max(min(seconds), QUICK_SECONDS)
-        return is_spread and correlation(crowds, seconds) > QUEUE_CORRELATION
+        """Whether calls took longer the more were running. That shows an overload even in the first round."""
+        seconds, concurrencies = self._round.seconds, self._round.concurrencies
+        is_spread = len(set(concurrencies)) >= START and max(seconds) > SLOWDOWN * max(min(seconds), QUICK_SECONDS)
+        return is_spread and correlation(concurrencies, seconds) > QUEUE_CORRELATION
 
     def _excuse_slowness(self, seconds: float) -> None:
-        """At the starting number fewer calls are no remedy, so this is the service's own speed."""
+        """The limit cannot be halved below `START`, so take a slow round there as the service's normal speed."""
         if self.limit <= START:
             self._best_seconds = seconds
 
     def _is_near_overload(self) -> bool:
+        """Whether the limit is below twice the one that last had to be halved."""
         return START <= self.limit < 2 * self._too_many
 
     def _careful_step(self, slowdown: float) -> int:

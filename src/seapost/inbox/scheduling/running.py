@@ -44,7 +44,7 @@ class RunningTransaction:
     """One started transaction.
 
     Attributes:
-        was_serial: it started while shared transactions were taking turns.
+        was_serial: it started while its handler's shared transactions ran one at a time, after a lock conflict.
         overlapped: another transaction of the inbox ran at the same time.
     """
 
@@ -63,7 +63,7 @@ class RunningTransaction:
 
     @property
     def pace(self) -> Pace:
-        """Of its first event's handler."""
+        """The pace of its first event's handler."""
         return self.events[0].pace
 
     @property
@@ -75,7 +75,7 @@ class RunningTransaction:
         return None if position is None or self.transaction.is_batch else self.events[position]
 
     def step_seconds(self, now: float) -> float:
-        """Time spent in the present step, such as a handler call or the commit; waiting for a connection is none."""
+        """The time spent in the present step, such as a handler or the commit; 0 while it waits for a connection."""
         return 0.0 if self.transaction.is_waiting else now - self.transaction.since
 
     def is_stalled(self, now: float) -> bool:
@@ -83,11 +83,14 @@ class RunningTransaction:
         return self.step_seconds(now) > self._stall_seconds
 
     def is_overdue(self, now: float) -> bool:
-        """Whether the step has taken longer than a whole call may."""
+        """Whether the step has taken longer than a whole request may."""
         return self.step_seconds(now) > self.request.timeout_seconds
 
     def is_silent(self, now: float) -> bool:
-        """Whether a statement of the inbox gets no answer. A commit and a round's hooks may run application code."""
+        """Whether one of the inbox's own statements has had no answer for too long, as on a dead connection.
+
+        The commit and the methods of a `Round` do not count, because they may run slow application code.
+        """
         one = self.transaction
         is_own = one.link is not None and one.committed_at is None if one.is_round else one.position is None
         return is_own and not one.is_committing and self.step_seconds(now) > OWN_STATEMENT_SECONDS
@@ -101,7 +104,7 @@ class RunningTransaction:
         return len(self.events) > 1 and self.is_stalled(now)
 
     def mark_started(self) -> None:
-        """Its events now belong to this process until it ends, whatever becomes of their call."""
+        """Count its events as running, so that they stay with this process even if their request ends."""
         for event in self.events:
             event.start(self.transaction.since)
 
@@ -126,7 +129,7 @@ class RunningTransaction:
             self.events[self.transaction.unshared_position].pace.stop_sharing(self.transaction.unshared_reason)
 
     def explain(self) -> None:
-        """Say why a handler of this transaction has stopped sharing transactions."""
+        """Log why a handler of this transaction has stopped sharing transactions."""
         for event in self.events:
             if event.pace.reason is not None and not self.transaction.is_batch:
                 self.answers.sharing_stopped(event.item, event.pace.reason)
@@ -155,7 +158,7 @@ class RunningTransaction:
             pace.committed(overhead_seconds)
 
     def failed(self, error: BaseException) -> None:
-        """Answer what is certain, and limit the next transactions of the other events."""
+        """Answer the events whose failure is certain. The others will run again, in smaller transactions."""
         events, answers = self.events, self.answers
         is_unconfirmed = self.transaction.is_committing and not is_refusal(error)
         if len(events) == 1:
@@ -172,12 +175,13 @@ class RunningTransaction:
             self._split(error)
 
     def _is_early_outage(self, error: BaseException) -> bool:
-        """Whether the database failed before any handler had started. A round does not record its calls."""
+        """Whether the database failed before any handler had started. For a `DecidingInbox`, that is unknown."""
         one = self.transaction
         may_have_started = one.is_round or one.position is not None or bool(one.durations)
         return not may_have_started and not is_lock_conflict(error) and is_from_outage(error)
 
     def _split(self, error: BaseException) -> None:
+        """After a shared transaction has failed, let the suspected event run alone, or else halve the transaction."""
         events, answers = self.events, self.answers
         if not self.transaction.is_round:
             for position, result in self.transaction.results.copy().items():
@@ -204,6 +208,7 @@ class RunningTransaction:
                 pace.rolled_back(len(events))
 
     def _split_batch(self, error: BaseException) -> None:
+        """Halve a failed batch. If repeated halving would outlast the request, let each event run alone."""
         count, pace = len(self.events), self.events[0].pace
         self.answers.split(None, error, count)
         cause = cause_of(error)

@@ -1,6 +1,8 @@
-"""The order in which a projection version applies the events of one call, and where a failure ends the call (ORD-02).
+"""Orders the events of one request for a projection version that applies one event at a time (ORD-02).
 
-The claim decides what a failure means for later calls; see `line_retried`.
+They run in the order of their IDs, except that an aggregate's revisions always ascend. An event that is unfinished or
+must be retried blocks those behind it. What a failure means for later requests is decided in SQL; see
+`sql/functions/ordering/retried.sql`.
 """
 
 from collections.abc import Hashable, Mapping, Sequence
@@ -12,7 +14,7 @@ from seapost.transport.protocol import IncomingDelivery
 
 
 def serial_order(events: Sequence[tuple[int, Hashable, int]]) -> list[int]:
-    """The positions of these (ID, aggregate, revision) by ID, except that each follows its aggregate's lower ones."""
+    """The positions of these (ID, aggregate, revision), by ID, but each after its aggregate's lower revisions."""
     latest: dict[Hashable, int] = {}
     ranks: list[tuple[int, int, int, int]] = []
     for position, (event_id, key, revision) in sorted(enumerate(events), key=lambda one: (one[1][2], one[1][0])):
@@ -22,10 +24,10 @@ def serial_order(events: Sequence[tuple[int, Hashable, int]]) -> list[int]:
 
 
 class SerialQueue:
-    """The deliveries of one call, including those that were refused, but not a second copy of an event.
+    """The deliveries of one request, including those that were refused, but not a second copy of an event.
 
     Attributes:
-        ranks: for each position in the call, its place in the line.
+        ranks: for each position in the request, the position in the serial queue.
     """
 
     def __init__(self, deliveries: Sequence[IncomingDelivery], accepted: Mapping[int, Accepted]) -> None:

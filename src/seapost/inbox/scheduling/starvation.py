@@ -1,4 +1,17 @@
-"""Tells whether a call starves the event loop, which also renews leases and writes receipts (DLV-24)."""
+"""Detects a function that leaves the worker's event loop no time for its other work (DLV-24).
+
+The loop that runs `async def` functions also renews leases and writes receipts. A coroutine that blocks stops that
+work. Threads that compute delay it too, because they compete for the interpreter lock. If a lease expires meanwhile,
+another worker may repeat the event. So each call is timed, and the time of those that starve the loop is added up.
+
+For example, an `async def` effect uses a blocking HTTP client, which takes 0.5 s. Eight such calls in a row would stop
+the loop for 4 s. Instead, after any stretch of over 0.4 s without an `await`, the function's calls pause for 0.2 s, in
+which the loop catches up. After two calls the sum has reached 1 s. `FunctionQueue` then logs a warning, and `Ramp`
+lowers the limit from 8 to 1.
+
+The cost is throughput: with the pauses, those calls take 0.7 s each. Nothing can interrupt a call while it blocks, and
+a `concurrency` that the application has set is never lowered.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
@@ -9,15 +22,20 @@ from typing import Any, Final
 
 from seapost.inbox.scheduling.stepping import stepped
 
-HELD_SECONDS_MIN: Final = 0.01  # a call that blocks or computes for less is not judged
-READING_SECONDS: Final = HELD_SECONDS_MIN / 10  # how long a reading of the CPU clocks is reused
+BUSY_SECONDS_MIN: Final = 0.01  # a call that blocks or computes for less is not judged
+READING_SECONDS: Final = BUSY_SECONDS_MIN / 10  # how long a reading of the CPU clocks is reused
 LAG_SECONDS: Final = 0.02  # a thread's computing matters only if the loop learns of its end this late
 PAUSE_SECONDS: Final = 0.2  # time for the loop to renew leases and write receipts
 STARVED_SECONDS: Final = 1.0  # summed over calls, so that one short stall lowers no limit
 
 
 class Usage:
-    """What one call takes from the process. Create and stop it in the call's thread."""
+    """The time that one call has taken from the process. Create and stop it in the call's thread.
+
+    Attributes:
+        blocked_seconds: how long a coroutine has run between its `await`s. It stays 0 for a synchronous function.
+        thread_seconds, process_seconds: after `stop`, the CPU time that the thread and the process used meanwhile.
+    """
 
     def __init__(self) -> None:
         self.began_at = self.ended_at = monotonic()
@@ -33,7 +51,7 @@ class Usage:
 
 @lru_cache(maxsize=16)
 def _cpu_seconds(_thread: int, _period: float) -> tuple[float, float]:
-    """Each clock costs a system call, so the quick calls of one thread and period share a reading."""
+    """The CPU time of this thread and of the process. Reading it is slow, so the arguments serve as a cache key."""
     return thread_time(), process_time()
 
 
@@ -44,7 +62,7 @@ class Starvation:
         self._seconds = self._paused_until = 0.0
 
     def timed(self, call: Coroutine[Any, Any, object], usage: Usage) -> Awaitable[object]:
-        """Await a call and time its steps. After a long step, all calls pause, so that they cannot block in a row."""
+        """Await a call, and time each step from one `await` to the next. After a long step, all calls pause."""
         return stepped(call, partial(self._step, usage), self._pause)
 
     def _pause(self) -> Iterator[object]:
@@ -61,19 +79,19 @@ class Starvation:
                 self._paused_until = monotonic() + PAUSE_SECONDS
 
     def observe(self, usage: Usage, calls: int, now: float, *, is_throttled: bool) -> bool:
-        """One of `calls` concurrent calls has ended. Returns whether the function starves the loop.
+        """Record that one of `calls` concurrent calls has ended, and return whether the function starves the loop.
 
         Args:
             is_throttled: the limit has fallen to one, so a thread that computes no longer shows in the loop's lag.
         """
-        held = usage.blocked_seconds or usage.thread_seconds
-        is_constant = 2 * held * calls > usage.ended_at - usage.began_at  # together, over half of the time
+        busy_seconds = usage.blocked_seconds or usage.thread_seconds
+        is_constant = 2 * busy_seconds * calls > usage.ended_at - usage.began_at  # over half of the time, together
         if usage.blocked_seconds:  # steps also take long while other threads hold the interpreter lock
-            starves = is_constant and held > 3 * (usage.process_seconds - usage.thread_seconds)
+            starves = is_constant and busy_seconds > 3 * (usage.process_seconds - usage.thread_seconds)
         elif is_throttled:
             starves = is_constant
         else:  # the loop is late, and these calls use a third of the process's CPU time
-            starves = now - usage.ended_at > LAG_SECONDS and 3 * held * calls > usage.process_seconds
-        starves &= held > HELD_SECONDS_MIN
-        self._seconds = min(self._seconds + held, STARVED_SECONDS) if starves else 0.75 * self._seconds
+            starves = now - usage.ended_at > LAG_SECONDS and 3 * busy_seconds * calls > usage.process_seconds
+        starves &= busy_seconds > BUSY_SECONDS_MIN
+        self._seconds = min(self._seconds + busy_seconds, STARVED_SECONDS) if starves else 0.75 * self._seconds
         return self._seconds >= STARVED_SECONDS

@@ -1,4 +1,7 @@
-"""Awaits a coroutine one step at a time, so that the caller can surround each step."""
+"""Awaits a coroutine one step at a time, where a step is the code from one suspension to the next.
+
+`Starvation` uses this to time each step, and `HandlerTransaction` to run each step with its own context variables.
+"""
 
 from collections.abc import Callable, Coroutine, Generator, Iterable
 from types import coroutine
@@ -11,7 +14,12 @@ def stepped(
     run: Callable[..., object],
     pause: Callable[[], Iterable[object]] = tuple,
 ) -> Generator[Any, None, object]:
-    """Await `call` in this task. Each step awaits what `pause` yields, and is then taken by `run(resume, value)`."""
+    """Await `call` in this asyncio task, and return its result.
+
+    Args:
+        run: performs one step. It gets `(resume, value)`, and must return `resume(value)`.
+        pause: is called before each step, which waits for whatever it yields.
+    """
     awaited: tuple[object, ...] = ()
     while True:
         resume, value = call.send, None

@@ -1,6 +1,6 @@
 """The transaction of a batch handler: one call for all new events, then their receipts.
 
-An exception does not say which event caused it, so it always rolls back; `running` then narrows it down.
+An exception does not say which event caused it, so it always rolls back; `RunningTransaction` then halves the batch.
 """
 
 from collections.abc import Sequence

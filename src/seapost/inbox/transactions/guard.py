@@ -1,5 +1,8 @@
 """Protects a transaction from the application code that runs inside it.
 
+A handler that committed by itself would store its writes without a receipt. One that changed a session parameter, such
+as the role or `search_path`, would affect the next event.
+
 The server refuses COMMIT between `begin` and `finish`, and refuses `finish` in any other transaction. Parameters that
 a handler changed are restored. The statement monitor sees most changes as they happen; one made inside a function or
 trigger is found by comparing values at the end.

@@ -78,7 +78,7 @@ class WriteWatch:
     def __init__(self, handed: object = None, *, is_projection: bool = False) -> None:
         self.handed, self.is_projection, self.is_over = handed, is_projection, False
         self.on_return: Callable[[WriteWatch], None] | None = None
-        self._lost: dict[frozenset[str], str] = {}  # the line of what an accident has discarded, by its targets
+        self._lost: dict[frozenset[str], str] = {}  # where each lost write was made, by its tables
         self._open: dict[object, _Expected] = {}
         self._refusal: InvalidSetting | None = None
 
@@ -87,7 +87,10 @@ class WriteWatch:
         _WATCH.set(self)
 
     def __exit__(self, kind: object, *_: object) -> None:
-        """A call that raises is retried, and loses nothing. A retry after a lost write would repeat its other work."""
+        """Fail a function that has returned with a refused or uncommitted write. One that raised has failed already.
+
+        A lost write raises `NotCommitted`, which is not retried, because that would repeat the function's other work.
+        """
         self.is_over = True  # a task that the function started keeps its copy of the context
         if self.on_return and not kind:
             self.on_return(self)
@@ -110,7 +113,12 @@ class WriteWatch:
         *,
         may_stay_open: bool = False,
     ) -> None:
-        """Note a write, or a session that may have one. If it may stay open, only an accident loses it."""
+        """Note a write, or a session that may have one, which must be committed before the function returns.
+
+        Args:
+            location: the application's file and line, for the error.
+            may_stay_open: the inbox or a test commits it later, so it is lost only if it is discarded by accident.
+        """
         self._open.setdefault(key, _Expected(location, is_uncommitted, may_stay_open, _current_task()))
 
     def expected(self) -> list[object]:
@@ -118,16 +126,17 @@ class WriteWatch:
         return list(self._open)
 
     def end(self, key: object, *, is_accident: bool = False, targets: Iterable[str] = ()) -> None:
-        """What `expect_commit` has noted is now committed or discarded.
+        """Note that a write passed to `expect_commit` has been committed or discarded.
 
         Args:
+            is_accident: it was discarded by closing its session, and not by an exception or `rollback()`.
             targets: the tables that it has written, or else its statements.
         """
         if (found := self._open.pop(key, None)) and is_accident and found.is_uncommitted():
             self._lost.setdefault(frozenset(targets), found.location)
 
     def note_write(self, statement: str) -> None:
-        """A later write to the same table may save what was discarded, as `merge` does, so the loss is not certain."""
+        """Forget the lost writes to a table that this statement names, because it may save them, as after `merge`."""
         for targets in list(self._lost):
             if any(one in statement for one in targets):
                 self._lost.pop(targets, None)
@@ -156,13 +165,13 @@ def _current_task() -> asyncio.Task[Any] | None:
 
 
 def current_watch() -> WriteWatch | None:
-    """That of the running handler, effect or task."""
+    """The `WriteWatch` of the running handler, effect or task."""
     watch = _WATCH.get()
     return None if watch is None or watch.is_over else watch
 
 
 def watched_projection(function: Callable[..., Any]) -> Callable[..., Any]:
-    """A projection's handler, which a rebuild also calls."""
+    """Wrap a projection's handler in a `WriteWatch`, which then also applies when a rebuild calls it."""
 
     def call(transaction: object, *arguments: object) -> object:
         with WriteWatch(transaction, is_projection=True):
@@ -172,7 +181,10 @@ def watched_projection(function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def load_observers() -> None:
-    """An application may use a library without importing its adapter, and may import it only in a job."""
+    """Import the observers of the libraries in use.
+
+    An application may use one without its adapter, or import it late.
+    """
     for library, observer in _OBSERVERS.items():
         if library in sys.modules:
             _load(observer)

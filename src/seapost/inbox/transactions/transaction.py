@@ -163,7 +163,7 @@ class HandlerTransaction:
         return self._new_positions() if known else list(range(len(events)))
 
     def _new_positions(self) -> list[int]:
-        """The events without a receipt, except those behind an event of their run whose receipt conflicts."""
+        """The events without a receipt, except those behind a conflicting receipt of the same ordering key."""
         positions: list[int] = []
         cut_runs: set[UUID] = set()
         for position, item in enumerate(self.items):
@@ -184,7 +184,7 @@ class HandlerTransaction:
                 if self._monitor.scope is not _UNUSED or not isinstance(failure.__cause__, Exception):
                     raise
                 self.results[position] = failure.__cause__
-                self._is_full |= self.items[position].run is not None  # the rest of its run must not start
+                self._is_full |= self.items[position].run is not None  # later events of its key must not start
             else:
                 self.results[position] = None
                 receipts.append(new_receipt(self._inbox, self.items[position], result))
@@ -205,6 +205,7 @@ class HandlerTransaction:
         await guard.finish(self._inbox.key, receipts)
 
     def _may_have_caught_lock_timeout(self, position: int) -> bool:
+        """Whether the handler ran long enough to hit the short lock timeout, and could have hidden that error."""
         monitor = self._monitor
         can_catch = monitor.may_hide_errors or (self._traits.has_subtransactions and monitor.scope is not _UNUSED)
         return can_catch and self.durations[position] * 1000 >= LOCK_TIMEOUT_MILLISECONDS
@@ -265,6 +266,7 @@ class HandlerTransaction:
         return span(self._inbox, item)
 
     def _step(self, position: int | None) -> float:
+        """Tell the watchdog that a step begins: the handler at `position`, or with None a statement of the inbox."""
         if self.is_aborted:
             raise HandlerTimedOut
         self.since = now = monotonic()
