@@ -15,12 +15,12 @@ _TOO_LARGE: Final = "A checkpoint may have 64 KiB. Keep whatever grows in a tabl
 
 
 def checkpoint_text(checkpoint: object, *, converts: bool) -> str:
-    """Its JSON. Raises `StepRefused` if `resume` would return something else.
+    """The checkpoint's JSON. Raises `StepRefused` if it is too large, or `resume` would return something else.
 
     Args:
         converts: as in the arguments of Django's tasks, a tuple may become a list, and a subclass its base class.
     """
-    if checkpoint is None:  # the cursor after an API's last page is also that of its first
+    if checkpoint is None:  # many APIs use None as the cursor both before the first page and after the last
         raise StepRefused(_NONE)
     try:
         text = json.dumps(checkpoint, allow_nan=False)

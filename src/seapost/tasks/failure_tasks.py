@@ -1,4 +1,7 @@
-"""What the failure hooks of a `Queue` and of Django share (TSK-06)."""
+"""Checks and builds the job of a failure task (`on_failure`), for a `Queue` and for Django (TSK-06).
+
+When a job fails permanently, a job of its failure task is enqueued with the arguments that both tasks have.
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -13,7 +16,12 @@ from seapost.outbox.append import prepare
 
 
 def require_among(failure_task: str, taken: Mapping[str, Parameter], task: str, given: Mapping[str, Parameter]) -> None:
-    """Raise `InvalidSetting` unless each parameter of the hook would get the task's value, or its own default."""
+    """Raise `InvalidSetting` unless each parameter of the failure task would get the right value.
+
+    Args:
+        taken: the failure task's parameters. Each needs a default, unless the failing task has it too.
+        given: the failing task's parameters. A job does not store defaults, so both tasks need the same one.
+    """
     for name, own in taken.items():
         if (theirs := given.get(name)) is None and own.default is Parameter.empty:
             raise InvalidSetting(f"on_failure: {failure_task} takes `{name}`, which {task} does not.")
@@ -22,11 +30,13 @@ def require_among(failure_task: str, taken: Mapping[str, Parameter], task: str, 
 
 
 def failure_job_from(build: Callable[[Envelope, int], Event], priority: int | None) -> Callable[[bytes], bytes]:
-    """A `TaskPolicy.hook`. The failed call's ID becomes the hook's `causation_id`.
+    """Return a `TaskPolicy.failure_job`, which makes the failure job's envelope from that of the failed job.
+
+    The failed job's ID becomes the new one's `causation_id`.
 
     Args:
-        build: makes the hook's call from the failed one and a priority.
-        priority: the hook's own. Without one, it gets that of the failed call.
+        build: makes the failure job's event from the failed job and a priority.
+        priority: the failure task's own. With None, it gets that of the failed job.
     """
 
     def envelope_of(envelope: bytes) -> bytes:

@@ -1,4 +1,9 @@
-"""How a task's arguments are stored, so that canonical JSON does not change them."""
+"""Packs a task's arguments, so that storing them as canonical JSON does not change them.
+
+Canonical JSON sorts keys, turns 1.0 into 1, and refuses a 64-bit integer. So such a value is stored as text under
+`$json`, and a dictionary's order under `$order`. For example, `{"b": 1.0, "a": 2}` is packed as `{"b": {"$json":
+"1.0"}, "a": 2, "$order": ["b", "a"]}`.
+"""
 
 import json
 import re
@@ -9,7 +14,7 @@ from pydantic import JsonValue
 from seapost.contracts.examination import INTEGER_MAX
 
 VALUE_BYTES_MAX: Final = 2**20
-"""Of a task's return value."""
+"""The largest return value of a task that is stored."""
 _TEXT: Final = "$json"
 _ORDER: Final = "$order"
 _CONTAINERS: Final = frozenset({dict, list})
@@ -18,7 +23,7 @@ _COMPACT: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
 
 
 def packed(value: JsonValue) -> JsonValue:
-    """Canonical JSON would sort keys, turn 1.0 into 1 and refuse a 64-bit ID. Fields stay fields, to be masked."""
+    """Pack a value. Dictionaries keep their keys, so that `masked_fields` can still hide single fields."""
     if value is None or (isinstance(value, str) and (value.isprintable() or not _UNSTORABLE.search(value))):
         return value
     if isinstance(value, dict) and _TEXT not in value and _ORDER not in value:
@@ -30,12 +35,12 @@ def packed(value: JsonValue) -> JsonValue:
 
 
 def packed_whole(value: JsonValue) -> JsonValue:
-    """The arguments as one value, which `unpacked` also reads. `packed` adds a value for each float and each key."""
+    """Pack the arguments as one text. That may fit an envelope when `packed` adds too many wrappers."""
     return {_TEXT: compact_json(value).decode()}
 
 
 def compact_json(value: object) -> bytes:
-    """JSON in UTF-8, without spaces. Of all letters, only a lone surrogate is escaped."""
+    """JSON in UTF-8, without spaces. Non-ASCII characters are not escaped, except for a lone surrogate."""
     return _COMPACT.encode(value).encode(errors="backslashreplace")
 
 

@@ -1,6 +1,7 @@
-"""Keeps a step in one transaction of SQLAlchemy, which has no block that forbids a commit.
+"""Refuses a commit or rollback inside a resumable task's step, which SQLAlchemy itself would allow.
 
-Only a process with resumable tasks loads this module, because its listeners see every commit.
+Either would separate the step's writes from its checkpoint. Only a process with resumable tasks loads this module,
+because its listeners see every commit.
 """
 
 from collections.abc import Generator
@@ -42,6 +43,6 @@ def one_transaction(own: Session | Connection, refuse: Refuse) -> Generator[None
 @events.listens_for(Engine, "commit")
 @events.listens_for(Session, "before_commit")
 def _on_commit(target: Session | Connection) -> None:
-    """A session also reports the release of a savepoint."""
+    """Refuse a commit during a step. A session also fires this event when it releases a savepoint, which is allowed."""
     if (refuse := _IN_STEP.get(target)) and (isinstance(target, Connection) or not target.in_nested_transaction()):
         refuse(COMMITS)

@@ -1,4 +1,7 @@
-"""The transaction of a step on psycopg, asyncpg or SQLAlchemy. What the session has begun before is part of it."""
+"""Opens and commits the transaction of a resumable task's step on psycopg, asyncpg or SQLAlchemy.
+
+If the session already has a transaction, its earlier writes commit with the step. With asyncpg, such a step is refused.
+"""
 # SQLAlchemy is optional.
 # ruff: noqa: PLC0415, ANN401, D102
 
@@ -37,7 +40,7 @@ class _Session:
 
 
 class BlockingSession(_Session):
-    """A `StepSession`."""
+    """A `StepSession` on a synchronous psycopg connection, or on a session or connection of SQLAlchemy."""
 
     def __init__(self, session: object, verb: str) -> None:
         super().__init__(session, verb, awaits=False)
@@ -56,7 +59,7 @@ class BlockingSession(_Session):
             raise
 
     def run(self, statement: Statement) -> Any:
-        """If it can, past SQLAlchemy, which takes longer over this statement than the server does."""
+        """Run it directly on psycopg if possible, because SQLAlchemy takes longer over it than the server does."""
         if self._library == "sqlalchemy":
             own = _current(self._session)
             connection = own if hasattr(own, "dialect") else own.connection()
@@ -73,7 +76,7 @@ class BlockingSession(_Session):
 
 
 class AsyncDriverSession(_Session):
-    """An `AsyncStepSession`. With asyncpg, only a block can commit."""
+    """An `AsyncStepSession` on psycopg, SQLAlchemy or asyncpg, which commits only at the end of a transaction block."""
 
     def __init__(self, session: object, verb: str) -> None:
         super().__init__(session, verb, awaits=True)
@@ -130,6 +133,6 @@ def _guard(session: Any, refuse: Refuse) -> AbstractContextManager[None]:
 
 
 def _require_allowed(error: BaseException, refuse: Refuse) -> None:
-    """In a block, psycopg forbids `commit` and `rollback`, but a task could take that for an error of its item."""
+    """Fail the job if psycopg has refused a `commit` or `rollback` in a step. The task could catch that and go on."""
     if isinstance(error, ProgrammingError) and "forbidden within a Transaction" in str(error):
         refuse(f"{COMMITS} {NESTED}")

@@ -1,4 +1,4 @@
-"""A task's return value follows the rules of an argument, by the function's annotation (TSK-08)."""
+"""Converts a task's return value to JSON and back, by its annotation and with the rules of an argument (TSK-08)."""
 
 import json
 from collections.abc import Callable
@@ -38,7 +38,7 @@ class ReturnType:
             ) from error
 
     def written(self, value: object) -> Returned:
-        """Raise `ValueNotKept` if it cannot be stored. None is stored too, to tell it from no value."""
+        """Encode a value, or raise `ValueNotKept`. None is stored too, so that it differs from a missing value."""
         require_finished(value)
         raise_refusal(value)
         try:
@@ -50,7 +50,7 @@ class ReturnType:
         return Returned(text.decode())
 
     def read(self, stored: str) -> object:
-        """Raise `ValueError` if the value no longer fits the annotation."""
+        """Decode a stored value. Raises `ValueError` if it no longer fits the annotation."""
         try:
             return self._field.read(json.loads(stored))["value"]
         except ContractError as error:
@@ -63,7 +63,7 @@ def _require_size(size: int) -> None:
 
 
 def _reworded(error: ContractError) -> str:
-    """The checks speak of arguments."""
+    """The error's message in terms of a return value. The checks speak of arguments."""
     problem = error.message
     for theirs, ours in _WORDS.items():
         problem = problem.replace(theirs, ours)
