@@ -78,15 +78,15 @@ TESTS = """
         run_until_idle()
         matches = self.follow(self.client.get(LIST, {"q": "customer=ann"}), "search all calls")
         page = self.follow(matches, "jobs.tasks.export")
-        self.assertIn(f"Call {ann} in tasks-default: succeeded.", words(page))
+        self.assertIn(f"Job {ann} in tasks-default: succeeded.", words(page))
         self.assertIn('Value { "url": "<b>ann.csv", "password": "***" }', words(page))
         for absent in ("<b>", "hunter2", 'value="Retry', 'value="Retire'):
             self.assertNotContains(page, absent)
         self.assertIn("Its value was not kept, because it is not JSON", words(self.page(odd)))
 
         hook = self.follow(failed := self.page(bob), "jobs.tasks.apologize")
-        self.assertIn("failed, and quarantined. Its hook: jobs.tasks.apologize (succeeded)", words(failed))
-        self.assertIn(f"Call {bob}", words(self.follow(hook, "jobs.tasks.export")))
+        self.assertIn("failed, and quarantined. Its failure task: jobs.tasks.apologize (succeeded)", words(failed))
+        self.assertIn(f"Job {bob}", words(self.follow(hook, "jobs.tasks.export")))
         self.client.post(LIST, {"retire": 1, "delivery": f"tasks-default/{bob}", "reason": "<b>Bob has left"})
         self.assertIn("retired. Retired by ada: <b>Bob has left", words(self.page(bob)))
 
@@ -112,7 +112,7 @@ TESTS = """
         self.allow("retry_delivery")
         self.assertNotIn('"done"', str(pages()))
         cancel(load, call)
-        self.assertIn(f"Call {call} in tasks-default: cancelled.", pages()[0])
+        self.assertIn(f"Job {call} in tasks-default: cancelled.", pages()[0])
         self.assertNotContains(self.page(call), 'value="Retry')
         self.assertEqual(self.found(call), [(call, "cancelled")])
 """

@@ -97,7 +97,7 @@ TESTS = r"""
         with connection.cursor() as cursor:
             cursor.execute("select seapost.delivery_claim_v5('tasks-slow', 5, 'worker', interval '1 hour')")
         page = self.client.get(f"{LIST}tasks-slow/{waiting}/")
-        self.assertIn(f"Call {running}", words(self.follow(page, "jobs.tasks.merge")))
+        self.assertIn(f"Job {running}", words(self.follow(page, "jobs.tasks.merge")))
         self.allow()
         self.assertNotContains(self.page(snoozed), "not ready")
 """

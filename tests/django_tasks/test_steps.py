@@ -154,7 +154,7 @@ class RolledBack(Steps, TestCase):
         self.assertEqual((answers, (await sorry.aget_result(waiting.id)).status), ((4, False, True), "FAILED"))
 
     def test_refusals(self):
-        self.assertRaisesMessage(InvalidSetting, "plain `def`", options(resumable=True), task(coroutine))
+        self.assertRaisesMessage(InvalidSetting, "must be synchronous", options(resumable=True), task(coroutine))
         self.assertRaisesMessage(InvalidSetting, "atomic queue", load.using(queue_name="atomic").enqueue, [])
         self.assertRaisesMessage(InvalidSetting, "resumable=True", resume, 0)
 

@@ -48,7 +48,7 @@ async def append_async(
 
 
 async def append_many_async(connection: AsyncpgConnection, events: Iterable[Event | PreparedEvent]) -> int:
-    """Append plain or prepared events, 10,000 to a round trip; return how many were new. See `append_async`."""
+    """Append events, prepared or not, 10,000 to a round trip; return how many were new. See `append_async`."""
     stored = 0
     for batch in batches_of(events):
         with appending(batch.envelopes):

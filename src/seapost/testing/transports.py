@@ -94,7 +94,7 @@ async def carries_large_batches_and_events(connect: Connect) -> None:
 async def keeps_concurrent_calls_apart(connect: Connect) -> None:
     """All lanes of a destination share one transport."""
     async with connect(_echo) as transport:
-        rule = "Concurrent calls must get their own answers"
+        rule = "Concurrent requests must get their own answers"
         await asyncio.gather(*(_round_trip(transport, [_claim(), _claim()], rule) for _ in range(8)))
 
 
@@ -115,7 +115,7 @@ async def returns_each_answer_to_a_repeated_delivery(connect: Connect) -> None:
     async with connect(receive) as transport:
         while answers:
             outcomes = await transport.deliver([claim], timeout_seconds=SECONDS)
-            _require(list(outcomes) == [answers.pop(0)], "Each call must return the consumer's new answer", outcomes)
+            _require(list(outcomes) == [answers.pop(0)], "Each request must return the consumer's new answer", outcomes)
 
 
 async def tells_the_consumer_its_deadline(connect: Connect) -> None:
@@ -148,7 +148,7 @@ async def reports_a_failed_consumer_as_unanswered(connect: Connect) -> None:
 
 
 async def survives_timeouts_and_cancellation(connect: Connect) -> None:
-    """A call without an answer ends, acknowledges nothing, and leaves no late answer for the next call."""
+    """A request without an answer ends, acknowledges nothing, and leaves no late answer for the next one."""
     started, released = asyncio.Event(), asyncio.Event()
 
     async def receive(request: DeliveryRequest) -> Sequence[Outcome]:
@@ -162,7 +162,7 @@ async def survives_timeouts_and_cancellation(connect: Connect) -> None:
             await asyncio.wait_for(started.wait(), SECONDS)
             call.cancel()
             await asyncio.wait([call], timeout=SECONDS / 2)
-            _require(call.cancelled(), "A call must wait for the consumer until it is cancelled", call)
+            _require(call.cancelled(), "A request must wait for the consumer until it is cancelled", call)
             outcomes = await asyncio.wait_for(transport.deliver([_claim()], timeout_seconds=0.3), SECONDS / 2)
             _require([type(one) for one in outcomes] == [Retryable], "A timeout must yield Retryable", outcomes)
         finally:

@@ -1,4 +1,7 @@
-"""Gives a handler's commit callbacks its database session, which the guard has restored before the commit."""
+"""Lets a handler's commit callbacks run with the session parameters that the handler has set, such as a tenant's.
+
+The inbox's guard has undone those changes before the commit, so they are set again for the callbacks.
+"""
 # pyright: basic
 # Django has no types of its own.
 
@@ -14,7 +17,7 @@ from seapost.inbox.link import Link
 _READ: Final = """
 select name, pg_catalog.current_setting(name, true) from unnest(%s::text[]) as name
 where pg_catalog.pg_backend_pid() = %s"""
-"""Nothing behind a pooler, where a value that is set after the commit could reach another client."""
+"""Returns no rows behind a pooler, where a value that is set after the commit could reach another client."""
 _SWAP: Final = """
 select name, pg_catalog.current_setting(name, true), pg_catalog.set_config(name, value, false)
 from unnest(%s::text[], %s::text[]) as given (name, value)"""

@@ -77,7 +77,11 @@ class BrokerConnection:
         self._closed = Event()
 
     def open(self) -> None:
-        """RabbitMQ in an alarm keeps what it does not confirm. So send nothing first, or each retry leaves a copy."""
+        """Connect, and test RabbitMQ with an empty message.
+
+        During a resource alarm, RabbitMQ keeps the messages that it does not confirm. Without the test, each retry
+        would leave a copy of the task.
+        """
         self.broker.ensure_connection(max_retries=len(self.broker.alt), interval_start=0)
         if self.broker.transport.driver_type == "amqp":  # not on the channel that a refused declaration closes
             Producer(channel := self.broker.channel()).publish("", timeout=TIMEOUT_SECONDS)
@@ -129,7 +133,7 @@ class BrokerConnection:
 
     @contextmanager
     def transaction(self) -> Generator[None]:
-        """Redis takes all that the block sends, or nothing. Of a plain pipeline, a full Redis would take a part."""
+        """Redis takes all that the block sends, or nothing. Of a mere pipeline, a full Redis would take a part."""
         is_piped = getattr(self.producer, "supports_batch_publish", False)
         with self.producer.batch(sys.maxsize) if is_piped else nullcontext() as batch:
             yield
@@ -140,7 +144,7 @@ class BrokerConnection:
 
     @contextmanager
     def _starting_over(self) -> Generator[None]:
-        """After a channel's error, forget the declarations, and the confirm that RabbitMQ still owes."""
+        """After a channel's error, forget the declarations, and the confirm that RabbitMQ has not sent."""
         try:
             yield
         except ChannelError:
@@ -189,7 +193,7 @@ class BrokerConnection:
         return is_kept
 
     def close(self, *, is_outage: bool) -> None:
-        """With it go its declarations and unanswered confirms. A silent broker would also keep what idle ones send."""
+        """Close the connection. In an outage also close the idle ones, as a silent broker would keep what they send."""
         self._closed.set()
         with suppress(Exception):
             self.broker.collect()
@@ -202,7 +206,7 @@ IDLE: Final = deque[BrokerConnection]()
 
 
 def publish(app: App, message: Message) -> None:
-    """In an outage the message keeps its place for a while, so that a backlog does not spin through its retries."""
+    """Publish one message. In an outage, keep trying for a while, so that a backlog does not spin through retries."""
     deadline = time.monotonic() + TIMEOUT_SECONDS
     for failures in count():
         connection = None

@@ -32,7 +32,7 @@ from seapost.tasks.calls import prepared_job
 
 
 def append_revocable(event: PreparedEvent, task_id: object, queue: str, alias: str) -> None:
-    """Name the event by Celery's ID. Celery lets calls share an ID, but only one waiting event can have a name."""
+    """Name the event by Celery's ID. Celery lets jobs share an ID, but only one waiting event can have a name."""
     with transaction.atomic(alias, savepoint=False):  # pyright: ignore[reportGeneralTypeIssues]
         query, arguments = holder(name := _name(task_id), DESTINATION_PREFIX + queue, event.event_id)
         is_free = one_row(query, *arguments) == (None,)
@@ -44,7 +44,7 @@ def _name(task_id: object) -> str:
 
 
 def _hasten(task_id: object, alias: str) -> None:
-    """Replace the waiting call by one that is due. A test has no worker of Celery's, and would run that one."""
+    """Replace the waiting job by one that is due. A test has no worker of Celery's, and would run that one."""
     with transaction.atomic(alias, savepoint=False):  # pyright: ignore[reportGeneralTypeIssues]
         query, arguments = holder(_name(task_id), destination := relay_destination(), None)
         found = read(event_id := (one_row(query, *arguments) or [None])[0])

@@ -1,4 +1,7 @@
-"""Gives each of Celery's queues and priorities a lane of the relay, so that a backlog delays no other (DJG-05)."""
+"""Gives each of Celery's queues and priorities a shard of the relay, so that a backlog delays no other (DJG-05).
+
+The dispatcher takes turns among the shards of a destination, as it does among tenants.
+"""
 # pyright: basic
 # Celery has no types of its own.
 
@@ -14,7 +17,7 @@ _PRIORITIES: Final = 10
 
 
 def shard_of(app: App, options: Mapping[str, Any]) -> int:
-    """The lane of a routed task. Lane 0 is left to the tasks that were stored before there were lanes."""
+    """The shard of a routed task. Shard 0 has the jobs that were stored without one."""
     name, listed, priority = _name(options), _listed(app), options.get("priority")
     position = listed.index(name) if name in listed else crc32(ascii(name).encode())
     return 1 + (position * _PRIORITIES + (priority if isinstance(priority, int) else 0)) % (RELAY_SHARDS - 1)
@@ -29,6 +32,6 @@ def _listed(app: App) -> list[str]:
 
 
 def _name(route: Mapping[str, Any]) -> str:
-    """A routing key comes first, because Celery adds its default queue to a call that has only a key."""
+    """A routing key comes first, because Celery adds its default queue to a job that has only a key."""
     queue = route.get("queue")
     return str(route.get("routing_key") or getattr(queue, "name", queue))

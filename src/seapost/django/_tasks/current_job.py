@@ -1,4 +1,7 @@
-"""What a resumable task calls, and what a view may ask about a call. Only their use loads the code of steps."""
+"""`resume` and `step` for resumable tasks, and `progress` and `cancel` for the code that has enqueued a job.
+
+They import their modules late, so that a project that does not use them does not load those.
+"""
 # pyright: basic
 # Django has no types of its own.
 # ruff: noqa: PLC0415
@@ -17,8 +20,11 @@ from seapost.model.task_names import DESTINATION_PREFIX, kind_of
 from seapost.tasks.calls import stored_name
 
 
-def resume[PlaceT](start: PlaceT, /) -> PlaceT:
-    """In a resumable task, once and before its steps: the place of its last committed step, or else `start`."""
+def resume[CheckpointT](start: CheckpointT, /) -> CheckpointT:
+    """Return the checkpoint of the job's last committed step, or `start` if it has none.
+
+    Call it once in a resumable task, before the first step.
+    """
     from seapost.django._tasks import steps
 
     run, session = steps.running()
@@ -27,9 +33,11 @@ def resume[PlaceT](start: PlaceT, /) -> PlaceT:
 
 
 def step(place: object, /) -> AbstractContextManager[None]:
-    """An `atomic` block that commits together with `place`: the JSON, not None, that `resume` returns afterwards.
+    """Open one step of a resumable task: an `atomic` block that also stores the job's new checkpoint.
 
-    The task stops after the commit if its worker is stopping or it is cancelled, and before a step if it timed out.
+    `place` is that checkpoint, which `resume` returns in a later attempt. It can be any JSON value but None. The job
+    stops after the commit if it was cancelled or its worker is stopping. After a timeout, it stops before the next
+    step.
     """
     from seapost.django._tasks import steps
 
@@ -38,7 +46,10 @@ def step(place: object, /) -> AbstractContextManager[None]:
 
 
 def progress(task: Task, result_id: UUID | str, /) -> Any:  # noqa: ANN401 - JSON
-    """The place of a call's last committed step. None before the first, for an unknown ID, and with other backends."""
+    """Return the checkpoint of a job's last committed step, for example to show a progress bar.
+
+    It is None before the first step, for an unknown ID, and with other backends.
+    """
     from seapost.tasks.results import progress_of, reading
 
     answers = (value_of(reading(result_id, *one)) for one in _queues(task))
@@ -51,11 +62,11 @@ async def aprogress(task: Task, result_id: UUID | str, /) -> Any:  # noqa: ANN40
 
 
 def cancel(task: Task, result_id: UUID | str, /) -> bool:
-    """Cancel a call, in the open transaction if there is one. A running one needs `process` or `resumable`.
+    """Cancel a job, in the open transaction if there is one. A running job needs `process` or `resumable`.
 
-    False if the call has succeeded or failed, runs without either option, is unknown, or has another backend. True
-    does not promise the end: a running call that is past its last step still succeeds, so read its result, which
-    otherwise becomes `FAILED`. A running call keeps its unique key until it ends.
+    Returns False if the job has succeeded or failed, is running without either option, is unknown, or belongs to
+    another backend. A cancelled job's result becomes `FAILED`. True does not guarantee that a running job stops: one
+    that is past its last step still succeeds, so read its result. A running job keeps its unique key until it ends.
     """
     from seapost.tasks.results import cancelling
 
@@ -69,6 +80,6 @@ async def acancel(task: Task, result_id: UUID | str, /) -> bool:
 
 
 def _queues(task: Task) -> list[tuple[str, str]]:
-    """Each destination to which `using` may have sent a call, the task's own first, with the kind of its calls."""
+    """The destination and aggregate kind for each queue that may have the job, since `using` can choose any."""
     queues = dict.fromkeys([task.queue_name, *task.get_backend().queues]) if has_seapost(task) else ()
     return [(DESTINATION_PREFIX + stored_name(task.backend, one), kind_of(task.module_path)) for one in queues]

@@ -18,10 +18,10 @@ _IGNORED: Final = "never gets AlreadyEnqueued"
 
 
 class Enqueuer[**Given, ResultT](Protocol):
-    """What `unique` keeps of a task."""
+    """What `unique` returns: the task's two methods that enqueue."""
 
     def enqueue(self, /, *args: Given.args, **kwargs: Given.kwargs) -> ResultT:
-        """As the task's. Raises `AlreadyEnqueued` while a call with the key waits or runs."""
+        """Like the task's `enqueue`. Raises `AlreadyEnqueued` while a job with the same key waits or runs."""
         ...
 
     async def aenqueue(self, /, *args: Given.args, **kwargs: Given.kwargs) -> ResultT:
@@ -31,7 +31,7 @@ class Enqueuer[**Given, ResultT](Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Keyed:
-    """An `Enqueuer` that goes through the task itself, so that mocks, tracers and other backends see a usual call."""
+    """An `Enqueuer` that calls the task's own `enqueue`, so that mocks, tracers and other backends see that."""
 
     task: Task
     key: str
@@ -62,7 +62,10 @@ KEYED: Final[ContextVar[Keyed | None]] = ContextVar("seapost_unique", default=No
 
 
 def unique[**Given, ResultT](task: Enqueuer[Given, ResultT], key: Key | None) -> Enqueuer[Given, ResultT]:
-    """As `using(unique=key)` of a `Queue`'s task: `unique(export, user.pk).enqueue(...)`. Other backends ignore it.
+    """Give a job a unique key, as in `unique(export, user.pk).enqueue(...)`.
+
+    While a job of this task with the same key is waiting or running, `enqueue` stores nothing and raises
+    `AlreadyEnqueued`, which has that job's ID. Other backends ignore the key.
 
     Raises:
         InvalidSetting: the key is not a string, an integer, a UUID or None, which is no key.
@@ -71,5 +74,5 @@ def unique[**Given, ResultT](task: Enqueuer[Given, ResultT], key: Key | None) ->
 
 
 def append_unique(event: PreparedEvent, key: UniqueKey) -> None:
-    """`AlreadyEnqueued` comes after the statement, so the caller's transaction stays usable."""
+    """Store the job unless its key is taken. Python raises `AlreadyEnqueued`, so the transaction stays usable."""
     key.require_free(_append_unless_taken(event, key.locking(), project_alias()))

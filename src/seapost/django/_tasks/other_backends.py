@@ -1,4 +1,4 @@
-"""Lets `received` answer in a task that another backend runs, such as the Immediate backend of a test (DJG-07)."""
+"""Makes `received()` work in a task that another backend runs, such as a test's Immediate backend (DJG-07)."""
 # pyright: basic
 # Django has no types of its own.
 

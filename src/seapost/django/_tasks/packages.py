@@ -26,7 +26,7 @@ class Missing:
 
 
 class Package:
-    """The modules of one of the two."""
+    """The modules and the result class of either `django.tasks` or `django_tasks`."""
 
     def __init__(self, name: str) -> None:
         self.name = name

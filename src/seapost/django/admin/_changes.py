@@ -54,7 +54,11 @@ class ListAction:
         form, mistake = self._request.POST, ""
         if not (self._all or self._ticked):
             return _answer(self._request, [(messages.WARNING, "Select at least one delivery.")], self._link())
-        if "events" in form or (self._button == "retire" and "reason" in form) or async_to_sync(self._is_plain_retry)():
+        if (
+            "events" in form
+            or (self._button == "retire" and "reason" in form)
+            or async_to_sync(self._needs_no_preview)()
+        ):
             try:
                 said = async_to_sync(self._apply_once)()
             except InvalidSetting as error:
@@ -81,8 +85,8 @@ class ListAction:
             following=self._link(found.next),
         )
 
-    async def _is_plain_retry(self) -> bool:
-        """A retry of ticked rows needs no preview, unless it sends a call whose unique key a later one has taken."""
+    async def _needs_no_preview(self) -> bool:
+        """A retry of ticked rows needs no preview, unless it sends a job whose unique key a later one has taken."""
         if self._button != "retry" or not self._is_single:
             return self._button == "retry"
         async with self._operator.session() as session:
@@ -129,7 +133,7 @@ class ListAction:
 def cancel_job(
     request: Request, operator: Operator, event_id: UUID, render: Callable[..., HttpResponse]
 ) -> HttpResponse:
-    """The preview, or else the cancellation and its answer. It gives a job up, so it needs the same permission."""
+    """The preview, or else the cancellation and its answer. It ends a job, so it needs the permission to retire."""
     if not may(request, "retire_delivery"):
         raise PermissionDenied
     if request.method == "POST":

@@ -1,4 +1,4 @@
-"""The content of the admin's page of one delivery, and of its search among all calls."""
+"""The content of the admin's page of one delivery, and of its search among all jobs."""
 # pyright: basic
 # Django has no types of its own.
 
