@@ -23,7 +23,7 @@ from tests.kit.eventually import eventually_async
 )
 async def test_a_later_call_with_a_higher_priority_goes_first(database, monkeypatch, kind, prefix, expected):
     """Five calls arrive while the only place is taken. A plain event's payload decides nothing."""
-    monkeypatch.setattr(receive, "GIVE_BACK_SECONDS", math.inf)
+    monkeypatch.setattr(receive, "RELEASE_AFTER_SECONDS", math.inf)
     event, inbox, started, is_free = routed_event(prefix, "jobs"), Inbox(NAME), [], asyncio.Event()
     members = [builders.member(event.event_type, NAME, consumerName=NAME)]
     definition = builders.canonical(builders.definition_document("7", members))

@@ -10,7 +10,8 @@ does not count towards its timeout. If three of the 16 become overdue, three mor
 connections. No more than 32 ever hold a permit.
 
 The cost is that hung functions can add up to 16 connections to the configured number. And a function that holds a
-permit must not wait for another that needs one, or both may be stuck until the first is overdue.
+permit must not wait for another that needs one: if all permits are taken, both are stuck until a holder ends or becomes
+overdue.
 """
 
 from threading import Condition

@@ -6,7 +6,7 @@ Each event takes these steps:
 2. It waits in its function's `FunctionQueue` until `_pump` finds a free slot.
 3. `_start` runs the function in a thread or an asyncio task. With one attempt, a start record is committed first.
 4. `_ended` passes an effect's receipt to the `Recorder`, or the result of `prepare` to the `Scheduler`. A failure is
-answered at once.
+   answered at once.
 """
 
 import asyncio
@@ -89,12 +89,12 @@ class Effects:
         self._admitting.add(task := asyncio.create_task(step))
         task.add_done_callback(self._admitting.discard)
 
-    def give_back(self, request: OpenRequest) -> None:
+    def release_waiting(self, request: OpenRequest) -> None:
         """Release the events of a request that wait for a slot, and forget those that have an outcome."""
         for queue in self.queues.values():
             for event in queue.waiting:
                 if event.request is request:
-                    event.give_back()
+                    event.release()
             queue.waiting = deque(event for event in queue.waiting if not event.is_answered)
 
     @property
@@ -294,7 +294,7 @@ class Effects:
             elif event.state is EventState.RUNNING:
                 event.requeue()
                 event.size_max = 1
-                event.give_back() if event.request.is_closed else queue.waiting.appendleft(event)
+                event.release() if event.request.is_closed else queue.waiting.appendleft(event)
         self._pump(queue)
 
     def _failed(self, event: Pending, error: BaseException) -> None:

@@ -47,7 +47,7 @@ _REQUEST: Final = Retryable(
     ErrorCode.DEPENDENCY_UNAVAILABLE, DEFINITION_REQUESTED, failure=Failure(Blame.NONE, wants=Want.DEFINITION)
 )
 CLOSE_POLL_SECONDS: Final = 0.01
-GIVE_BACK_SECONDS: Final = 1.5
+RELEASE_AFTER_SECONDS: Final = 1.5
 """A request that reports its progress releases the events that have found no slot after this long."""
 NAMED_MAX: Final = 100
 
@@ -229,9 +229,9 @@ class Receiving:
         self, open_request: OpenRequest, request: DeliveryRequest
     ) -> tuple[dict[UUID, Outcome], dict[UUID, float]]:
         """The progress of a request: its outcomes so far, and the start time of each running event."""
-        if monotonic() - open_request.began_at >= GIVE_BACK_SECONDS:
-            self._effects.give_back(open_request)
-            self._scheduler.give_back(open_request)
+        if monotonic() - open_request.began_at >= RELEASE_AFTER_SECONDS:
+            self._effects.release_waiting(open_request)
+            self._scheduler.release_waiting(open_request)
         ids = [delivery.event_id for delivery in request.deliveries]
         started = (
             one
@@ -295,7 +295,7 @@ class Receiving:
             if open_request.unanswered:
                 is_busy = self._scheduler.is_saturated or self._effects.is_busy
                 self._scheduler.withdraw(open_request, BUSY if is_busy else DEFERRED)
-                self._effects.give_back(open_request)
+                self._effects.release_waiting(open_request)
             self._ownership.release(events)
 
     def _start(self, events: Sequence[Pending]) -> None:
