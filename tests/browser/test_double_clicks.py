@@ -36,7 +36,7 @@ async def test_seaposts_actions(database, lean_kernel, page, press):
     access = Access(actor="ada", actions=True, payloads=True)
     with serving_in_background(create_console(database.dsn, access=access)) as link:
         await page.goto(f"{link}&next=/destinations/billing")
-        await press("Pause", "Paused. Running calls will finish.")
+        await press("Pause", "Paused. Running deliveries will finish.")
         await press("Resume", "Resumed.")
         await press("Retry…", role="link")
         await press("Retry 5 deliveries", "5 of 5 queued for another attempt.")

@@ -82,7 +82,7 @@ async def test_consumer_down(database, link, page):
             await attempted(database, event_id, "retryable")
             await diagnosed(database, "breaker_open")
             await page.goto(link)
-            await shows(page, "Calls to the consumer keep failing")
+            await shows(page, "Requests to the consumer keep failing")
             await follow(page, "Show attempts")
             await shows(page, "could not connect to the consumer")
             assert "handler" not in await page.content()

@@ -37,7 +37,7 @@ class Admin(TransactionTestCase):
         self.assertContains(page := self.client.post(LIST, {"retry_all": "1"}), "1 left out: a later job")
         self.assertContains(page, "There is nothing to retry.")
         page = self.client.post(LIST, {"retry": "1", "delivery": rows[0]})
-        self.assertContains(page, f"A later call, {rows[1].partition('/')[2]} (waiting)")
+        self.assertContains(page, f"A later job, {rows[1].partition('/')[2]} (waiting)")
         self.assertContains(self.client.post(LIST, fields(page), follow=True), "1 of 1 queued")
 """
 

@@ -42,7 +42,7 @@ class Admin(TransactionTestCase):
         self.assertRaises(seapost.AlreadyEnqueued, unique(load, 17).enqueue, 3)
         run_until_idle()
         page = self.client.post(LIST, {"retry": "1", "delivery": rows[0]})
-        self.assertContains(page, f"A later call, {rows[1].partition('/')[2]} (failed)")
+        self.assertContains(page, f"A later job, {rows[1].partition('/')[2]} (failed)")
         run_until_idle()
         self.assertEqual(seen, [2, "hook 2"])
         for _ in range(2):
@@ -54,7 +54,7 @@ class Admin(TransactionTestCase):
         waiting = f"tasks-default/{load.enqueue(3).id}"
         self.assertNotContains(self.client.post(LIST, {"retire": "1", "delivery": rows}), "hook")
         page = self.client.post(LIST, {"retire": "1", "delivery": [*rows, waiting]})
-        self.assertRegex(page.text, r"runs no on_failure hook.*: jobs.tasks.load .1.")
+        self.assertRegex(page.text, r"runs no on_failure task.*: jobs.tasks.load .1.")
 """
 
 

@@ -77,7 +77,7 @@ def test_a_command_names_the_later_call_before_it_asks(database, capsys, monkeyp
         capsys.readouterr()
         monkeypatch.setattr("sys.stdin", io.StringIO("n\n"))
         run([*words, "--event", clicks.ids[number], "--case=INC-1", "--dsn", database.dsn])
-        return re.findall(r"(?s)A later call, (\S+) \((\w+)\).*Continue\?", capsys.readouterr().err)
+        return re.findall(r"(?s)A later job, (\S+) \((\w+)\).*Continue\?", capsys.readouterr().err)
 
     assert [asked(one) for one in (0, 2, 4)] == [[(clicks.ids[2], "retired" if is_retired else "failed")], [], []]
     assert (command(database, *words, "--event", clicks.ids[2]), clicks.run()) == (0, [2])
@@ -94,7 +94,7 @@ async def test_the_console_sends_no_earlier_call_without_its_warning(database):
         later = clicks.load.using(unique=18).enqueue(connection, 6)
     answer = await browser.post("/deliveries/action", data=fields(before), follow_redirects=True)
     assert ("later call" in before.text, LEFT_OUT in answer.text) == (False, True)
-    assert f"A later call, {later} (waiting)" in (await browser.get("/deliveries/preview", params=query)).text
+    assert f"A later job, {later} (waiting)" in (await browser.get("/deliveries/preview", params=query)).text
     assert await asyncio.to_thread(clicks.run) == [6]
 
 

@@ -58,7 +58,7 @@ def pretty(value: object) -> str:
 
 
 def visible(text: str | None, cause: str | None, payloads: bool) -> str | None:  # noqa: FBT001 - a template filter
-    """An error's stored text. Without the payloads permission, only the class that `cause` names, and its place."""
+    """An error's stored text. Without the payloads permission, only the class that `cause` names, and its location."""
     return text if payloads else class_and_location(text, cause)
 
 

@@ -46,7 +46,7 @@ async def backlog(operator: Operator, one: ProjectionRecord) -> dict[str, object
 
 
 def previews(visit: Visit, jobs: Mapping[UUID, JobDisplay]) -> dict[UUID, str | None]:
-    """The start of each call's arguments. The read is logged, as that of a whole payload is."""
+    """The start of each job's arguments. The read is logged, as that of a whole payload is."""
     if not (visit.user.payloads and jobs):
         return {}
     _log.info(LogEvent.PAYLOAD_VIEWED, actor=visit.user.name, event_ids=sorted(jobs))

@@ -75,7 +75,7 @@ class ExactComparer:
         return None
 
     def _pairs(self, sent: Any, read: Any) -> Iterable[tuple[object, object, object]]:  # noqa: ANN401 - any field
-        """The components of two containers, each with its place; None if it has no pointer of its own."""
+        """The components of two containers, each with its key or index; None if it has no pointer of its own."""
         if _both(sent, read, (list, tuple, deque)):
             return zip(range(len(sent)), sent, read, strict=False)
         if _both(sent, read, (set, frozenset)):

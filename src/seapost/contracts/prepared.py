@@ -1,4 +1,4 @@
-"""A serialized event, and a private mark that says which of its fields the library generated."""
+"""A serialized event, and a private flag that says which of its fields the library generated."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -14,7 +14,7 @@ GENERATED_PRODUCER: Final = 8
 
 
 class _Marked:
-    """The mark is not a dataclass field, so `replace`, pickling and the constructor all give an unmarked event."""
+    """The flag is not a dataclass field, so `replace`, pickling and the constructor all give an event without it."""
 
     __slots__ = ("_generated", "_header")
 

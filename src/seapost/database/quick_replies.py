@@ -43,7 +43,7 @@ class _Reader:
     def _readable(self) -> None:
         if not (events := self._poller.poll(0)):  # the input was read after the loop had looked
             return
-        # The loop would report unread input at every turn, and uvloop stops watching a socket that was reset.
+        # The loop would report unread input in every iteration, and uvloop stops watching a socket that was reset.
         if self.waiter is None or events[0][1] != select.POLLIN:
             self.close()
         elif not self.waiter.done():

@@ -1,7 +1,7 @@
 """Renews leases from a thread while something blocks the event loop, such as `time.sleep` in an `async def` (DLV-26).
 
-The thread asks the loop for a sign of life at each tick. While none comes, it makes the renewals that are due, on a
-connection that it opens only for them, because a pool works only in its own loop.
+At regular intervals, the thread checks whether the loop still responds. While it does not, the thread makes the
+renewals that are due. It opens a connection only for them, because a pool works only in its own loop.
 """
 
 import asyncio
@@ -47,7 +47,7 @@ def standing_in(
                 try:
                     if renewals := due(monotonic() - asked_at):
                         asyncio.run(_renew(pool, renewals, on_error))
-                except Exception as error:  # noqa: BLE001 - tried again at the next tick
+                except Exception as error:  # noqa: BLE001 - tried again at the next check
                     on_error(error)
 
     Thread(target=watch, name="seapost-leases", daemon=True).start()

@@ -119,7 +119,7 @@ class Folded:
 
 
 def unhandled_revision(source: SourceEvent, handlers: Mapping[tuple[str, str], Handler]) -> UnroutedRevision | None:
-    """The place and type of a valid stored event that has no handler; otherwise None."""
+    """The position and type of a valid stored event that has no handler; otherwise None."""
     try:
         opened = open_envelope(source.envelope)
         if (opened.event_type, opened.event_schema_version) in handlers:

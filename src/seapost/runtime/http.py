@@ -26,7 +26,7 @@ async def stop_accepting(descriptors: Iterable[int]) -> None:
         for descriptor in descriptors:
             if descriptor >= 0:
                 loop.remove_reader(descriptor)
-        for _ in range(2):  # one turn builds the transport, and the next connects the protocol
+        for _ in range(2):  # one iteration of the loop builds the transport, and the next connects the protocol
             await asyncio.sleep(0)
 
 

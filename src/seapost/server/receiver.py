@@ -10,7 +10,7 @@
 
 Order of checks: capacity, type and size of the body, token, digest of the body, protocol, consumer, bindings.
 The request is not parsed until its signature is verified. An event's outcome is always a result in a 200
-response; any other status reports a failure of the call itself and says nothing about an event.
+response; any other status reports a failure of the whole request and says nothing about an event.
 """
 
 import asyncio
@@ -149,7 +149,7 @@ class _Receiver:
     async def _guarded(
         self, request: Request, work: Callable[[Slot, TokenClaims | None, bytes], Awaitable[bytes]], bytes_max: int
     ) -> Response:
-        """Run one call within the limits, turning every failure into a problem details response."""
+        """Run one request within the limits, turning every failure into a problem details response."""
         settings = self._settings
         headers = {"retry-after": str(settings.retry_after_seconds)}
         if self._capacity.is_full:
@@ -268,7 +268,7 @@ def _caller_seconds(header: str, arrived_at: float) -> float:
 def _require(
     claims: TokenClaims | None, audience: str, scope: str, purpose: str, bindings: Mapping[str, str | int]
 ) -> None:
-    """Raise 403 unless the token is for exactly this call."""
+    """Raise 403 unless the token is for exactly this request."""
     if claims is None:
         return
     try:

@@ -17,7 +17,7 @@ _running: Final[set[asyncio.Future[Response]]] = set()
 
 
 async def answer_with_reports(answer: Callable[[Send], Awaitable[Response]]) -> Response:
-    """The response of `answer` itself, unless it sends a report first. If the caller hangs up, the call ends."""
+    """The response of `answer` itself, unless it sends a report first. If the caller hangs up, the request ends."""
     lines: asyncio.Queue[bytes | None] = asyncio.Queue()
     task = asyncio.ensure_future(answer(lines.put_nowait))
     _running.add(task)

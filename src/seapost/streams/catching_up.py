@@ -36,6 +36,6 @@ class CatchingUp:
             self.read_at, goal = backlog.at, backlog
         elif all(position >= wanted for position, _, wanted in unread):
             self.read_at, goal = goal.at, backlog
-        elif any(end < wanted for _, end, wanted in unread):  # out of reach, as after a wipe
+        elif any(end < wanted for _, end, wanted in unread):  # the partition has shrunk below the goal
             goal = backlog
         self._goal = goal

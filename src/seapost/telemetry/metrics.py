@@ -144,7 +144,7 @@ class Metrics(Gauges):
         self._refused.labels(self._guard.admit("destination", destination)).inc(number)
 
     def delivery_seconds(self, destination: str, seconds: float) -> None:
-        """Record how long one call to a consumer took."""
+        """Record how long one request to a consumer took."""
         self._delivery_seconds.labels(self._guard.admit("destination", destination)).observe(seconds)
 
     def apply_seconds(self, consumer: str, seconds: float) -> None:

@@ -22,7 +22,10 @@ PAUSE_FACTOR: Final = 10
 
 @dataclass(slots=True)
 class Fetching:
-    """Call it before each pass of a feed. It tells each problem once."""
+    """Copies missing events from producers while a projection version waits for them.
+
+    Call it before each pass of a feed. It reports each problem once, through `tell`.
+    """
 
     projection: Projection
     pool: SyncPool

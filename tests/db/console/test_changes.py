@@ -88,7 +88,7 @@ async def test_a_preview_says_which_calls_get_no_hook(database):
     page = await preview(browser, destination="queue-default")
     printed = await command(database, "destination", "retire", "queue-default", "--type", "export", "--dry-run")
     for text in visible(page.text), printed:
-        assert re.search(r"runs no on_failure hook.* running: export \(1\)", text), text
+        assert re.search(r"runs no on_failure task.* running: export \(1\)", text), text
 
 
 async def test_the_retrying_include_those_whose_retry_is_running(database, lean_kernel):

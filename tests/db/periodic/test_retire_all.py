@@ -38,7 +38,12 @@ async def test_a_copy_delivers_only_what_comes_after(strict_database, tmp_path):
         seapost.append(connection, Due(), occurred_at=one.clock.start, not_before=timedelta(hours=2.5))
     one.clock.advance(2 * HOUR + 1)
     asked = (await retire_all(database, tmp_path)).stderr
-    for words in (one.kernel.connection.info.dbname, "reports: 4", "shop/report: the ticks since", "Not confirmed"):
+    for words in (
+        one.kernel.connection.info.dbname,
+        "reports: 4",
+        "shop/report: the scheduled runs since",
+        "Not confirmed",
+    ):
         assert words in asked
     done = await retire_all(database, tmp_path, "--yes")
     assert "8 deliveries retired" in done.stdout, done.stderr

@@ -49,7 +49,7 @@ def dispatch(
 ) -> ExitCode:
     """Run the dispatcher, which delivers outbox events to consumers and takes in subscribed streams.
 
-    SIGTERM or SIGINT starts a graceful shutdown: the dispatcher starts no new work, gives running calls
+    SIGTERM or SIGINT starts a graceful shutdown: the dispatcher starts no new work, gives running deliveries
     dispatcher.drain_seconds to finish and releases its remaining leases. A second signal releases them immediately.
     The exit code is 0, 9 if running work was abandoned, or 1 if a handler hangs.
 

@@ -48,7 +48,7 @@ def report(output: Output, jobs: Redelivery, job: RedeliveryJob) -> ExitCode:
     """Write the result of running a job."""
     destination = job.selection.get("destination")
     is_held = job.kind == "reconcile" and job.state == "finished" and asyncio.run(jobs.is_held(str(destination)))
-    held = f"{destination} stays held until `seapost destination reconcile {destination}` compares all its events."
+    held = f"{destination} is suspended until `seapost destination reconcile {destination}` compares all its events."
     following = "resume" if job.state == "running" else "show"
     is_in_vain = (job.kind, job.state, job.processed) == ("retire", "finished", 0)
     stored = job.preview | {"problems": job.preview.get("problems", {}) | (doubts := _not_stopped(jobs, job))}

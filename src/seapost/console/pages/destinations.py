@@ -58,7 +58,7 @@ async def show(visit: Visit, operator: Operator) -> Response:
 async def pause(visit: Visit, operator: Operator) -> Response:
     """Stop delivering."""
     changed = await operator.pause(visit.text("destination"))
-    return _back(visit, "Paused. Running calls will finish." if changed else "It was already paused.")
+    return _back(visit, "Paused. Running deliveries will finish." if changed else "It was already paused.")
 
 
 async def resume(visit: Visit, operator: Operator) -> Response:

@@ -50,7 +50,7 @@ class Installed:
 
     Attributes:
         arguments: the types in parentheses; empty for a view.
-        version: the place of a function's catalog row, which changes when the function is replaced.
+        version: the physical location of a function's catalog row, which changes when the function is replaced.
     """
 
     key: ObjectKey
@@ -106,7 +106,7 @@ def created_by_installer(installed: Sequence[Installed], recorded: Iterable[Obje
 def update_comments(
     connection: Connection, schema: str, before: Sequence[Installed], applied: AbstractSet[ObjectKey], ours: set[int]
 ) -> list[Installed]:
-    """Update the marks after the `applied` files have run, and return the overloads that they have superseded.
+    """Update the comments that flag obsolete objects, after the `applied` files ran. Return superseded overloads.
 
     Args:
         before: the objects just before the files ran.

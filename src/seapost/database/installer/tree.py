@@ -25,7 +25,7 @@ class SqlTree:
     the files must be schema-qualified.
 
     Attributes:
-        stepwise: mark each migration dirty, then run it in its own transaction, which clears the mark. An interrupted
+        stepwise: mark each migration dirty, then run it in its own transaction, which clears the flag. An interrupted
             migration must be resolved with `resolve`. By default all migrations share one transaction.
         allows_single_role: the schema also works without its roles and privileges files, used by its owner alone.
         shared_root: a second directory with the same layout, for files that several trees install.

@@ -5,7 +5,7 @@ from seapost.outbox.routes import RoutePlan
 
 
 def schema_changes(report: MigrationReport) -> list[str]:
-    """A line if the schema was changed, or is newer, and one if the database is held."""
+    """A line if the schema was changed, or is newer, and one if the database is paused after a restore."""
     paused = [] if report.hold is None else [f"Seapost: {report.hold}"]
     if report.plan.is_newer:
         return [f"Seapost: {report.to_text().strip()}", *paused]

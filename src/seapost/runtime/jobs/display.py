@@ -54,7 +54,7 @@ def _identifiers_first(fields: dict[str, Any]) -> dict[str, Any]:
 
 
 def progress_text(checkpoint: str, hidden: tuple[str, ...]) -> str:
-    """A resumable call's stored place, as masked JSON on one line."""
+    """A resumable job's stored checkpoint, as masked JSON on one line."""
     return _one_line(shown_value(json.loads(checkpoint), hidden))
 
 
@@ -65,7 +65,7 @@ def shortened(arguments: str) -> str | None:
 
 
 def job_text(job: dict[str, Any]) -> str:
-    """The call as code, followed by what else Celery's message has."""
+    """The job as a function call, followed by what else Celery's message has."""
     name = job["task"].removeprefix(CELERY_PREFIX).replace(":", ".")
     arguments = [*map(_json, job.get("args", ()))]
     arguments += [f"{key}={_json(value)}" for key, value in job.get("kwargs", {}).items()]

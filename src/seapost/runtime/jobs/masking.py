@@ -19,7 +19,7 @@ _HEADERS: Final = ("id", "retries", "eta", "expires")
 
 
 def shown_payload(envelope: bytes | str, names: tuple[str, ...]) -> Any:  # noqa: ANN401 - JSON
-    """An event's masked payload. That of a task is its call, with `task`, `args`, `kwargs` and any `priority`."""
+    """An event's masked payload. A job's payload has `task`, `args`, `kwargs` and any `priority`."""
     event = json.loads(envelope)
     payload = event["payload"]
     if event.get("eventType", "").startswith(TYPE_PREFIXES):

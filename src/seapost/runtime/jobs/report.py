@@ -1,4 +1,4 @@
-"""What has become of one call of a task, as the console, Django's admin and `event show` tell it (TSK-08)."""
+"""What has become of one job, as the console, Django's admin and `event show` tell it (TSK-08)."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from seapost.runtime.operator.results import DeliveryDetails
 
 FAILED_MEMBERS_MAX: Final = 10
-_SINGLE_START: Final = Failure(Blame.EVENT, may_have_applied=True)  # an earlier attempt has left its mark
+_SINGLE_START: Final = Failure(Blame.EVENT, may_have_applied=True)  # an earlier attempt left a start record
 STOPPING: Final = (
     "A resumable job ends after its present step, and a job in its own process is killed. Any other runs to its end, "
     "and may still succeed."
@@ -44,12 +44,12 @@ _CELERYS: Final = {
 _WORKERS_CASES: Final = {
     "seapost.Retire": "The task retired itself.",
     "retire_after_seconds": "A worker retired it, because it was older than its queue's retire_after_seconds.",
-    "periodic": "A worker retired it, because the next tick of its schedule replaced it.",
+    "periodic": "A worker retired it, because the next run of its schedule replaced it.",
 }
 
 
 class Relative(NamedTuple):
-    """A call's hook, a hook's call, a group's follow-up or member, or a job that fills a limit."""
+    """A related job: a failure task's job or the one that failed, a group's follow-up or member, or one in a limit."""
 
     event_id: UUID
     task: str | None
@@ -77,12 +77,12 @@ class LimitWait(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobReport:
-    """One call. Only `value` and `progress` are the application's data.
+    """The state and history of one job. Only `value` and `progress` are the application's data.
 
     Attributes:
         state: that of a `TaskResult`, or more exactly `interrupted` for `running`, `retired` for `failed`, and for
             Celery's tasks `finished` or `relayed` for `succeeded`.
-        notes: plain sentences on how it came to that state.
+        notes: sentences for a person on how it came to that state.
         outcomes: a word or two for each attempt, by its number.
         last_run: the outcome of the last attempt that started the task and has ended.
         group: that of which it is a member or the follow-up, unless retention has deleted a member.
@@ -91,7 +91,7 @@ class JobReport:
         snoozes: how often it has raised `Snooze`.
         is_cancellable: an operator may cancel it now.
         waits_for_group: it is a follow-up, and no attempt can start yet.
-        value, progress: the kept value and the last committed place as masked JSON, if the reader may see payloads.
+        value, progress: the kept value and the last checkpoint as masked JSON, if the reader may see payloads.
     """
 
     task: str
@@ -132,7 +132,7 @@ class JobReport:
 async def describe_job(
     operator: Operator, event: EventRecord, deliveries: Sequence[DeliveryDetails], *, may_read: bool
 ) -> JobReport | None:
-    """None if the event is no call, or had no route. `may_read`: the reader may see payloads."""
+    """None if the event is not a job, or had no route. `may_read`: the reader may see payloads."""
     if (task := task_name(event.event_type, event.aggregate_kind)) is None or not deliveries:
         return None
     delivery, attempts = deliveries[0].delivery, deliveries[0].attempts
@@ -194,7 +194,7 @@ def _value_text(event: EventRecord, stored: str, hidden: tuple[str, ...]) -> str
 
 
 async def job_states(operator: Operator, event_ids: Iterable[UUID]) -> dict[UUID, JobState]:
-    """For a list: the states of those events that are calls."""
+    """For a list: the states of those events that are jobs."""
     async with operator.readers.connection() as connection:
         return await job_facts.states(connection, [*event_ids])
 
@@ -211,7 +211,10 @@ async def _relatives(connection: Session, event_ids: list[UUID]) -> list[Relativ
 
 
 async def _failed_job_of(connection: Session, event: EventRecord) -> Relative | None:
-    """An application may give any event a causation, so the call must also have this hook."""
+    """The job for whose failure this event was enqueued as the failure task, if any.
+
+    An application may give any event a causation ID, so the causing job must also list this event as its failure task.
+    """
     cause = None
     with suppress(ValueError):
         cause = UUID(event.causation_id or "")
@@ -240,7 +243,7 @@ def _outcome(attempt: AttemptRecord, state: str) -> str:
 
 def _last_run_note(number: int, outcome: str, state: str) -> str | None:
     if (outcome, state) == ("paused", "waiting"):
-        return "It paused after a step, and goes on from its place. That is no failure."
+        return "It paused after a step, and goes on from its checkpoint. That is no failure."
     if (outcome, state) == ("snoozed", "waiting"):
         return "It snoozed, and starts again later. That is no failure, and uses no attempt."
     if outcome != "interrupted":

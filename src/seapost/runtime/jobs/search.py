@@ -38,7 +38,7 @@ _ARGUMENT: Final = re.compile(r"(\w*)=([^\[{].*?),?")  # a list or an object has
 
 @dataclass(frozen=True, slots=True)
 class Found[ItemT: DeliverySummary | EventSummary = DeliverySummary]:
-    """The matches, their calls, where to go on, and how many other tasks have arguments that cannot be shown here.
+    """The matches, their jobs, the next page's cursor, and how many other tasks' arguments cannot be shown here.
 
     Attributes:
         searched_to: as in `EventPage`.

@@ -1,4 +1,4 @@
-"""Runs a redelivery job within a web request. Nobody would resume it, so it ends with the request."""
+"""Runs a redelivery job within a web request. No process would resume it, so it ends with the request."""
 
 from contextlib import suppress
 from datetime import timedelta

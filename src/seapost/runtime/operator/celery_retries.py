@@ -1,4 +1,7 @@
-"""A task of Celery that retries itself finishes its call and stores another. To an operator, both are one call."""
+"""Links the jobs of a Celery task that retries itself.
+
+Such a retry finishes the running job and stores a new one, but an operator sees both as the same piece of work.
+"""
 
 from collections.abc import Sequence
 from uuid import UUID
@@ -11,12 +14,12 @@ from seapost.store.celery_retries import CeleryMessage, messages
 
 
 async def retries_among(operator: Operator, event_ids: list[UUID]) -> set[UUID]:
-    """The calls that follow a failure, though they have no attempt of their own yet."""
+    """The jobs that follow a failure, though they have no attempt of their own yet."""
     return {event_id for event_id, one in (await _read(operator, event_ids)).items() if one.is_retry}
 
 
 async def successors(operator: Operator, destination: str, finished: Sequence[UUID]) -> dict[UUID, UUID]:
-    """For each finished call, the unfinished one that continues it, if there is one."""
+    """For each finished job, the unfinished one that continues it, if there is one."""
     earlier, latest = await _read(operator, [*finished]), dict[str, UUID]()
     for kind in {one.kind for one in earlier.values()}:
         where, cursor = (

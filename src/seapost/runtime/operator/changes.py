@@ -50,7 +50,7 @@ EventIds = Mapping[str, Sequence[UUID]]
 
 
 class Group(NamedTuple):
-    """A row of a preview. `examples` are the arguments of its first calls."""
+    """A row of a preview. `examples` are the arguments of its first jobs."""
 
     name: str | None
     state: str
@@ -67,7 +67,7 @@ class Preview:
         total: `event_ids`, less those that a rule leaves out.
         has_job: a redelivery job is needed, which may need an approval.
         next: the cursor of further matches.
-        overrides_key: it retries a call whose unique key a later call has taken, and warns of that.
+        overrides_key: it retries a job whose unique key a later job has taken, and warns of that.
     """
 
     as_of: datetime
@@ -85,7 +85,7 @@ class Change:
     """One action of one user.
 
     Attributes:
-        is_single: one row was ticked, so it is retried even if a later call has taken its unique key. For `apply`,
+        is_single: one row was selected, so it is retried even if a later job has taken its unique key. For `apply`,
             pass the preview's `overrides_key`, so that this never happens without a warning.
         may_read: the user may see arguments.
     """
@@ -129,7 +129,7 @@ class Change:
     async def of_ticked(self, ticked: EventIds) -> Preview:
         """Preview these deliveries, whatever list they were ticked in."""
         if sum(map(len, ticked.values())) > TICKED_MAX:
-            raise InvalidSetting(f"Tick at most {TICKED_MAX:,} rows.")
+            raise InvalidSetting(f"Select at most {TICKED_MAX:,} rows.")
         items, left_out = list[DeliverySummary](), Counter[str]()
         for destination, event_ids in ticked.items():
             where, missing = DeliveryFilter(destination=destination, states=ACTIONS[self.action]), list[UUID]()
@@ -198,7 +198,7 @@ class Change:
             raise InvalidSetting(f"reason: must be 1 to {REASON_LENGTH_MAX} characters and not blank.")
         run = partial(self._run, destination, keys=[], case=case, origin=origin, authorization=authorization)
         answer = await run(event_ids := [*dict.fromkeys(event_ids)], as_of)
-        # Celery's retries since the preview are new calls. An approval does not cover them.
+        # Celery's retries since the preview are new jobs. An approval does not cover them.
         for _ in range(ROUNDS_MAX if self.action == "retire" and not authorization else 0):
             states = await self._states(destination, event_ids)
             finished = [one for one in event_ids if states[one] == "acknowledged"]

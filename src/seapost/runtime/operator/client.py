@@ -125,7 +125,7 @@ class Operator:
             return await controls.set_ordered(connection, destination=destination, ordered=ordered, actor=self.actor)
 
     async def pause(self, destination: str) -> bool:
-        """Stop delivering to a destination; return False if it was already paused. Running calls finish."""
+        """Stop delivering to a destination; return False if it was already paused. Running deliveries finish."""
         check_texts(destination=destination)
         async with acting(self.settings.database) as connection:
             return await controls.pause(connection, destination=destination, actor=self.actor)

@@ -45,7 +45,7 @@ def admits_client(descriptor: float) -> bool:
 class SparingListener(socket.socket):
     """Leaves clients in the backlog while only the last files are free, which the database's connections need.
 
-    Without a free file, asyncio also logs a traceback for each place in the backlog, and stops accepting for a second.
+    Without a free file, asyncio also logs a traceback for each slot of the backlog, and stops accepting for a second.
     """
 
     def accept(self) -> tuple[socket.socket, Any]:
@@ -55,5 +55,5 @@ class SparingListener(socket.socket):
             os.close(lowest_free := os.dup(self.fileno()))
         if self.getblocking() or admits_client(lowest_free):
             return super().accept()
-        time.sleep(PAUSE_SECONDS)  # asyncio asks again on each turn, and would spin
+        time.sleep(PAUSE_SECONDS)  # asyncio asks again in each iteration, and would spin
         raise BlockingIOError

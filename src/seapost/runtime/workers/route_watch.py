@@ -86,7 +86,7 @@ class _Watch:
         for name in late - self.late:
             _log.warning(log_events.LogEvent.TICK_LATE, schedule=name, advice=found[name].advice)
         for name in failing - self.failing:
-            advice = "A new tick has retired a failed one. `seapost delivery list --state retired` has the errors."
+            advice = "A later run has retired a failed one. `seapost delivery list --state retired` has the errors."
             _log.error(log_events.LogEvent.TASK_FAILING, schedule=name, advice=advice)
         self.late, self.failing = late, failing
 

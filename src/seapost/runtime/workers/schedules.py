@@ -26,7 +26,7 @@ _log = get_logger("seapost.periodic")
 
 @asynccontextmanager
 async def running_schedules(pool: Pool, applications: Sequence[Application]) -> AsyncGenerator[None]:
-    """Append ticks during the block. Each schedule has a task, so one that fails or hangs delays no other."""
+    """Append scheduled runs during the block. Each schedule has an asyncio task, so that none can delay another."""
     tickers: dict[store.Identity, _ScheduleLoop] = {}
     for application in applications:
         for schedule in application.schedules:
@@ -54,14 +54,14 @@ class _ScheduleLoop:
         while not self.is_closed:
             try:
                 seconds, failure = await self._append_due(), None
-            except Exception as error:  # noqa: BLE001 - the tick stays due
+            except Exception as error:  # noqa: BLE001 - the run stays due
                 if type(error) is not failure and not self.is_closed:
                     _log.error(LogEvent.TICK_FAILED, schedule="/".join(self.schedule.identity), exc_info=error)
                 seconds, failure = LOOK_SECONDS, type(error)
             await asyncio.sleep(0 if self.is_closed else min(seconds, LOOK_SECONDS))
 
     async def _append_due(self) -> float:
-        """Append one tick if it is due; return the seconds until the next may be."""
+        """Append one scheduled run if it is due; return the seconds until the next may be."""
         schedule = self.schedule
         async with session(self._pool, READ_SECONDS_MAX, set()) as connection:
             stored = await schedule.declare(connection, self._occasion)

@@ -30,7 +30,7 @@ FAILURES_SHOWN: Final = 20
 
 @dataclass(frozen=True, slots=True)
 class Finished:
-    """The result of a backfill. It has `evidence` only if no row is left, nobody writes and there are no `problems`.
+    """The result of a backfill. It has `evidence` only without rows left, active writers or `problems`.
 
     Attributes:
         passed: the number of events whose digest matched.

@@ -1,6 +1,9 @@
--- Purpose: returns the count and set digest of the events that a projection version must apply, and a checksum of their
--- aggregates and revisions (`places`) to compare with completeness_aggregates. During a cutover to the version, returns
--- the values of the cutover snapshot, which has no such checksum (ORD-16).
+-- Purpose: summarizes the events that a projection version should have applied, so that a completeness proof can
+-- compare them with what it did apply. These are the stored events whose type and schema version it supports, except
+-- those that are waived or not due yet. `member_count` is their number, and `set_digest` an order-independent digest of
+-- their IDs and contents. `places` is a checksum to compare with completeness_aggregates: the sum, over the events, of
+-- the aggregate's hash times the revision. During a cutover to the version, the count and digest come from the cutover
+-- snapshot instead, and `places` is null (ORD-16).
 -- Locks: none.
 -- Errors: none.
 create or replace function seapost.completeness_source(p_name text, p_version text)
